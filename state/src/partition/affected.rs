@@ -30,10 +30,10 @@ mod tests {
     use crate::catalog::Status;
     use crate::inventory::{Index, chunk};
     use crate::ledger::{Mirror, table};
-    use crate::partition::drawn::{self, Draw, ID, NOW_MS, OTHER_ID};
+    use crate::partition::arbitrary::{self, Draw, ID, NOW_MS, OTHER_ID};
     use crate::partition::{assignment_of, desired_of, is_due};
 
-    /// Agents of both drawn families, some of them members of each one's rollout.
+    /// Random agents of both families, some of them members of each family's rollout.
     fn fleet(draw: &mut Draw) -> Index {
         let index = Index::default();
         let mut mirror = index.mirror();
@@ -41,12 +41,12 @@ mod tests {
             .map(|number| Uid::from_wire(&[number; 16]).unwrap())
             .collect();
         for uid in &uids {
-            let agent = drawn::agent(draw).encode_to_vec();
+            let agent = arbitrary::agent(draw).encode_to_vec();
             mirror.put(table::AGENT, uid.as_bytes(), 1, &agent);
         }
         for (rollout, lender) in [(ID, "db"), (OTHER_ID, "web")] {
             let member = |uid: &Uid| {
-                let member = drawn::member(draw);
+                let member = arbitrary::member(draw);
                 draw.one_in(2).then(|| store::Member {
                     uid: uid.as_bytes().to_vec(),
                     role: member.role,
@@ -72,7 +72,10 @@ mod tests {
         let (mut unaffected, mut differing) = (0, 0);
         for round in 0..120 {
             let index = fleet(&mut draw);
-            let (before, other) = (drawn::snapshot(&mut draw), drawn::snapshot(&mut draw));
+            let (before, other) = (
+                arbitrary::snapshot(&mut draw),
+                arbitrary::snapshot(&mut draw),
+            );
             let mut after = before.clone();
             let at = draw.below(2) as usize;
             match draw.below(8) {

@@ -1,4 +1,4 @@
-//! An agent's place in a rollout: of all the lists that name it, the one that decides for it.
+//! Finds an agent's assignment: its entry in the one member list that applies to it.
 
 use fleet::desired_state::{Assignment, Epoch, Ownership, Snapshot};
 use fleet::family::stop_delivery;
@@ -6,7 +6,7 @@ use proto::uid::Uid;
 
 use crate::inventory::{Columns, List, Owner, Row};
 
-/// A place that outlives the look at the lists.
+/// An [`Assignment`] that outlives the lock on the member lists.
 pub struct OwnedAssignment {
     rollout: String,
     role: String,
@@ -14,7 +14,7 @@ pub struct OwnedAssignment {
     taken_from: Option<(String, String)>,
 }
 
-/// The place that decides for an agent, among those in rollouts that the program names.
+/// The assignment that applies to the agent, among those in the snapshot's rollouts.
 pub fn assignment_of<'a>(
     columns: &'a Columns,
     snapshot: &'a Snapshot,
@@ -24,7 +24,7 @@ pub fn assignment_of<'a>(
     snapshot.effective_assignment(ownership, &assignments_of(columns, snapshot, uid))
 }
 
-/// The agent's places in all rollouts that the program names, whether their waves are open or not.
+/// The agent's assignments in all of the snapshot's rollouts, whether their waves are open or not.
 pub fn assignments_of<'a>(
     columns: &'a Columns,
     snapshot: &'a Snapshot,
@@ -35,7 +35,7 @@ pub fn assignments_of<'a>(
     assignments.collect()
 }
 
-/// The agent's place in this rollout, if the program names it.
+/// `None` if the snapshot lacks the rollout or the agent is not a member.
 fn assignment_in<'a>(
     columns: &'a Columns,
     snapshot: &'a Snapshot,
@@ -53,8 +53,8 @@ fn assignment_in<'a>(
     })
 }
 
-/// Whom the family's last rollout, which is not completed, has taken an agent from: it still owes it the way back. Who
-/// joined a family since has come there by itself, and who is there by a person's word since is there to stay.
+/// The owner from which the family's last, uncompleted rollout took the agent, and to which a rollback would return it.
+/// `None` if the agent has since joined a family on its own, or an ownership override keeps it where it is.
 pub fn came_from<'a>(row: &Row, last: Option<(Epoch, &'a List)>) -> Option<(&'a str, &'a str)> {
     let delivery = row.delivery.as_deref()?;
     let (opened, list) = last?;
@@ -69,10 +69,7 @@ pub fn came_from<'a>(row: &Row, last: Option<(Epoch, &'a List)>) -> Option<(&'a 
     (owes && row.owner() != Some(taken_from)).then_some(taken_from)
 }
 
-// === impl OwnedPlace ===
-
 impl OwnedAssignment {
-    /// Of a place.
     pub fn of(assignment: Assignment<'_>) -> Self {
         let owned = |(family, role): (&str, &str)| (family.to_owned(), role.to_owned());
         OwnedAssignment {
@@ -83,7 +80,6 @@ impl OwnedAssignment {
         }
     }
 
-    /// As the domain takes it.
     pub fn borrow(&self) -> Assignment<'_> {
         let taken_from = self.taken_from.as_ref();
         Assignment {
@@ -115,7 +111,7 @@ mod tests {
         Uid::from_wire(&[7; 16]).unwrap()
     }
 
-    /// With a rollout of its own, of which so many waves are open.
+    /// A family with a rollout that has `open` waves open.
     fn family(name: &str, precedence: i64, rollout: &str, open: u32) -> SnapshotFamily {
         let role = SnapshotRole {
             name: "agent".into(),
@@ -164,7 +160,8 @@ mod tests {
         }
     }
 
-    /// On the list of its owner's rollout, on a newer one that takes it over, and on one that the program does not name.
+    /// The agent is a member of its owner's rollout, of a newer one that takes it over, and of one that the snapshot
+    /// lacks.
     fn listed() -> Index {
         let index = Index::default();
         let mut mirror = index.mirror();
@@ -209,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn every_list_that_the_program_names_is_a_place_before_its_wave_is_open() {
+    fn an_agent_has_an_assignment_in_each_known_rollout_before_its_wave_opens() {
         let index = listed();
         let (columns, snapshot) = (index.read(), snapshot(0));
         let assignments = assignments_of(&columns, &snapshot, uid());

@@ -1,4 +1,6 @@
-//! Bodies that many agents share: content-addressed, compressed, without what only one agent has.
+//! Content-addressed, compressed bodies that agents share.
+//!
+//! An agent's *own texts*, such as its uid and host name, are replaced by placeholders so that equal configs match.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
@@ -13,16 +15,16 @@ use proto::store::{self, EffectiveFile, Write};
 
 use crate::ledger::table;
 
-/// A reported body above this is dropped by name; the status that came with it still counts.
+/// A larger body is dropped and only its name is kept. The status in the same report still counts.
 pub const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// How a body is kept: zstd of its bytes.
+/// Format 1 is zstd.
 const FORMAT: u32 = 1;
 
-/// What stands in a body for text that only one agent has.
+/// Prefix of the placeholder for an own text.
 const PLACEHOLDER: &str = "{{muster:";
 
-/// Texts of its own that an agent has: uid, instance id, host name, and its Supervisor's process ID and endpoint.
+/// The uid, instance ID and host name, and the Supervisor's process ID and endpoint.
 const OWN_TEXTS_MAX: usize = 5;
 
 /// A process ID is too short to be replaced wherever it occurs, so it is found by its key. The key stays in the body.
@@ -34,13 +36,13 @@ const SUBSTITUTED_CHARS_MIN: usize = 8;
 /// Level at which a config compresses to about a tenth in well under a millisecond.
 const ZSTD_LEVEL: i32 = 3;
 
-/// Bodies remembered by a leader. A fleet has few different ones; whoever has more pays as if none were remembered.
-const REMEMBERED: usize = 16_384;
+/// Most fleets have far fewer distinct bodies. A full cache is cleared.
+const CACHE_ENTRIES_MAX: usize = 16_384;
 
-/// What a leader remembers of bodies that are stored, so that the thousandth agent with the same config costs neither
-/// its parsing, nor its redaction, nor its bytes in the log. It may forget at any time.
+/// A leader's cache of stored bodies, so that a config shared by many agents is parsed, redacted and logged only once. It
+/// may be cleared at any time.
 #[derive(Default)]
-pub struct Remembered(Mutex<Bodies>);
+pub struct BodyCache(Mutex<Bodies>);
 
 #[derive(Default)]
 struct Bodies {
@@ -49,34 +51,36 @@ struct Bodies {
     matches: HashMap<(Digest, Digest), store::Match>,
 }
 
-/// What redaction made of a reported text.
+/// The result of redacting a reported text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redacted {
-    /// Of the body.
     address: Digest,
-    /// Which of the agent's own texts stand in it, in the order of their placeholders.
+    /// Indexes of the own texts that were replaced, in placeholder order.
     own: Vec<usize>,
 }
 
 /// A reported file, ready to be stored.
 pub struct Effective {
-    /// For the record.
     pub file: EffectiveFile,
-    /// Keeps its body; none: it is kept, or dropped.
+    /// Stores the body. `None` if it is already stored or was dropped.
     pub write: Option<Write>,
-    /// To be remembered once the write is stored.
-    pub learned: Option<(Digest, Redacted)>,
+    /// The cache entry to add once the write is committed.
+    pub cache_entries: Option<(Digest, Redacted)>,
 }
 
-impl Remembered {
-    /// These bodies are committed.
-    pub fn stored(&self, kept: impl IntoIterator<Item = Digest>, learned: &[(Digest, Redacted)]) {
+impl BodyCache {
+    /// Call only after these bodies are committed.
+    pub fn stored(
+        &self,
+        kept: impl IntoIterator<Item = Digest>,
+        cache_entries: &[(Digest, Redacted)],
+    ) {
         let mut bodies = self.lock();
-        if bodies.stored.len().max(bodies.redacted.len()) >= REMEMBERED {
+        if bodies.stored.len().max(bodies.redacted.len()) >= CACHE_ENTRIES_MAX {
             *bodies = Bodies::default();
         }
         bodies.stored.extend(kept);
-        bodies.redacted.extend(learned.iter().cloned());
+        bodies.redacted.extend(cache_entries.iter().cloned());
     }
 
     /// A body's address, and the write that stores it unless it is known to be stored.
@@ -97,7 +101,7 @@ impl Remembered {
         known.unwrap_or_else(|| {
             let found = compare();
             let matches = &mut self.lock().matches;
-            if matches.len() >= REMEMBERED {
+            if matches.len() >= CACHE_ENTRIES_MAX {
                 matches.clear();
             }
             matches.insert((delivery, reported), found);
@@ -119,7 +123,7 @@ impl Remembered {
     }
 }
 
-/// The addresses of the bodies that these writes keep.
+/// The addresses of the bodies that these writes store.
 pub fn kept_by(writes: &[Write]) -> impl Iterator<Item = Digest> {
     let bodies = writes
         .iter()
@@ -127,12 +131,11 @@ pub fn kept_by(writes: &[Write]) -> impl Iterator<Item = Digest> {
     bodies.filter_map(|write| Digest::from_slice(&write.key))
 }
 
-/// Address of these bytes.
 pub fn address(bytes: &[u8]) -> Digest {
     Digest::of("muster.body.v1", &[bytes])
 }
 
-/// The addresses of the bodies that a record refers to. A body that no record names here is collected.
+/// The addresses of the bodies that a record refers to. Any body that this omits is garbage-collected.
 pub fn referenced_by(agent: &store::Agent) -> impl Iterator<Item = &[u8]> {
     let files = agent.effective.iter().flat_map(|config| &config.files);
     let configs = files.map(|file| file.body.as_slice());
@@ -149,7 +152,7 @@ pub fn is_carried_by(message: &AgentToServer) -> bool {
         || health.is_some_and(|health| !health.component_health_map.is_empty())
 }
 
-/// Stores the body even if it exists: its new version stops a collector that has found it unreferenced.
+/// Stores the body even if it exists: its new version stops a garbage collection that has found it unreferenced.
 fn write(bytes: &[u8]) -> Write {
     let zstd = zstd::bulk::compress(bytes, ZSTD_LEVEL).unwrap_or_default();
     let body = store::Body {
@@ -166,7 +169,7 @@ fn write(bytes: &[u8]) -> Write {
     }
 }
 
-/// The bytes of a kept body. None: it is damaged, or of a format that this version does not know.
+/// Decompresses a stored body. `None` if it is corrupt or its format is unknown.
 pub fn open(body: &store::Body) -> Option<Vec<u8>> {
     if body.format != FORMAT {
         return None;
@@ -184,7 +187,7 @@ pub fn effective_file(
     name: &str,
     reported: &[u8],
     own: &[&str],
-    remembered: &Remembered,
+    body_cache: &BodyCache,
 ) -> Effective {
     let mut file = EffectiveFile {
         name: name.to_owned(),
@@ -196,7 +199,7 @@ pub fn effective_file(
         Effective {
             file,
             write: None,
-            learned: None,
+            cache_entries: None,
         }
     };
     if reported.len() > KEPT_BYTES_MAX {
@@ -205,9 +208,9 @@ pub fn effective_file(
     let Ok(text) = std::str::from_utf8(reported) else {
         return dropped("not text", file);
     };
-    let reported =
-        without(text, own).map(|text| Digest::of("muster.reported.v1", &[text.as_bytes()]));
-    let known = reported.and_then(|reported| remembered.redacted(&reported));
+    let reported = with_placeholders(text, own)
+        .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes()]));
+    let known = reported.and_then(|reported| body_cache.redacted(&reported));
     let (redacted, write) = match known {
         Some(redacted) => (redacted, None),
         None => {
@@ -216,7 +219,7 @@ pub fn effective_file(
                 Err(_) => redact_text(text),
             };
             let (shared, own) = substitute(safe, own);
-            let (address, write) = remembered.keep(shared.as_bytes());
+            let (address, write) = body_cache.keep(shared.as_bytes());
             (Redacted { address, own }, write)
         }
     };
@@ -226,12 +229,12 @@ pub fn effective_file(
     Effective {
         file,
         write,
-        learned: reported.map(|reported| (reported, redacted)),
+        cache_entries: reported.map(|reported| (reported, redacted)),
     }
 }
 
-/// The text as every agent of its kind reports it; none: it has such placeholders already, and cannot be told.
-fn without<'t>(text: &'t str, own: &[&str]) -> Option<Cow<'t, str>> {
+/// Replaces own texts with placeholders. `None` if the text already contains one, which would be ambiguous.
+fn with_placeholders<'t>(text: &'t str, own: &[&str]) -> Option<Cow<'t, str>> {
     if memmem::find(text.as_bytes(), PLACEHOLDER.as_bytes()).is_some() {
         return None;
     }
@@ -297,7 +300,7 @@ pub fn is_own(text: &str) -> bool {
     text.len() >= SUBSTITUTED_CHARS_MIN
 }
 
-/// A shared text as it is for anybody: where an agent's own text stood, that is said.
+/// Shows each placeholder as `(own)`, to display a body that is not tied to one agent.
 pub fn anonymous(mut shared: String) -> String {
     for i in 0..OWN_TEXTS_MAX {
         shared = shared.replace(&format!("{PLACEHOLDER}{i}}}}}"), "(own)");
@@ -318,13 +321,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_body_opens_to_what_was_kept() {
+    fn a_body_round_trips() {
         let write = write(b"receivers: {}");
         let body = store::Body::decode(write.value.as_slice()).unwrap();
         assert_eq!(open(&body).unwrap(), b"receivers: {}");
     }
 
-    /// What zstd makes of a text may change with its version; what it made once is read for ever.
+    /// zstd's output may change between versions, but stored bodies must stay readable.
     #[test]
     fn a_body_of_format_1_is_opened_and_its_address_is_frozen() {
         let stored = "0801121728b52ffd200e7100007265636569766572733a207b7d0a180e";
@@ -343,13 +346,13 @@ mod tests {
     #[test]
     fn agents_share_a_body_and_get_their_own_texts_back() {
         let config = |uid: &str| format!("extensions:\n  opamp:\n    instance_uid: {uid}\n");
-        let remembered = Remembered::default();
-        let of = |uid: &str| effective_file("", config(uid).as_bytes(), &["x", uid], &remembered);
+        let body_cache = BodyCache::default();
+        let of = |uid: &str| effective_file("", config(uid).as_bytes(), &["x", uid], &body_cache);
         let first = of("0190-aaaa-bbbb");
         let stored = first.write.unwrap();
-        remembered.stored(
+        body_cache.stored(
             kept_by(std::slice::from_ref(&stored)),
-            first.learned.as_slice(),
+            first.cache_entries.as_slice(),
         );
         let second = of("0190-cccc-dddd");
         assert_eq!(first.file.body, second.file.body);
@@ -364,7 +367,7 @@ mod tests {
 
     #[test]
     fn supervisors_share_a_body_despite_their_process_ids_and_ports() {
-        let remembered = Remembered::default();
+        let body_cache = BodyCache::default();
         let config = |ppid: u32, port: u16| {
             let text =
                 format!("opamp: {{ppid: {ppid}, endpoint: 'ws://127.0.0.1:{port}/v1/opamp'}}");
@@ -372,7 +375,7 @@ mod tests {
         };
         let of = |text: &str| {
             let own = supervisor_texts(text.as_bytes());
-            effective_file("", text.as_bytes(), &own, &remembered)
+            effective_file("", text.as_bytes(), &own, &body_cache)
         };
         let (first, second) = (of(&config(812, 40_001)), of(&config(90_017, 33_456)));
         assert_eq!(first.file.body, second.file.body);
@@ -387,11 +390,11 @@ mod tests {
 
     #[test]
     fn a_body_that_was_not_stored_is_written_again() {
-        let remembered = Remembered::default();
-        let first = effective_file("", b"receivers: {}", &[], &remembered);
-        remembered.stored([], first.learned.as_slice());
+        let body_cache = BodyCache::default();
+        let first = effective_file("", b"receivers: {}", &[], &body_cache);
+        body_cache.stored([], first.cache_entries.as_slice());
         assert!(
-            effective_file("", b"receivers: {}", &[], &remembered)
+            effective_file("", b"receivers: {}", &[], &body_cache)
                 .write
                 .is_some()
         );
@@ -400,7 +403,7 @@ mod tests {
     #[test]
     fn secrets_do_not_reach_a_body() {
         let reported = b"exporters:\n  otlp:\n    headers:\n      api-key: s3cr3t-value-42\n";
-        let write = effective_file("", reported, &[], &Remembered::default()).write;
+        let write = effective_file("", reported, &[], &BodyCache::default()).write;
         let body = store::Body::decode(write.unwrap().value.as_slice()).unwrap();
         assert!(
             !String::from_utf8(open(&body).unwrap())
@@ -410,9 +413,9 @@ mod tests {
     }
 
     #[test]
-    fn too_large_a_body_is_dropped_by_name() {
+    fn an_oversized_body_is_dropped() {
         let reported = vec![b'a'; KEPT_BYTES_MAX + 1];
-        let dropped = effective_file("", &reported, &[], &Remembered::default());
+        let dropped = effective_file("", &reported, &[], &BodyCache::default());
         assert_eq!(dropped.file.dropped, "too large to keep");
         assert_eq!(dropped.write, None);
     }

@@ -1,4 +1,4 @@
-//! The config map that an agent is sent, from the documents.
+//! Looks up the config map for an agent in the control documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,8 @@ use fleet::value::{Path, Value};
 
 use crate::control::{Documents, config_map, role as to_role, variables};
 
-/// The config map of a role at a revision; revision 0: the baseline of the rollout's target. If the role uses variables,
-/// `hash` chooses the row.
+/// The config map of a role at a revision. Revision 0 is the baseline of the rollout's target. If the role uses
+/// variables, `hash` chooses the row.
 pub fn delivered_config(
     documents: &Documents,
     family: &str,
@@ -34,7 +34,7 @@ pub fn delivered_config(
     }
 }
 
-/// The config map of what is desired.
+/// The config map to offer for `desired`. It is empty for a stopped agent.
 pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<ConfigMap> {
     if desired.reason == Reason::Stopped {
         return Some(ConfigMap::new());

@@ -1,74 +1,66 @@
-//! Counts of what is in flight, and which quotas answer which of them: what a partition leader keeps between the two.
+//! A partition leader's state between a count and the quotas that answer it.
 
 use std::collections::BTreeMap;
 
 use proto::uid::Uid;
 
 use super::occupancy::Occupancy;
-use super::occupancy::kept::Counter;
-use super::room::Lane;
+use super::occupancy::cache::Counter;
+use super::quota::QuotaKey;
 
-/// A count, and the upper bound of what is in flight since it was made.
+/// A partition's response to a count.
 #[derive(Debug, Default, serde::Serialize, serde::Deserialize)]
 pub struct Counted {
-    /// What was seen.
     pub occupancy: Occupancy,
-    /// By lane.
-    pub bounds: BTreeMap<Lane, u64>,
-    /// Its number, which the quotas that answer it name. None: the leader has not counted, and takes no quotas.
+    /// Upper bounds of the offers in flight.
+    pub bounds: BTreeMap<QuotaKey, u64>,
+    /// The number that the quotas must cite. `None` if the leader did not count, and so accepts no quotas.
     pub number: Option<u64>,
 }
 
-/// Number of a count, in the order in which controllers ask for them: the term in which one leads the control group, then
-/// its rounds. So of two that both believe that they lead, the older one's counts are refused once the newer one has
-/// counted, and no round of one controller comes between those of another.
+/// A count's number: the controller's term in the high 32 bits, and its round in the low ones. Partitions refuse lower
+/// numbers, which fences a deposed controller once its successor has counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Count(pub u64);
 
-/// What is held while a count is made.
+/// The state that is locked during a count.
 #[derive(Default)]
 pub struct Counting {
-    /// The newest count that a controller has numbered.
+    /// The highest count number seen.
     newest: Count,
-    /// The term of the partition's own group in which that was.
+    /// The partition group's term when `newest` was set.
     numbered_in: Option<u64>,
-    /// What the counts before have found.
     pub counter: Counter,
 }
 
-/// A partition has begun a newer count: this one is of a controller that has been replaced, or has come late.
+/// The count was delayed or came from a deposed controller: the partition has already begun a newer one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("count {}.{} comes after {}.{}: it is of an older round, or of a controller that leads no more", .count.term(), .count.round(), .newest.term(), .newest.round())]
-pub struct Older {
-    /// What was asked for.
+pub struct StaleCount {
     pub count: Count,
-    /// What has been begun before.
     pub newest: Count,
 }
 
 /// A count that waits for its quotas.
 #[derive(Debug)]
-pub struct Waiting {
-    /// Of the count.
+pub struct PendingCount {
     pub number: u64,
-    /// Its controller has given it its number.
+    /// Whether the controller assigned `number`, and not this partition.
     pub is_numbered: bool,
-    /// When it was made, by this partition's clock.
+    /// When the count was made, on this partition's monotonic clock.
     pub at_ms: u64,
-    /// Whom to ask again when there is room.
-    pub named: BTreeMap<Lane, Vec<Uid>>,
+    /// The agents to notify when quota arrives.
+    pub agents: BTreeMap<QuotaKey, Vec<Uid>>,
 }
 
-// === impl Count ===
-
 impl Count {
-    /// A controller's in its term, rounds from 1.
+    /// Rounds start at 1.
     pub fn of(term: u64, round: u32) -> Self {
         let term = u32::try_from(term).unwrap_or(u32::MAX);
         Count(u64::from(term) << 32 | u64::from(round))
     }
 
-    /// Of a controller of an older version, which gives its counts no numbers.
+    /// Sent by controllers of older versions.
     pub const UNNUMBERED: Count = Count(0);
 
     fn term(self) -> u64 {
@@ -80,23 +72,23 @@ impl Count {
     }
 }
 
-// === impl Counting ===
-
 impl Counting {
-    /// A count begins, while the partition is led in `term`. One without a number is of an older version's controller,
-    /// and taken until somebody numbers: one that was frozen, and wakes after it was replaced, must not divide anything
-    /// once its successor has counted. Who leads the partition next may be asked by an older version again.
+    /// Admits a count while this node leads the partition in `term`.
+    ///
+    /// Unnumbered counts are accepted until a numbered one arrives, which fences an old controller that wakes from a
+    /// pause. They are accepted again in the partition's next term, since an older version may lead the control group by
+    /// then.
     ///
     /// # Errors
-    /// A newer one has begun.
-    pub fn begin(&mut self, count: Count, term: u64) -> Result<(), Older> {
+    /// A newer count has begun.
+    pub fn begin(&mut self, count: Count, term: u64) -> Result<(), StaleCount> {
         let is_older = match count {
             Count::UNNUMBERED => self.numbered_in == Some(term),
             numbered => numbered <= self.newest,
         };
         if is_older {
             let newest = self.newest;
-            return Err(Older { count, newest });
+            return Err(StaleCount { count, newest });
         }
         if count != Count::UNNUMBERED {
             self.newest = count;
@@ -106,19 +98,17 @@ impl Counting {
     }
 }
 
-// === impl Counted ===
-
 impl Counted {
-    /// What a replica has of a partition whose leader does not answer, and may have granted up to these quotas meanwhile.
-    /// Nobody in it waits for anything.
+    /// Estimates the count of a partition whose leader is unreachable and may have used up `quotas`. It requests no
+    /// quota.
     pub fn unanswered(
         mut occupancy: Occupancy,
-        mut bounds: BTreeMap<Lane, u64>,
-        quotas: &BTreeMap<Lane, u64>,
+        mut bounds: BTreeMap<QuotaKey, u64>,
+        quotas: &BTreeMap<QuotaKey, u64>,
     ) -> Self {
         occupancy.waiting.clear();
-        for (lane, quota) in quotas {
-            let bound = bounds.entry(lane.clone()).or_default();
+        for (key, quota) in quotas {
+            let bound = bounds.entry(key.clone()).or_default();
             *bound = (*bound).max(*quota);
         }
         Counted {
@@ -129,34 +119,38 @@ impl Counted {
     }
 }
 
-// === impl Waiting ===
-
-impl Waiting {
-    /// For a count that was made at `at_ms`, and begun as `count`. Whom it has found waiting is kept here, and taken out of it.
+impl PendingCount {
+    /// Sets the number of `counted`, and moves the uids of its waiting agents here. `count` is the controller's number.
     pub fn of(counted: &mut Counted, number: u64, count: Count, at_ms: u64) -> Self {
         counted.number = Some(number);
         let waiting = counted.occupancy.waiting.iter_mut();
-        let named = waiting.map(|(lane, (_, uids))| (lane.clone(), std::mem::take(uids)));
-        Waiting {
+        let agents = waiting.map(|(key, (_, uids))| (key.clone(), std::mem::take(uids)));
+        PendingCount {
             number,
             is_numbered: count != Count::UNNUMBERED,
             at_ms,
-            named: named.collect(),
+            agents: agents.collect(),
         }
     }
 
-    /// Whom to ask again: as many of each lane as these quotas have room for, beside what is in flight.
-    pub fn with_room(self, quotas: &BTreeMap<Lane, u64>, bounds: &BTreeMap<Lane, u64>) -> Vec<Uid> {
-        let of = |rooms: &BTreeMap<Lane, u64>, lane: &Lane| rooms.get(lane).copied().unwrap_or(0);
-        let in_lane = |(lane, uids): (Lane, Vec<Uid>)| {
-            let room = of(quotas, &lane).saturating_sub(of(bounds, &lane));
-            let room = usize::try_from(room).unwrap_or(usize::MAX);
-            uids.into_iter().take(room)
+    /// The agents to notify: for each key, as many as its unused quota allows.
+    pub fn within_quota(
+        self,
+        quotas: &BTreeMap<QuotaKey, u64>,
+        bounds: &BTreeMap<QuotaKey, u64>,
+    ) -> Vec<Uid> {
+        let of = |by_key: &BTreeMap<QuotaKey, u64>, key: &QuotaKey| {
+            by_key.get(key).copied().unwrap_or(0)
         };
-        self.named.into_iter().flat_map(in_lane).collect()
+        let of_key = |(key, uids): (QuotaKey, Vec<Uid>)| {
+            let free = of(quotas, &key).saturating_sub(of(bounds, &key));
+            let free = usize::try_from(free).unwrap_or(usize::MAX);
+            uids.into_iter().take(free)
+        };
+        self.agents.into_iter().flat_map(of_key).collect()
     }
 
-    /// Do quotas that name this count answer this one? Without a number they answer what had none, too.
+    /// Whether quotas that cite `count` answer this count. Unnumbered quotas answer any unnumbered count.
     pub fn is_answered_by(&self, count: u64) -> bool {
         self.number == count || count == Count::UNNUMBERED.0 && !self.is_numbered
     }
@@ -167,13 +161,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn counts_of_a_controller_that_was_replaced_are_refused() {
+    fn counts_of_a_deposed_controller_are_refused() {
         let mut counting = Counting::default();
         let old = |round| Count::of(4, round);
         let successor = |round| Count::of(5, round);
         assert_eq!(counting.begin(old(7), 1), Ok(()));
         assert_eq!(counting.begin(successor(1), 1), Ok(()));
-        // Also by a partition that has been led anew meanwhile.
+        // Even in a later term of the partition.
         let refused = counting.begin(old(8), 2).unwrap_err();
         assert_eq!(
             (refused.newest, counting.newest),
@@ -186,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn rounds_of_one_controller_do_not_come_back_when_their_message_is_late() {
+    fn a_delayed_round_is_refused() {
         let mut counting = Counting::default();
         assert_eq!(counting.begin(Count::of(4, 2), 1), Ok(()));
         for late in [1, 2] {
@@ -197,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_without_numbers_are_taken_until_somebody_numbers_them() {
+    fn unnumbered_counts_are_accepted_until_a_numbered_one() {
         let mut counting = Counting::default();
         let frozen = Count(0);
         assert_eq!(counting.begin(frozen, 1), Ok(()));
@@ -206,18 +200,18 @@ mod tests {
         assert_eq!(counting.begin(successor, 1), Ok(()));
         let refused = counting.begin(frozen, 1).unwrap_err();
         assert_eq!((refused.count, refused.newest), (frozen, successor));
-        // An older version may lead the control group again when somebody leads the partition anew.
+        // By the partition's next term, an older version may lead the control group again.
         assert_eq!(counting.begin(frozen, 2), Ok(()));
         assert_eq!(counting.newest, successor);
     }
 
     #[test]
-    fn quotas_without_a_number_answer_no_count_that_has_one() {
-        let waiting = |number, is_numbered| Waiting {
+    fn unnumbered_quotas_do_not_answer_a_numbered_count() {
+        let waiting = |number, is_numbered| PendingCount {
             number,
             is_numbered,
             at_ms: 0,
-            named: BTreeMap::new(),
+            agents: BTreeMap::new(),
         };
         let numbered = waiting(Count::of(5, 1).0, true);
         assert!(numbered.is_answered_by(Count::of(5, 1).0));

@@ -1,4 +1,4 @@
-//! What an agent should run by its row, and what follows at its next message: who is told of it beforehand.
+//! Derives from an agent's row what it should run, whether work is pending for it, and its displayed state.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,10 @@ use proto::uid::Uid;
 
 use super::assignment_of;
 use super::evaluate::changes_owner;
-use crate::inventory::{Columns, Row};
+use crate::inventory::{Columns, Delivery, Row};
 use crate::{bridge, drift};
 
-/// Would this row be sent something, be asked what it runs, or have its key stored, at its next message?
+/// Whether the agent's next message would get an offer, a command or a full-state request, or change its record.
 pub fn is_due(
     columns: &Columns,
     snapshot: &Snapshot,
@@ -29,7 +29,7 @@ pub fn is_due(
     if row.alias {
         return false;
     }
-    let doubt = row.word().doubt(snapshot.epoch.incarnation());
+    let doubt = row.last_full_report().doubt(snapshot.epoch.incarnation());
     if row.restart_pending || doubt == Doubt::Unheard || has_lost_config(row) {
         return true;
     }
@@ -57,7 +57,7 @@ fn has_lost_config(row: &Row) -> bool {
             .is_some_and(|d| d.state == State::Applied)
 }
 
-/// What follows for a row at its next message, if that says nothing new: also what it has drifted from, once more.
+/// The decision at the agent's next message if that reports nothing new, including a re-offer after drift.
 pub fn next_for(
     row: &Row,
     desired: &Desired<&str>,
@@ -77,19 +77,19 @@ pub fn next_for(
     }
 }
 
-/// A row's situation at its next message, if that says nothing new. Room is asked for when it is offered something.
+/// Assumes that quota is available, since it is reserved only when the offer is made.
 fn situation<'r>(row: &'r Row, desired: &Desired<&str>, snapshot: &Snapshot) -> Situation<'r> {
     Situation {
         desired: desired.delivery,
         offerable: desired.offerable,
-        // Its age decides nothing here, and the clock need not be asked.
+        // The offer's age does not affect the decision, so no clock is needed.
         last: row.offer(0),
         reported: row.reported,
         refused: &row.refused,
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
         many_collectors: bridge::withheld(row, snapshot, desired).is_some(),
         duplicate: row.duplicate,
-        doubt: row.word().doubt(snapshot.epoch.incarnation()),
+        doubt: row.last_full_report().doubt(snapshot.epoch.incarnation()),
         changes_owner: changes_owner(row.owner(), desired),
         has_room: true,
         proves_not_received: false,
@@ -131,7 +131,7 @@ pub fn keeps_row_in_rollout(row: &Row, family: &SnapshotFamily, target: &Snapsho
     subject_of(row, None).awaits_key_decision(family, target)
 }
 
-/// Who claims it beside its owner: see [`fleet::desired_state::other_claims`].
+/// Claims on the agent by families other than its owner: see [`fleet::desired_state::other_claims`].
 pub fn other_claims(
     row: &Row,
     assignment: Option<Assignment<'_>>,
@@ -140,7 +140,7 @@ pub fn other_claims(
     fleet::desired_state::other_claims(&subject_of(row, assignment), snapshot)
 }
 
-/// A row as the domain decides about it.
+/// A row as the input of the desired-state rules.
 pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -> Subject<'a, Row> {
     let ownership = row.ownership();
     Subject {
@@ -165,19 +165,18 @@ pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -
     }
 }
 
-/// What the state of an agent depends on beside its row.
+/// The inputs of an agent's displayed state besides its row.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Beside {
-    /// An open rollout lists it, and does not change its delivery.
+pub struct StateContext {
+    /// The agent is a member of an open rollout that does not change its delivery.
     pub unchanged: bool,
-    /// It was not heard for two intervals: what it has said proves nothing of now.
+    /// The agent has not been seen for two intervals, so its last report is stale.
     pub silent: bool,
-    /// When it is looked at, unix.
+    /// Unix time.
     pub now_ms: u64,
 }
 
-impl Beside {
-    /// Of an agent with its place, where whoever was `silent` is known.
+impl StateContext {
     pub fn of(
         columns: &Columns,
         snapshot: &Snapshot,
@@ -192,7 +191,7 @@ impl Beside {
             let rollout = snapshot.rollout(assignment.rollout);
             rollout.is_some_and(|(_, rollout)| !rollout.ended)
         };
-        Beside {
+        StateContext {
             unchanged: member.is_some_and(|member| member.unchanged)
                 && assignment.is_some_and(is_open),
             silent,
@@ -201,8 +200,8 @@ impl Beside {
     }
 }
 
-/// The delivery of a row by a person's words: what an agent's state is called everywhere.
-pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
+/// The name of an agent's state, as the API and the CLI show it.
+pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> &'static str {
     let pinned = desired.reason == Reason::Pinned;
     let due = match row.link {
         Link::Connected => "pending pickup",
@@ -235,39 +234,51 @@ pub fn state_of(row: &Row, desired: &Desired, beside: Beside) -> &'static str {
             (false, false) => "drifted",
         };
     }
-    let runs_another = row
-        .reported
-        .is_some_and(|(hash, status)| status == Reported::Applied && hash != delivery.hash);
-    // Who reports no config statuses proves by its effective config what it cannot say, as in a rollout.
+    // As in a rollout, the effective config is proof enough for an agent that reports no config statuses.
     let proves = !row.can(AgentCapabilities::ReportsRemoteConfig)
         && matches!(delivery.effective, store::Match::Yes | store::Match::More);
     let state = match delivery.state {
         State::Offered | State::NoAnswer if proves => State::Applied,
         state => state,
     };
-    let unhealthy_ms = beside.now_ms.saturating_sub(row.health_since_ms);
     match state {
         State::Offered | State::Withdrawn => "pending pickup",
         State::Applying => "applying",
         State::Failed => "failed",
         State::RolledBackByAgent => "rolled back",
         State::NoAnswer => "no answer",
-        State::Applied if delivery.effective == store::Match::No => "drifted",
-        State::Applied if runs_another || row.runs_other_version() => "drifted",
-        State::Applied if is_kept_behind(desired) => "drifted",
-        // Also who is to start again, and has nothing to run.
-        State::Applied if delivery.hash == stop_delivery() => "stopped",
-        State::Applied if pinned && row.healthy => "pinned",
-        // What was so when it was heard last is no evidence of now.
-        State::Applied if row.healthy && row.link != Link::Connected => "not reached",
+        State::Applied => applied_state(row, delivery, desired, context),
+    }
+}
+
+/// The state of an agent that has applied its last offer.
+fn applied_state(
+    row: &Row,
+    delivery: &Delivery,
+    desired: &Desired,
+    context: StateContext,
+) -> &'static str {
+    let runs_another = row
+        .reported
+        .is_some_and(|(hash, status)| status == Reported::Applied && hash != delivery.hash);
+    let unhealthy_ms = context.now_ms.saturating_sub(row.health_since_ms);
+    match row.healthy {
+        _ if delivery.effective == store::Match::No => "drifted",
+        _ if runs_another || row.runs_other_version() => "drifted",
+        _ if is_kept_behind(desired) => "drifted",
+        // Includes an agent that was started again but has no config to run.
+        _ if delivery.hash == stop_delivery() => "stopped",
+        true if desired.reason == Reason::Pinned => "pinned",
+        // The last report of a disconnected agent is stale.
+        true if row.link != Link::Connected => "not reached",
         // A Supervisor reports itself unhealthy as it shuts down.
-        State::Applied if row.link == Link::Left => "not reached",
-        State::Applied if row.healthy && beside.silent => "soaking",
-        State::Applied if row.healthy && beside.unchanged => "unchanged",
-        State::Applied if row.healthy => "converged",
-        // As a rollout judges it.
-        State::Applied if delivery.was_healthy && unhealthy_ms >= UNHEALTHY_AFTER_MS => "failed",
-        State::Applied => "soaking",
+        _ if row.link == Link::Left => "not reached",
+        true if context.silent => "soaking",
+        true if context.unchanged => "unchanged",
+        true => "converged",
+        // The same rule as in a rollout.
+        false if delivery.was_healthy && unhealthy_ms >= UNHEALTHY_AFTER_MS => "failed",
+        false => "soaking",
     }
 }
 
@@ -292,7 +303,7 @@ mod tests {
         Digest::of("test", &[of.as_bytes()])
     }
 
-    /// An agent that runs `a` by its own word. It does not report health, and counts as healthy.
+    /// An agent that has applied `a`. It does not report health, and counts as healthy.
     fn runs_a(link: Link) -> Row {
         let agent = store::Agent {
             link: link.into(),
@@ -319,76 +330,76 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_say_what_it_runs_converges_by_its_effective_config() {
+    fn an_agent_without_config_statuses_converges_by_its_effective_config() {
         let mut row = runs_a(Link::Connected);
         row.delivery.as_mut().unwrap().state = State::NoAnswer;
-        let word = |row: &Row| state_of(row, &should_run("a"), Beside::default());
-        assert_eq!(word(&row), "no answer");
+        let state = |row: &Row| state_of(row, &should_run("a"), StateContext::default());
+        assert_eq!(state(&row), "no answer");
         row.delivery.as_mut().unwrap().effective = store::Match::Yes;
-        assert_eq!(word(&row), "converged");
-        // One that could say so and does not has not.
+        assert_eq!(state(&row), "converged");
+        // An agent that can report a status has to.
         row.capabilities |= AgentCapabilities::ReportsRemoteConfig as u64;
-        assert_eq!(word(&row), "no answer");
+        assert_eq!(state(&row), "no answer");
     }
 
     #[test]
-    fn who_is_due_and_silent_is_not_reached() {
-        let word = |link| state_of(&runs_a(link), &should_run("b"), Beside::default());
-        assert_eq!(word(Link::Connected), "pending pickup");
-        assert_eq!([Link::Lost, Link::Left].map(word), ["not reached"; 2]);
+    fn a_disconnected_agent_with_a_due_offer_is_not_reached() {
+        let state = |link| state_of(&runs_a(link), &should_run("b"), StateContext::default());
+        assert_eq!(state(Link::Connected), "pending pickup");
+        assert_eq!([Link::Lost, Link::Left].map(state), ["not reached"; 2]);
     }
 
     #[test]
-    fn who_is_silent_or_gone_is_not_called_converged() {
-        let word = |link| state_of(&runs_a(link), &should_run("a"), Beside::default());
-        assert_eq!(word(Link::Connected), "converged");
-        assert_eq!([Link::Lost, Link::Left].map(word), ["not reached"; 2]);
+    fn a_disconnected_agent_is_not_converged() {
+        let state = |link| state_of(&runs_a(link), &should_run("a"), StateContext::default());
+        assert_eq!(state(Link::Connected), "converged");
+        assert_eq!([Link::Lost, Link::Left].map(state), ["not reached"; 2]);
     }
 
     #[test]
-    fn who_is_listed_without_a_change_is_unchanged_and_converged_at_other_times() {
+    fn a_member_whose_delivery_does_not_change_is_unchanged() {
         let row = runs_a(Link::Connected);
-        let word = |unchanged| {
-            let beside = Beside {
+        let state = |unchanged| {
+            let context = StateContext {
                 unchanged,
-                ..Beside::default()
+                ..StateContext::default()
             };
-            state_of(&row, &should_run("a"), beside)
+            state_of(&row, &should_run("a"), context)
         };
-        assert_eq!((word(true), word(false)), ("unchanged", "converged"));
+        assert_eq!((state(true), state(false)), ("unchanged", "converged"));
     }
 
     #[test]
-    fn who_was_not_heard_for_two_intervals_is_not_called_converged_though_it_counts_as_connected() {
-        let word = |unchanged| {
-            let beside = Beside {
+    fn a_connected_agent_that_missed_two_intervals_is_not_converged() {
+        let state = |unchanged| {
+            let context = StateContext {
                 unchanged,
                 silent: true,
-                ..Beside::default()
+                ..StateContext::default()
             };
-            state_of(&runs_a(Link::Connected), &should_run("a"), beside)
+            state_of(&runs_a(Link::Connected), &should_run("a"), context)
         };
-        assert_eq!([true, false].map(word), ["soaking"; 2]);
+        assert_eq!([true, false].map(state), ["soaking"; 2]);
     }
 
     #[test]
-    fn who_was_healthy_before_its_config_and_is_not_any_more_has_failed_as_in_a_rollout() {
+    fn an_agent_that_became_unhealthy_after_its_config_has_failed() {
         let mut row = runs_a(Link::Connected);
         (row.healthy, row.health_since_ms) = (false, 1_000);
-        let word = |row: &Row, for_ms| {
-            let beside = Beside {
+        let state = |row: &Row, for_ms| {
+            let context = StateContext {
                 now_ms: 1_000 + for_ms,
-                ..Beside::default()
+                ..StateContext::default()
             };
-            state_of(row, &should_run("a"), beside)
+            state_of(row, &should_run("a"), context)
         };
         assert_eq!(
-            word(&row, UNHEALTHY_AFTER_MS),
+            state(&row, UNHEALTHY_AFTER_MS),
             "soaking",
             "it was ill before"
         );
         row.delivery.as_mut().unwrap().was_healthy = true;
-        let words = [UNHEALTHY_AFTER_MS - 1, UNHEALTHY_AFTER_MS].map(|ms| word(&row, ms));
-        assert_eq!(words, ["soaking", "failed"]);
+        let states = [UNHEALTHY_AFTER_MS - 1, UNHEALTHY_AFTER_MS].map(|ms| state(&row, ms));
+        assert_eq!(states, ["soaking", "failed"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Who is there: what presence tells, held against the records.
+//! Compares presence with the stored records, to find agents that are lost or back and offers that have timed out.
 
 use fleet::desired_state::Snapshot;
 use fleet::offer::{Receipt, is_to_be_asked, on_time};
@@ -7,42 +7,44 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 
 use super::merge::{link_name, transition};
-use super::presence::{Core, News};
+use super::presence::{Core, Update};
 use crate::inventory::{Columns, Row};
 
-/// An agent that promises no heartbeats: while its WebSocket stands, silence says nothing.
+/// Whether the agent has a WebSocket but no heartbeats. Its silence means nothing while the connection is open.
 pub fn is_quiet(row: &Row) -> bool {
     row.websocket && !row.can(AgentCapabilities::ReportsHeartbeat)
 }
 
-/// Those of the agents that were heard of who are there by that, and whose records say that they are not.
-pub fn back(columns: &Columns, heard: Vec<(Uid, News)>) -> Vec<Uid> {
-    let is_back = |(uid, news): &(Uid, News)| {
+/// The agents that these updates show to be connected, but whose records say otherwise.
+pub fn returned(columns: &Columns, updates: Vec<(Uid, Update)>) -> Vec<Uid> {
+    let is_back = |(uid, update): &(Uid, Update)| {
         let row = columns.rows.get(uid).filter(|row| !row.alias);
-        row.is_some_and(|row| match *news {
-            News::Spoke { closed } => row.link != Link::Connected && !(closed && row.websocket),
-            News::Stands => row.link == Link::Lost && is_quiet(row),
+        row.is_some_and(|row| match *update {
+            Update::NewMessage { closed } => {
+                row.link != Link::Connected && !(closed && row.websocket)
+            }
+            Update::StillConnected => row.link == Link::Lost && is_quiet(row),
         })
     };
-    let back = heard.into_iter().filter(is_back);
+    let back = updates.into_iter().filter(is_back);
     back.map(|(uid, _)| uid).collect()
 }
 
-/// Agents whose records say that they are there, and whether silence says nothing while their connection stands.
+/// The agents recorded as connected, each with [`is_quiet`].
 pub fn connected(columns: &Columns) -> Vec<(Uid, bool)> {
     let connected = columns.watched.connected.iter();
     connected.map(|(uid, quiet)| (*uid, *quiet)).collect()
 }
 
-/// As [`connected`], among these agents, which come in rising order.
+/// Like [`connected`], for these uids in ascending order.
 pub fn connected_among(columns: &Columns, uids: &[Uid]) -> Vec<(Uid, bool)> {
     let mut connected = crate::Rising::of(&columns.watched.connected);
     let found = |uid: &Uid| Some((*uid, *connected.find(uid)?));
     uids.iter().filter_map(found).collect()
 }
 
-/// How many of these agents, which come in rising order, were last sent something else than the revision of an open rollout.
-/// Only their silence can be blamed on load: a revision that kills its agents must not delay the verdict on itself.
+/// How many of these agents, in ascending order, did not get their last offer from an open rollout. Only their silence
+/// can be blamed on load: a revision that kills its agents must not delay the verdict on itself.
 pub fn outside_rollouts(columns: &Columns, uids: &[Uid], snapshot: &Snapshot) -> usize {
     let mut rows = crate::Rising::of(&columns.rows);
     let is_outside = |uid: &&Uid| {
@@ -53,32 +55,32 @@ pub fn outside_rollouts(columns: &Columns, uids: &[Uid], snapshot: &Snapshot) ->
     uids.iter().filter(is_outside).count()
 }
 
-/// Those of them that have been silent for too long.
+/// The connected agents that have timed out.
 pub fn lost(core: &Core, connected: Vec<(Uid, bool)>, now_ms: u64) -> Vec<Uid> {
     core.lost_among(connected, now_ms)
 }
 
-/// What is known of whether an agent that has not answered has received its offer.
+/// Whether an agent that has not answered its offer can still be asked if it arrived.
 pub(super) fn receipt_of(capabilities: u64, link: Link, duplicate: bool) -> Receipt {
-    let says = capabilities & AgentCapabilities::ReportsRemoteConfig as u64 != 0;
-    if says && link == Link::Connected && !duplicate {
+    let reports_status = capabilities & AgentCapabilities::ReportsRemoteConfig as u64 != 0;
+    if reports_status && link == Link::Connected && !duplicate {
         Receipt::Open
     } else {
         Receipt::Unknown
     }
 }
 
-/// Agents with an offer whose time has passed.
+/// Agents whose offers have timed out.
 #[derive(Debug, Default)]
 pub struct Late {
-    /// It is *no answer*.
-    pub over: Vec<Uid>,
-    /// Lately. They are to say everything first, with their next message: it may not have reached them.
-    pub asked: Vec<Uid>,
+    /// The offer becomes `no answer`.
+    pub timed_out: Vec<Uid>,
+    /// The offer has just timed out and may not have arrived, so full state is requested first.
+    pub to_ask: Vec<Uid>,
 }
 
-/// Whose offers have had their time. `offer_age_max_ms`: see [`super::evaluate::Context`]. `since_ms`: those to be
-/// asked are named whose time has passed within so long.
+/// Finds offers that have timed out. [`Late::to_ask`] only has those that did so within the last `since_ms`. For
+/// `offer_age_max_ms`, see [`super::evaluate::Context`].
 pub fn late(
     columns: &Columns,
     wall_ms: u64,
@@ -103,17 +105,17 @@ pub fn late(
         offer.age_ms = offer.age_ms.min(offer_age_max_ms);
         let receipt = receipt_of(row.capabilities, row.link, row.duplicate);
         if on_time(&offer, offer_timeout_ms, receipt).is_some() {
-            late.over.push(row.uid);
+            late.timed_out.push(row.uid);
         } else if is_to_be_asked(&offer, offer_timeout_ms)
             && offer.age_ms < offer_timeout_ms.saturating_add(since_ms)
         {
-            late.asked.push(row.uid);
+            late.to_ask.push(row.uid);
         }
     }
     late
 }
 
-/// Writes down whether an agent is there. None: its record says so already.
+/// Sets the agent's link state. `None` if it is unchanged.
 pub fn link(
     agent: &mut store::Agent,
     link: Link,
@@ -123,8 +125,8 @@ pub fn link(
     if agent.link() == link {
         return None;
     }
-    let (from, word) = (link_name(agent.link()), link_name(link));
+    let (from, to) = (link_name(agent.link()), link_name(link));
     agent.link = link.into();
     agent.link_since_ms = now_ms;
-    Some(transition(now_ms, word, from, word, detail))
+    Some(transition(now_ms, to, from, to, detail))
 }

@@ -1,4 +1,4 @@
-//! What a message changes in an agent's record. Absent means unchanged; timestamps and order are no change.
+//! Merges a message into an agent's record. An absent field is unchanged, and timestamps and ordering are not changes.
 
 use fleet::digest::Digest;
 use fleet::redact::redact_text;
@@ -8,27 +8,27 @@ use proto::sequence::is_fresh;
 use proto::store::{self, Attribute, ConfigState, Link, Transition, Write};
 use proto::uid::Uid;
 
-use super::body::{self, Redacted, Remembered};
+use super::body::{self, BodyCache, Redacted};
 use super::supervisor::{has_restarted, without_log_noise};
 
-/// Limits of what is kept of a description.
+/// Limits on a stored agent description.
 const ATTRIBUTES_MAX: usize = 128;
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Compressed bodies of one report.
+/// Limit on the compressed bodies of one report.
 const BODIES_BYTES_MAX: usize = 2 << 20;
 
-/// Kept of an error text; supervisors put log tails of up to 1 MiB there.
+/// Error texts are truncated to this, since Supervisors include log tails of up to 1 MiB.
 pub const ERROR_BYTES_MAX: usize = 8 * 1024;
 
-/// What merging one message brought.
+/// The side effects of merging one message.
 #[derive(Default)]
 pub struct Merged {
-    /// Bodies to keep.
+    /// Writes that store new bodies.
     pub bodies: Vec<Write>,
-    /// To be remembered once they are.
-    pub learned: Vec<(Digest, Redacted)>,
-    /// For the history.
+    /// Entries to add to the body cache once those are committed.
+    pub cache_entries: Vec<(Digest, Redacted)>,
+    /// For the agent's history.
     pub transitions: Vec<Transition>,
     /// The message carried a config status.
     pub status: bool,
@@ -36,22 +36,22 @@ pub struct Merged {
     pub effective: Option<Fingerprint>,
     /// The message carried package statuses.
     pub package: bool,
-    /// They differ from the last ones.
+    /// The package status differs from the stored one.
     pub package_progress: bool,
-    /// The agent said goodbye.
-    pub goodbye: bool,
-    /// The collector process started anew.
+    /// The message had `agent_disconnect`.
+    pub disconnect: bool,
+    /// The collector process has restarted.
     pub restarted: bool,
 }
 
 impl Merged {
     /// Stores a message as a body, and returns its address. The address is empty if the message is too large.
-    fn keep(&mut self, message: &impl Message, remembered: &Remembered) -> Vec<u8> {
+    fn keep(&mut self, message: &impl Message, body_cache: &BodyCache) -> Vec<u8> {
         let bytes = message.encode_to_vec();
         if bytes.len() > body::KEPT_BYTES_MAX {
             return Vec::new();
         }
-        let (address, write) = remembered.keep(&bytes);
+        let (address, write) = body_cache.keep(&bytes);
         self.bodies.extend(write);
         address.as_bytes().to_vec()
     }
@@ -59,18 +59,17 @@ impl Merged {
 
 /// What an effective config has in common with those of similar agents.
 pub struct Fingerprint {
-    /// Of its files without `own`. `None`: a file could not be read.
+    /// Covers its files with `own` replaced by placeholders. `None` if a file could not be read.
     pub digest: Option<Digest>,
     /// The texts that only this agent has.
     pub own: Vec<String>,
 }
 
-/// Merges a message into the record.
 pub fn merge(
     agent: &mut store::Agent,
     uid: Uid,
     message: &AgentToServer,
-    remembered: &Remembered,
+    body_cache: &BodyCache,
     now_ms: u64,
 ) -> Merged {
     let mut merged = Merged::default();
@@ -78,21 +77,21 @@ pub fn merge(
         agent.capabilities = message.capabilities;
     }
     if let Some(description) = &message.agent_description {
-        describe(agent, description, now_ms, &mut merged);
+        merge_description(agent, description, now_ms, &mut merged);
     }
     if let Some(health) = &message.health {
         let health = crate::bridge::with_pod_health(agent, health);
-        feel(
+        merge_health(
             agent,
             &health,
             is_fresh(message),
-            remembered,
+            body_cache,
             now_ms,
             &mut merged,
         );
     }
     if let Some(status) = &message.remote_config_status {
-        status_of(agent, status, now_ms, &mut merged);
+        merge_status(agent, status, now_ms, &mut merged);
     }
     if let Some(statuses) = &message.package_statuses {
         let status = super::packages::status(statuses).map(Box::new);
@@ -105,10 +104,10 @@ pub fn merge(
         .as_ref()
         .and_then(|e| e.config_map.as_ref())
     {
-        run(agent, uid, effective, remembered, now_ms, &mut merged);
+        merge_effective(agent, uid, effective, body_cache, now_ms, &mut merged);
     }
     if let Some(components) = &message.available_components {
-        list(agent, components, remembered, &mut merged);
+        merge_components(agent, components, body_cache, &mut merged);
     }
     if let Some(custom) = &message.custom_capabilities {
         agent.custom_capabilities = custom
@@ -119,13 +118,13 @@ pub fn merge(
             .collect();
     }
     crate::bridge::note_report(agent, message);
-    merged.goodbye = message.agent_disconnect.is_some();
-    shed(agent, &mut merged);
+    merged.disconnect = message.agent_disconnect.is_some();
+    drop_oversized_bodies(agent, &mut merged);
     merged
 }
 
-/// Keeps one report's bodies well below what an entry may hold; the status that came with them still counts.
-fn shed(agent: &mut store::Agent, merged: &mut Merged) {
+/// Drops a report's bodies if they would make its entry too large. The rest of the report still counts.
+fn drop_oversized_bodies(agent: &mut store::Agent, merged: &mut Merged) {
     if merged
         .bodies
         .iter()
@@ -136,7 +135,7 @@ fn shed(agent: &mut store::Agent, merged: &mut Merged) {
         return;
     }
     merged.bodies.clear();
-    merged.learned.clear();
+    merged.cache_entries.clear();
     for file in agent
         .effective
         .iter_mut()
@@ -153,7 +152,6 @@ fn shed(agent: &mut store::Agent, merged: &mut Merged) {
     }
 }
 
-/// A transition for the history.
 pub fn transition(at_ms: u64, kind: &str, from: &str, to: &str, detail: &str) -> Transition {
     let detail = cut(detail, 512);
     Transition {
@@ -165,7 +163,7 @@ pub fn transition(at_ms: u64, kind: &str, from: &str, to: &str, detail: &str) ->
     }
 }
 
-/// Liveness as transitions have it; empty: never heard.
+/// The name used in transitions; empty if the agent was never seen.
 pub fn link_name(link: Link) -> &'static str {
     match link {
         Link::Unspecified => "",
@@ -184,7 +182,7 @@ pub fn attribute<'a>(agent: &'a store::Agent, key: &str) -> &'a str {
         .map_or("", |a| &a.value)
 }
 
-fn describe(
+fn merge_description(
     agent: &mut store::Agent,
     description: &opamp::AgentDescription,
     now_ms: u64,
@@ -193,7 +191,10 @@ fn describe(
     let of = |pairs: &[opamp::KeyValue], identifying: bool| -> Vec<Attribute> {
         let attribute = |kv: &opamp::KeyValue| Attribute {
             key: cut(&kv.key, 256),
-            value: cut(&said(&kv.key, text(kv.value.as_ref())), TEXT_BYTES_MAX),
+            value: cut(
+                &redact_attribute(&kv.key, text(kv.value.as_ref())),
+                TEXT_BYTES_MAX,
+            ),
             identifying,
         };
         pairs
@@ -246,28 +247,25 @@ fn is_well_known(key: &str) -> bool {
         && parts.count() <= 2
 }
 
-fn feel(
+fn merge_health(
     agent: &mut store::Agent,
     health: &opamp::ComponentHealth,
     fresh: bool,
-    remembered: &Remembered,
+    body_cache: &BodyCache,
     now_ms: u64,
     merged: &mut Merged,
 ) {
     let before = agent.health.take();
-    let error = redact_text(&cut(
-        &without_log_noise(&health.last_error),
-        ERROR_BYTES_MAX,
-    ));
+    let error = error_text(&health.last_error);
     let was = before.as_ref().map(|b| b.healthy);
     if was != Some(health.healthy) {
-        let word = |healthy: bool| if healthy { "healthy" } else { "unhealthy" };
-        let from = was.map_or("", word);
+        let name = |healthy: bool| if healthy { "healthy" } else { "unhealthy" };
+        let from = was.map_or("", name);
         merged.transitions.push(transition(
             now_ms,
-            word(health.healthy),
+            name(health.healthy),
             from,
-            word(health.healthy),
+            name(health.healthy),
             &error,
         ));
     }
@@ -281,7 +279,7 @@ fn feel(
             .transitions
             .push(transition(now_ms, "collector restarted", "", "", ""));
     }
-    // A message without a start time does not unsay the last one: it is what the next start is compared with.
+    // Keep the last start time if this message has none, since the next one is compared with it.
     let started_unix_nano = if health.start_time_unix_nano == 0 {
         started
     } else {
@@ -292,7 +290,7 @@ fn feel(
     }
     let tree = match health.component_health_map.is_empty() {
         true => Vec::new(),
-        false => merged.keep(&timeless(health), remembered),
+        false => merged.keep(&without_times(health), body_cache),
     };
     agent.health = Some(store::HealthState {
         healthy: health.healthy,
@@ -308,8 +306,12 @@ fn feel(
     });
 }
 
+fn error_text(reported: &str) -> String {
+    redact_text(&cut(&without_log_noise(reported), ERROR_BYTES_MAX))
+}
+
 /// The tree without times, so that repeating it changes nothing and equal agents share it. Errors are redacted.
-fn timeless(health: &opamp::ComponentHealth) -> opamp::ComponentHealth {
+fn without_times(health: &opamp::ComponentHealth) -> opamp::ComponentHealth {
     opamp::ComponentHealth {
         start_time_unix_nano: 0,
         status_time_unix_nano: 0,
@@ -319,13 +321,13 @@ fn timeless(health: &opamp::ComponentHealth) -> opamp::ComponentHealth {
         component_health_map: health
             .component_health_map
             .iter()
-            .map(|(k, v)| (k.clone(), timeless(v)))
+            .map(|(k, v)| (k.clone(), without_times(v)))
             .collect(),
         attributes: Vec::new(),
     }
 }
 
-fn status_of(
+fn merge_status(
     agent: &mut store::Agent,
     status: &opamp::RemoteConfigStatus,
     now_ms: u64,
@@ -338,10 +340,7 @@ fn status_of(
         opamp::RemoteConfigStatuses::Applying => ConfigState::Applying,
         opamp::RemoteConfigStatuses::Failed => ConfigState::Failed,
     };
-    let error = redact_text(&cut(
-        &without_log_noise(&status.error_message),
-        ERROR_BYTES_MAX,
-    ));
+    let error = error_text(&status.error_message);
     let same = agent
         .status
         .as_ref()
@@ -355,11 +354,11 @@ fn status_of(
     });
 }
 
-fn run(
+fn merge_effective(
     agent: &mut store::Agent,
     uid: Uid,
     map: &opamp::AgentConfigMap,
-    remembered: &Remembered,
+    body_cache: &BodyCache,
     now_ms: u64,
     merged: &mut Merged,
 ) {
@@ -381,13 +380,13 @@ fn run(
     let mut files = Vec::new();
     let mut parts: Vec<Vec<u8>> = Vec::new();
     for (name, object) in map.config_map.iter().take(ATTRIBUTES_MAX) {
-        let effective = body::effective_file(name, &object.body, &own, remembered);
-        if let Some((reported, _)) = &effective.learned {
+        let effective = body::effective_file(name, &object.body, &own, body_cache);
+        if let Some((reported, _)) = &effective.cache_entries {
             parts.push([reported.as_bytes(), name.as_bytes()].concat());
         }
         files.push(effective.file);
         merged.bodies.extend(effective.write);
-        merged.learned.extend(effective.learned);
+        merged.cache_entries.extend(effective.cache_entries);
     }
     if agent.delivery.is_some() {
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
@@ -398,6 +397,15 @@ fn run(
             own: own.map(str::to_owned).collect(),
         });
     }
+    set_effective(agent, files, now_ms, merged);
+}
+
+fn set_effective(
+    agent: &mut store::Agent,
+    files: Vec<store::EffectiveFile>,
+    now_ms: u64,
+    merged: &mut Merged,
+) {
     let same = agent
         .effective
         .as_ref()
@@ -417,10 +425,10 @@ fn run(
     }
 }
 
-fn list(
+fn merge_components(
     agent: &mut store::Agent,
     components: &opamp::AvailableComponents,
-    remembered: &Remembered,
+    body_cache: &BodyCache,
     merged: &mut Merged,
 ) {
     let mut list = store::ComponentList {
@@ -436,13 +444,13 @@ fn list(
             list.body.clone_from(&before.body);
         }
     } else {
-        list.body = merged.keep(components, remembered);
+        list.body = merged.keep(components, body_cache);
     }
     agent.components = Some(list);
 }
 
-/// A command line may hold a password. Other attributes are ids more often than secrets, and selectors need them.
-fn said(key: &str, value: String) -> String {
+/// A command line may hold a password. Other attributes are rarely secret, and selectors need them.
+fn redact_attribute(key: &str, value: String) -> String {
     if key.starts_with("process.command") {
         redact_text(&value)
     } else {
@@ -450,7 +458,7 @@ fn said(key: &str, value: String) -> String {
     }
 }
 
-/// Attribute values as text: what selectors compare.
+/// An attribute value as the text that selectors compare.
 fn text(value: Option<&opamp::AnyValue>) -> String {
     match value.and_then(|v| v.value.as_ref()) {
         None => String::new(),
@@ -482,7 +490,7 @@ fn text(value: Option<&opamp::AnyValue>) -> String {
     }
 }
 
-/// At most so many bytes, on a character boundary.
+/// Truncates to at most `bytes_max` bytes, on a character boundary.
 pub fn cut(text: &str, bytes_max: usize) -> String {
     text[..text.floor_char_boundary(bytes_max)].to_owned()
 }

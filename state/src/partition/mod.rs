@@ -1,16 +1,16 @@
-//! What a partition leader decides about its agents. Its shell is in `node`: turns, proposals, leases and streams.
+//! A partition leader's decisions about its agents. Locks, proposals and leases are in the `partition` crate.
 //!
-//! [`evaluate`](evaluate::evaluate) says what one report means, [`presence`] who was heard when, [`due`] whom something
-//! waits for, [`room`] and [`occupancy`] how many more offers may be made, [`stand`] where a rollout's members are.
+//! [`evaluate`](evaluate::evaluate) handles one report, [`presence`] tracks when agents were last seen, [`due`] finds
+//! agents with pending work, [`quota`] and [`occupancy`] limit offers, and [`stand`] gives a rollout member's status.
 
 mod affected;
+pub mod allocation;
+#[cfg(test)]
+pub(crate) mod arbitrary;
 pub mod assignment;
 pub mod body;
 pub mod config;
-pub mod conversation;
 pub mod counting;
-#[cfg(test)]
-pub(crate) mod drawn;
 pub mod due;
 pub mod evaluate;
 pub mod expiry;
@@ -20,8 +20,8 @@ pub mod merge;
 pub mod occupancy;
 mod packages;
 pub mod presence;
-pub mod quotas;
-pub mod room;
+pub mod quota;
+pub mod session;
 pub mod stand;
 mod supervisor;
 pub mod timing;
@@ -33,7 +33,8 @@ pub use affected::is_affected;
 pub use assignment::{assignment_of, assignments_of};
 pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
 pub use due::{
-    Beside, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims, state_of,
+    StateContext, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims,
+    state_of,
 };
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
@@ -41,7 +42,7 @@ pub use stand::{doubt_condition, excluded_condition};
 
 use due::subject_of;
 
-/// Milliseconds of a duration.
+/// Saturates at `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }

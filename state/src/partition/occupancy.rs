@@ -1,6 +1,6 @@
-//! A partition as budgets see it: how many agents each failure domain has, what is in flight, and who waits.
+//! Counts a partition for the budgets: agents per failure domain, offers in flight and agents that wait for quota.
 
-pub mod kept;
+pub mod cache;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,44 +13,46 @@ use proto::uid::Uid;
 
 use super::listing::Everybody;
 use super::next_for;
-use super::room::{Lane, Limits};
+use super::quota::{Limits, QuotaKey};
 use crate::inventory::{Columns, Delivery, Row};
 
-/// Agents that are named when there is room again. Whoever is not named asks at its next message.
-const NAMED: usize = 1_000;
+/// How many waiting agents per key can be notified of new quota. The others try again at their next message.
+const NOTIFIED_MAX: usize = 1_000;
 
-/// What a look at all agents has found.
+/// The result of counting all agents of a partition.
 #[derive(Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Occupancy {
-    /// By value of the budget's label. What is in flight is known by lane.
+    /// By value of the budget's label. Offers in flight are counted separately, by quota key.
     pub domains: BTreeMap<String, Domain>,
-    /// Agents that something is due for: how many, and the first of them.
-    pub waiting: BTreeMap<Lane, (u64, Vec<Uid>)>,
+    /// How many agents have an offer due, and the lowest of their uids.
+    pub waiting: BTreeMap<QuotaKey, (u64, Vec<Uid>)>,
 }
 
-/// What a count finds of one agent, by names of type `N`.
+/// How one agent is counted. `N` is a name, borrowed or interned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Finding<N> {
     /// Value of the budget's label.
     domain: N,
-    standing: Standing<N>,
+    usage: BudgetUse<N>,
 }
 
-/// What an agent means to the budget. Lanes as rollout, role and domain.
+/// An agent's effect on the budget. The triples are quota keys: rollout, role and domain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Standing<N> {
-    /// Nothing.
+enum BudgetUse<N> {
     Idle,
-    /// It is unhealthy, without anything in flight, and connected.
-    Sick,
-    /// Something is in flight, whether it waited for room or not; none: nothing is limited there.
+    /// Connected and unhealthy, with no offer in flight.
+    Unhealthy,
+    /// Even if the offer needed no quota. `None` if nothing is limited.
     InFlight(Option<(N, N, N)>),
-    /// Something is due for it, and it may be unhealthy.
-    Waiting { lane: (N, N, N), sick: bool },
+    /// A limited offer is due.
+    Waiting {
+        key: (N, N, N),
+        unhealthy: bool,
+    },
 }
 
-/// What a count goes by.
-struct Asked<'a> {
+/// Classifies rows for one count.
+struct Classifier<'a> {
     everybody: Everybody<'a>,
     snapshot: &'a Snapshot,
     re_offering: &'a BTreeSet<String>,
@@ -58,34 +60,30 @@ struct Asked<'a> {
 }
 
 impl Occupancy {
-    /// How many wait in this lane.
-    pub fn wanted(&self, lane: &Lane) -> u64 {
-        self.waiting.get(lane).map_or(0, |(wanted, _)| *wanted)
+    /// The number of agents that wait for this quota.
+    pub fn wanted(&self, key: &QuotaKey) -> u64 {
+        self.waiting.get(key).map_or(0, |(wanted, _)| *wanted)
     }
 }
 
-// === impl Finding ===
-
 impl<N> Finding<N> {
-    fn is_sick(&self) -> bool {
-        match self.standing {
-            Standing::Sick => true,
-            Standing::Waiting { sick, .. } => sick,
-            Standing::Idle | Standing::InFlight(_) => false,
+    fn is_unhealthy(&self) -> bool {
+        match self.usage {
+            BudgetUse::Unhealthy => true,
+            BudgetUse::Waiting { unhealthy, .. } => unhealthy,
+            BudgetUse::Idle | BudgetUse::InFlight(_) => false,
         }
     }
 }
 
-// === impl Asked ===
-
-impl<'a> Asked<'a> {
+impl<'a> Classifier<'a> {
     fn of(
         columns: &'a Columns,
         snapshot: &'a Snapshot,
         re_offering: &'a BTreeSet<String>,
         limits: &'a Limits,
     ) -> Self {
-        Asked {
+        Classifier {
             everybody: Everybody::of(columns, snapshot),
             snapshot,
             re_offering,
@@ -93,42 +91,41 @@ impl<'a> Asked<'a> {
         }
     }
 
-    /// About an agent whose uid is greater than that of the call before; none: it is counted nowhere. Rests on the row,
-    /// the member lists and what is asked by: nothing here asks for the time.
-    fn find(&mut self, row: &'a Row) -> Option<Finding<&'a str>> {
-        let mut found = self.glance(row)?;
+    /// Rows must come in ascending uid order. `None` if the agent is not counted. The result does not depend on the time,
+    /// so it can be cached.
+    fn classify(&mut self, row: &'a Row) -> Option<Finding<&'a str>> {
+        let mut found = self.classify_partially(row)?;
         if may_wait(row)
-            && let Some(lane) = self.lane(row)
+            && let Some(key) = self.key(row)
         {
-            let sick = found.is_sick();
-            found.standing = Standing::Waiting { lane, sick };
+            let unhealthy = found.is_unhealthy();
+            found.usage = BudgetUse::Waiting { key, unhealthy };
         }
         Some(found)
     }
 
-    /// As [`Asked::find`], but that nothing is taken to be due for anybody. Most of what a count costs is to find what is.
-    fn glance(&self, row: &'a Row) -> Option<Finding<&'a str>> {
+    /// Like [`Classifier::classify`], but skips the expensive check for a due offer.
+    fn classify_partially(&self, row: &'a Row) -> Option<Finding<&'a str>> {
         if !is_counted(row) {
             return None;
         }
         let name = self.limits.label.as_ref().and_then(|label| row.get(label));
-        let standing = match in_flight(row) {
+        let usage = match in_flight(row) {
             Some(open) => {
                 let domain = self.limits.domain_in(&open.rollout, row);
-                Standing::InFlight(domain.map(|domain| (&*open.rollout, &*open.role, domain)))
+                BudgetUse::InFlight(domain.map(|domain| (&*open.rollout, &*open.role, domain)))
             }
-            None if may_wait(row) && !row.healthy => Standing::Sick,
-            None => Standing::Idle,
+            None if may_wait(row) && !row.healthy => BudgetUse::Unhealthy,
+            None => BudgetUse::Idle,
         };
         Some(Finding {
             domain: name.unwrap_or(""),
-            standing,
+            usage,
         })
     }
 
-    /// The lane of the offer that is due for this agent, by borrowed names; none: nothing is, or it is not limited. As
-    /// [`Limits::lane`].
-    fn lane(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
+    /// The key of the limited offer that is due for this agent, if any. Like [`Limits::key`], without allocating.
+    fn key(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
         let desired = self.everybody.desired(row);
         let Decision::Offer(_) = next_for(row, &desired, self.snapshot, self.re_offering) else {
             return None;
@@ -158,7 +155,7 @@ fn in_flight(row: &Row) -> Option<&Delivery> {
     open.filter(|d| matches!(d.state, State::Offered | State::Applying))
 }
 
-/// Something may be due for it. Who is silent asks for nothing: room that is kept for it would be nobody's.
+/// Only connected agents can wait. Quota granted for an offline agent would go unused.
 fn may_wait(row: &Row) -> bool {
     is_counted(row) && row.link == Link::Connected && in_flight(row).is_none()
 }

@@ -1,18 +1,18 @@
-//! How long a leader's word holds. Fencing rests on these.
+//! The timers that fence offers.
 
 use std::time::Duration;
 
 /// Time within which a granted offer may be written.
 pub const GRANT_LIFE: Duration = Duration::from_secs(2);
 
-/// A program confirmed with the control group may authorise offers for so long.
+/// How long a snapshot authorises offers after the control group has confirmed it.
 pub const LEASE: Duration = Duration::from_secs(3);
 
-/// After so long no leader has a lease that it had before: the lease, and a tenth for clocks that run apart.
+/// After this, any earlier lease has expired on every node: [`LEASE`] plus 10% for clock drift.
 pub const LEASE_OVER: Duration = Duration::from_millis(3_300);
 
-/// A new leader has so long to get its first lease.
-pub const HOLD: Duration = Duration::from_secs(5);
+/// How long a new leader may wait for its first lease before it withdraws an offer that it is asked to repeat.
+pub const FIRST_LEASE_WAIT: Duration = Duration::from_secs(5);
 
-/// A gateway that has lost an agent to another one has so long to say where the conversation stood.
+/// How long a leader waits for an agent's previous gateway to hand over the session.
 pub const RECALL: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! An offer that is known not to have reached its agent.
+//! Withdraws an offer that is known not to have reached its agent.
 
 use proto::store::{self, DeliveryState};
 use proto::uid::Uid;
@@ -7,7 +7,7 @@ use super::evaluate::Evaluation;
 use super::merge::transition;
 use crate::ledger::act;
 
-/// That it is taken back, for the audit chain.
+/// The audit event for a withdrawal.
 pub fn withdrawn(uid: Uid, why: &str, now_ms: u64) -> store::Act {
     let object = format!("agent/{uid}");
     act(
@@ -19,37 +19,37 @@ pub fn withdrawn(uid: Uid, why: &str, now_ms: u64) -> store::Act {
     )
 }
 
-/// Takes an offer back that was not written to this connection. None: there is none like it, or it may have reached the agent
-/// over another one.
+/// Withdraws an offer that was not written to `connection`. `None` if no open offer matches, or if it may have reached
+/// the agent over another connection.
 pub fn withdraw(
     agent: &mut store::Agent,
     connection: u64,
-    is_it: impl Fn(&[u8]) -> bool,
+    is_match: impl Fn(&[u8]) -> bool,
     why: &str,
     now_ms: u64,
 ) -> Option<store::Transition> {
     let delivery = agent
         .delivery
         .as_mut()
-        .filter(|d| d.state() == DeliveryState::Offered && is_it(&d.hash))
+        .filter(|d| d.state() == DeliveryState::Offered && is_match(&d.hash))
         .filter(|d| is_only_for(d, connection))?;
     delivery.state = DeliveryState::Withdrawn.into();
-    never_offered(delivery);
+    undo_attempt(delivery);
     Some(transition(now_ms, "withdrawn", "offered", "withdrawn", why))
 }
 
-/// Was it granted for no other connection than this one?
+/// Whether the offer was granted to no other connection.
 pub(super) fn is_only_for(delivery: &store::Delivery, connection: u64) -> bool {
     !delivery.repeated_elsewhere && [0, connection].contains(&delivery.connection)
 }
 
-/// What did not reach the agent does not count among its offers.
-pub(super) fn never_offered(delivery: &mut store::Delivery) {
+/// An offer that did not reach the agent does not count as an attempt.
+pub(super) fn undo_attempt(delivery: &mut store::Delivery) {
     delivery.offers = delivery.offers.saturating_sub(1);
     delivery.reoffered = false;
 }
 
-/// What was to be answered, without the offer that may not be given now.
+/// Removes the offer from a response, and marks the agent as pending.
 pub fn without_offer(mut evaluation: Evaluation) -> Evaluation {
     for reply in &mut evaluation.replies {
         reply.remote_config = None;

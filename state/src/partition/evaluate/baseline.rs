@@ -42,7 +42,7 @@ impl Evaluator<'_> {
                     "unassigned",
                     &detail,
                 ));
-                self.act("partition", "config.kept", detail);
+                self.audit("partition", "config.kept", detail);
                 Some(false)
             }
             Action::Keep | Action::Wait => Some(true),

@@ -59,14 +59,14 @@ impl Evaluator<'_> {
         let facts = RecordFacts(&self.agent);
         let delivery = self.agent.delivery.as_ref();
         let ownership = ownership(&self.agent);
-        // What it tells with this very message is not kept yet.
-        let told = self.report.message.as_deref();
-        let told = told.and_then(|message| message.available_components.as_ref());
-        let told = told.filter(|list| !list.components.is_empty());
-        let told = told.map(available);
+        // A component list in this message is not stored yet.
+        let listed = self.report.message.as_deref();
+        let listed = listed.and_then(|message| message.available_components.as_ref());
+        let listed = listed.filter(|list| !list.components.is_empty());
+        let listed = listed.map(available);
         let named = self.agent.components.as_ref();
         let build = named.and_then(|list| (self.ctx.build)(&list.hash));
-        let kept = build.as_ref().and_then(|build| build.available());
+        let stored = build.as_ref().and_then(|build| build.available());
         let subject = Subject {
             uid: *self.uid.as_bytes(),
             owned_since: delivery.map(|d| Epoch(d.owned_since)),
@@ -75,7 +75,7 @@ impl Evaluator<'_> {
             kept_from: &self.agent.kept_from,
             old_key: old_key(&self.agent, &facts),
             stopped: self.agent.stopped,
-            components: told.as_ref().or(kept),
+            components: listed.as_ref().or(stored),
             accepts_packages: accepts_packages(self.agent.capabilities),
             facts: &facts,
             owner: ownership.owner,
@@ -87,7 +87,7 @@ impl Evaluator<'_> {
         f(&subject, self.fallback().unwrap_or(self.ctx.snapshot))
     }
 
-    /// The program for an agent that would otherwise have no config until the region is reconnected.
+    /// The snapshot for an agent that would otherwise have no config until the region is reconnected.
     pub(super) fn fallback(&self) -> Option<&Snapshot> {
         self.ctx.isolated.filter(|_| self.reported_hash().is_none())
     }
@@ -96,7 +96,7 @@ impl Evaluator<'_> {
         self.ctx.lease || self.fallback().is_some() && desired.reason == Reason::Stable
     }
 
-    /// Offers, adopts, or leaves it. True: something is due that may not be sent yet.
+    /// Offers or adopts the desired config if that is due. Returns whether an offer is due but has to wait.
     pub(super) fn decide(&mut self) -> bool {
         if let Some(by) = self.by_to_store().map(str::to_owned) {
             store_key(&mut self.agent, by);
@@ -114,6 +114,17 @@ impl Evaluator<'_> {
                 }
             }
         }
+        match self.offer_decision(&desired, lacks_package) {
+            Decision::Nothing(_) => false,
+            Decision::Adopt(hash) => {
+                self.deliver(&desired, hash, State::Applied);
+                false
+            }
+            Decision::Offer(hash) => self.try_offer(&desired, hash),
+        }
+    }
+
+    fn offer_decision(&mut self, desired: &Desired, lacks_package: bool) -> Decision {
         let refused: Vec<Digest> = self
             .agent
             .refused
@@ -131,53 +142,53 @@ impl Evaluator<'_> {
             reported: reported_now.filter(|_| !lacks_package),
             refused: &refused,
             accepts: self.agent.capabilities & AgentCapabilities::AcceptsRemoteConfig as u64 != 0,
-            many_collectors: crate::bridge::withholds(&self.agent, self.ctx.snapshot, &desired),
+            many_collectors: crate::bridge::withholds(&self.agent, self.ctx.snapshot, desired),
             duplicate: self.agent.duplicate,
             doubt: self.doubt(),
-            changes_owner: changes_owner(owner, &desired),
+            changes_owner: changes_owner(owner, desired),
             has_room: true,
             proves_not_received: self.proves_not_received(),
         };
-        let decision = match offer::decide(&situation) {
-            Decision::Nothing(Why::Settled) => self.once_more(&desired, &situation),
+        match offer::decide(&situation) {
+            Decision::Nothing(Why::Settled) => self.reoffer_if_drifted(desired, &situation),
             decided => decided,
-        };
-        if matches!(decision, Decision::Offer(_))
-            && let Some(pending) = self.withhold_baseline(&desired)
-        {
-            return pending;
-        }
-        match decision {
-            Decision::Nothing(_) => false,
-            Decision::Adopt(hash) => {
-                self.deliver(&desired, hash, State::Applied);
-                false
-            }
-            Decision::Offer(_) if !self.may_offer(&desired) || self.offer_must_wait() => true,
-            Decision::Offer(hash) => {
-                // The budget has counted a starting agent as unhealthy until this report.
-                let sick =
-                    self.was_starting() || self.agent.health.as_ref().is_some_and(|h| !h.healthy);
-                if !self.has_just_installed(hash)
-                    && !(self.ctx.has_room)(&desired, &RecordFacts(&self.agent), sick)
-                {
-                    return true;
-                }
-                // Never an empty map: that is an order to stop the collector, and only a person gives it.
-                let config = (self.ctx.desired_config)(&desired)
-                    .filter(|c| says_something(c) || desired.reason == Reason::Stopped);
-                let Some(config) = config else { return false };
-                self.deliver(&desired, hash, State::Offered);
-                self.offer = Some((hash, config));
-                // opamp-go sends a status only when it changes, so this offer would get no answer.
-                self.asks_full |= self.again && reported_now == Some((hash, Reported::Applied));
-                false
-            }
         }
     }
 
-    /// What it settled on is sent once more, where it has drifted from it and its family says so.
-    pub(super) fn once_more(&mut self, desired: &Desired, situation: &Situation<'_>) -> Decision {
+    /// Returns whether the offer has to wait.
+    fn try_offer(&mut self, desired: &Desired, hash: Digest) -> bool {
+        if let Some(pending) = self.withhold_baseline(desired) {
+            return pending;
+        }
+        if !self.may_offer(desired) || self.offer_must_wait() {
+            return true;
+        }
+        // The budget has counted a starting agent as unhealthy until this report.
+        let unhealthy =
+            self.was_starting() || self.agent.health.as_ref().is_some_and(|h| !h.healthy);
+        if !self.has_just_installed(hash)
+            && !(self.ctx.reserve_quota)(desired, &RecordFacts(&self.agent), unhealthy)
+        {
+            return true;
+        }
+        // An empty config stops the collector, which only an operator may order.
+        let config = (self.ctx.desired_config)(desired)
+            .filter(|c| has_content(c) || desired.reason == Reason::Stopped);
+        let Some(config) = config else { return false };
+        let reported_now = self.agent.status.as_ref().and_then(reported);
+        self.deliver(desired, hash, State::Offered);
+        self.offer = Some((hash, config));
+        // opamp-go sends a status only when it changes, so this offer would get no answer.
+        self.asks_full |= self.is_reoffer && reported_now == Some((hash, Reported::Applied));
+        false
+    }
+
+    /// Offers the applied config again if the agent has drifted from it and its family's policy allows that.
+    pub(super) fn reoffer_if_drifted(
+        &mut self,
+        desired: &Desired,
+        situation: &Situation<'_>,
+    ) -> Decision {
         let seen = Seen {
             identity: drift::identity(situation.duplicate, || reverted(&self.agent)),
             healthy: is_healthy(&self.agent),
@@ -189,14 +200,14 @@ impl Evaluator<'_> {
         let policy = policy.is_some_and(|(family, _)| (self.ctx.re_offers)(family));
         let hash = desired.delivery.filter(|_| policy && situation.offerable);
         let hash = hash.filter(|_| drift::heals(&seen, desired));
-        self.again = hash.is_some();
+        self.is_reoffer = hash.is_some();
         hash.map_or(Decision::Nothing(Why::Settled), Decision::Offer)
     }
 
     /// Whether the agent cannot take an offer in this response.
     pub(super) fn offer_must_wait(&self) -> bool {
         // A new build may lack components that the config needs, which its next message will show.
-        self.restarts_first() || self.is_silent() || self.names_a_new_build() || self.is_starting()
+        self.restarts_first() || self.is_silent() || self.reports_new_build() || self.is_starting()
     }
 
     /// Over HTTP, a response with a restart command can carry nothing else.
@@ -206,13 +217,13 @@ impl Evaluator<'_> {
             && self.report.transport() != Transport::Websocket
     }
 
-    /// Is its component list asked for in this answer, and was it not before? Who does not tell it is offered all the same.
-    fn names_a_new_build(&self) -> bool {
+    /// Whether this response is the first to request the component list. An agent that ignores it still gets its offer.
+    fn reports_new_build(&self) -> bool {
         let hash = |agent: &store::Agent| agent.components.as_ref().map(|list| list.hash.clone());
         self.asks_components() && self.before.and_then(hash) != hash(&self.agent)
     }
 
-    /// Nothing was heard of it for long: what is pushed now it may never read, and it would count as vanished.
+    /// A disconnected agent may never read a pushed offer, and would then count as vanished.
     fn is_silent(&self) -> bool {
         self.report.message.is_none() && self.agent.link() != Link::Connected
     }
@@ -222,7 +233,7 @@ impl Evaluator<'_> {
     }
 }
 
-/// Is what the agent has to be another owner's?
+/// Whether the desired config belongs to another family or role than the agent's owner.
 pub(in crate::partition) fn changes_owner<S: AsRef<str>>(
     owner: Option<(&str, &str)>,
     desired: &Desired<S>,
@@ -232,6 +243,6 @@ pub(in crate::partition) fn changes_owner<S: AsRef<str>>(
 }
 
 /// An empty map, or one of empty bodies, is an order to stop the collector.
-fn says_something(config: &ConfigMap) -> bool {
+fn has_content(config: &ConfigMap) -> bool {
     config.values().any(|file| !file.body.trim().is_empty())
 }

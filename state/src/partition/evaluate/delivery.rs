@@ -1,4 +1,4 @@
-//! An agent's last offer in its record: made, moved by what the agent says or by time, and remembered when it failed.
+//! Records an agent's last offer, and advances its state on reports and timeouts.
 
 use fleet::desired_state::{Desired, Reason};
 use fleet::digest::Digest;
@@ -15,29 +15,27 @@ use crate::inventory::{is_healthy, reported, state, state_name, stored_state, st
 use crate::partition::liveness::receipt_of;
 use crate::partition::merge::{cut, transition};
 
-/// A restart within so long after an order to restart is that order's.
+/// A restart within this time after a restart command is attributed to the command.
 const ORDERED_RESTART_MS: u64 = 120_000;
 
-/// Deliveries that an agent has applied before its last one and that are remembered: a snapshot is seldom older.
+/// How many previously applied hashes a record keeps. A reverted disk snapshot is seldom older.
 pub(super) const EARLIER_MAX: usize = 8;
 
-/// A config that was applied has had its effect by then.
+/// Time for an applied config to take effect.
 const SETTLED_MS: u64 = 60_000;
 
-/// What is said of a config that an agent has left without a word.
-const WENT_BACK: &str = "the agent went back to what it had before, and did not say why";
+const REVERTED_ERROR: &str = "the agent went back to what it had before, and did not say why";
 
-/// Behind what is said of an offer that repeats what the agent had applied.
-const ONCE_MORE: &str = ", once more, since it drifted";
+const REOFFER_SUFFIX: &str = ", once more, since it drifted";
 
 impl Evaluator<'_> {
-    /// Moves the last offer by what the agent said.
-    pub(super) fn judge_delivery(&mut self) {
+    /// Updates the last offer from the merged message.
+    pub(super) fn advance_delivery(&mut self) {
         let Some(mut delivery) = self.agent.delivery.clone() else {
             return;
         };
         if self.merged.restarted && delivery.state() == DeliveryState::Applied {
-            // One that a person ordered says nothing about the config.
+            // A restart that an operator ordered says nothing about the config.
             let ordered = std::mem::take(&mut self.agent.restart_sent_ms);
             let is_ordered = ordered != 0 && self.ctx.now_ms < ordered + ORDERED_RESTART_MS;
             if !is_ordered {
@@ -64,9 +62,9 @@ impl Evaluator<'_> {
         let Some(last) = self.last_offer() else {
             return;
         };
-        // A first message may be of a clone, or of a record from before.
-        let begins_anew = self.report.message.as_deref().is_some_and(is_fresh);
-        if let Some(next) = offer::on_report(&last, hash, status, begins_anew) {
+        // A session's first message may come from a clone, or carry a stale status.
+        let is_first_message = self.report.message.as_deref().is_some_and(is_fresh);
+        if let Some(next) = offer::on_report(&last, hash, status, is_first_message) {
             let error = self
                 .agent
                 .status
@@ -77,10 +75,10 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Writes down when it comes to run something else than what it has applied, and when that is over.
+    /// Adds the start and the end of drift to the agent's history.
     fn note_drift(&mut self, delivery: &store::Delivery, before: Match) {
         let now = self.ctx.now_ms;
-        // What contradicts right after an offer is what it had before, and is over when that has its effect.
+        // A mismatch right after an offer is just the previous config, so its end is not recorded.
         let has_settled = now.saturating_sub(delivery.offered_ms) >= SETTLED_MS;
         let (kind, from, to) = match (before, delivery.effective()) {
             _ if delivery.state() != DeliveryState::Applied => return,
@@ -106,27 +104,31 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Has it said everything, of which the last offer is no part, though its collector is older than that? Who has never had
-    /// a config names none.
+    /// Whether full state shows that the last offer did not arrive: it names another hash, or an empty one, although the
+    /// collector has run since before the offer.
     pub(super) fn proves_not_received(&self) -> bool {
         let Some(delivery) = &self.agent.delivery else {
             return false;
         };
         if awaits_package(delivery) {
             let status = self.agent.package.as_ref();
-            return self.full && status.is_none_or(|status| status.offer != delivery.hash);
+            return self.got_full_state
+                && status.is_none_or(|status| status.offer != delivery.hash);
         }
         let status = self.agent.status.as_ref();
         let names_another = status.is_some_and(|status| status.hash != delivery.hash);
         let started_ms = self.agent.started_ms;
-        self.full && names_another && started_ms != 0 && started_ms < waiting_since_ms(delivery)
+        self.got_full_state
+            && names_another
+            && started_ms != 0
+            && started_ms < waiting_since_ms(delivery)
     }
 
     /// What is known of whether the last offer was received.
     pub(super) fn receipt(&self) -> Receipt {
         if self.proves_not_received() {
             Receipt::Disproved
-        } else if self.full {
+        } else if self.got_full_state {
             Receipt::Unknown
         } else {
             receipt_of(
@@ -137,7 +139,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Moves the offer, remembers a refusal, and writes both down.
+    /// Also records a refusal if the offer failed, a transition and an audit event.
     pub(super) fn set_delivery_state(&mut self, next: State, error: &str) {
         let now = self.ctx.now_ms;
         let Some(delivery) = self.agent.delivery.as_mut() else {
@@ -155,15 +157,15 @@ impl Evaluator<'_> {
         ) {
             delivery.answered_ms = now;
         }
-        // When it failed, not when it was offered: a person who resumes accepts what has failed until then.
+        // The epoch of the failure, not of the offer: resuming a rollout accepts the failures up to then.
         let epoch = self.ctx.snapshot.epoch.0;
         if next == State::NoAnswer {
             delivery.unanswered_epoch = epoch;
         }
-        // An agent that went back before it could say why has failed all the same.
+        // A revert without an error message is a failure too.
         let failed = matches!(next, State::Failed | State::RolledBackByAgent);
         let error = match next {
-            State::RolledBackByAgent if delivery.error.is_empty() => WENT_BACK,
+            State::RolledBackByAgent if delivery.error.is_empty() => REVERTED_ERROR,
             _ => error,
         };
         if failed && !error.is_empty() {
@@ -179,12 +181,12 @@ impl Evaluator<'_> {
                 epoch,
             });
         }
-        let word = state_name(next);
+        let kind = state_name(next);
         self.merged.transitions.push(transition(
             now,
-            word,
+            kind,
             stored_state_name(before),
-            word,
+            kind,
             &format!("{short} {error}"),
         ));
         let detail = if error.is_empty() {
@@ -192,9 +194,9 @@ impl Evaluator<'_> {
         } else {
             format!("{short}: {}", cut(error, 300))
         };
-        self.act(
+        self.audit(
             "agent",
-            &format!("config.{}", word.replace(' ', "-")),
+            &format!("config.{}", kind.replace(' ', "-")),
             detail,
         );
     }
@@ -207,45 +209,7 @@ impl Evaluator<'_> {
         self.set_conflict(None);
         crate::bridge::note_offer(&mut self.agent, self.ctx.snapshot, hash);
         let before = self.agent.delivery.take();
-        let same = before.clone().filter(|b| b.hash == hash.as_bytes());
-        let rollout = rollout_of(&desired.reason);
-        let revision = desired.revision.map_or(0, |r| r.0);
-        let verb = if state == State::Offered {
-            "offer.grant"
-        } else {
-            "offer.adopt"
-        };
-        let detail = format!(
-            "{family}/{role} revision {revision} ({hash}) in rollout {}{}",
-            if rollout.is_empty() { "none" } else { &rollout },
-            if self.again { ONCE_MORE } else { "" }
-        );
-        self.act("partition", verb, detail);
-        let word = if state == State::Offered {
-            "offered"
-        } else {
-            "adopted"
-        };
-        self.merged.transitions.push(transition(
-            self.ctx.now_ms,
-            word,
-            "",
-            word,
-            &format!(
-                "{hash} {family}/{role} r{revision}{}",
-                if self.again { ONCE_MORE } else { "" }
-            ),
-        ));
-        let effective = same
-            .as_ref()
-            .map_or(Match::Unknown, store::Delivery::effective);
-        let earlier = before.as_ref().map_or_else(Vec::new, |b| earlier(b, hash));
-        // Who was given the baseline back was nobody's until now.
-        let owned = before
-            .as_ref()
-            .filter(|b| b.family == family && !is_baseline(b));
-        let owned_since = owned.map_or(self.ctx.snapshot.epoch.0, |b| b.owned_since);
-        // What a person has resolved is done.
+        // A change of owner completes any ownership override.
         if before
             .as_ref()
             .is_none_or(|b| (&b.family, &b.role) != (&family, &role))
@@ -253,67 +217,100 @@ impl Evaluator<'_> {
             self.agent.granted = None;
             self.agent.kept_from.clear();
         }
-        // Before its first offer, an agent may run a config from another server.
-        let foreign = self.agent.status.as_ref().map(|status| status.hash.clone());
-        let foreign = foreign.filter(|foreign| foreign != hash.as_bytes());
-        self.agent.delivery = Some(store::Delivery {
+        let carried = self.carry_over(before.as_ref(), &family, hash);
+        let now_ms = self.ctx.now_ms;
+        let delivery = store::Delivery {
             hash: hash.as_bytes().to_vec(),
             state: stored_state(state).into(),
             family,
             role,
-            revision,
-            rollout,
+            revision: desired.revision.map_or(0, |r| r.0),
+            rollout: rollout_of(&desired.reason),
             epoch: self.ctx.snapshot.epoch.0,
-            unanswered_epoch: 0,
-            owned_since,
-            offered_ms: self.ctx.now_ms,
-            answered_ms: if state == State::Offered {
-                0
-            } else {
-                self.ctx.now_ms
-            },
-            offers: same.as_ref().map_or(0, |b| b.offers) + 1,
+            offered_ms: now_ms,
+            answered_ms: if state == State::Offered { 0 } else { now_ms },
             was_healthy: is_healthy(&self.agent),
-            error: String::new(),
-            effective: effective.into(),
-            converged_ms: same.as_ref().map_or(0, |b| b.converged_ms),
-            previous: match same.as_ref().filter(|_| self.again) {
-                Some(again) => again.previous.clone(),
-                None => before
-                    .as_ref()
-                    .map(|b| b.hash.clone())
-                    .or(foreign)
-                    .unwrap_or_default(),
-            },
-            earlier,
             number: self.agent.number,
-            asking: match self.report.message {
-                Some(_) => vec![],
-                None => self.report.digest.to_vec(),
-            },
+            asking: self.poll_digest(),
             connection: self.report.connection,
-            repeats: 0,
-            repeated_elsewhere: false,
-            restarts: 0,
-            restarted_ms: vec![],
             key,
-            reoffered: self.again || same.is_some_and(|b| b.reoffered),
-            collector_version: String::new(),
-            package: None,
-        });
+            ..carried
+        };
+        self.note_delivery(&delivery, hash);
+        self.agent.delivery = Some(delivery);
         self.add_package(before.as_ref());
     }
 
-    /// Writes down when the delivery was first applied by a healthy agent. What comes later does not unsay it.
+    /// The fields of a new delivery that depend on the previous one.
+    fn carry_over(
+        &self,
+        before: Option<&store::Delivery>,
+        family: &str,
+        hash: Digest,
+    ) -> store::Delivery {
+        let same = before.filter(|b| b.hash == hash.as_bytes());
+        // An agent that was rolled back to the baseline has had no owner since.
+        let owned = before.filter(|b| b.family == family && !is_baseline(b));
+        // Before its first offer, an agent may run a config from another server.
+        let foreign = self.agent.status.as_ref().map(|status| status.hash.clone());
+        let foreign = foreign.filter(|foreign| foreign != hash.as_bytes());
+        let previous = match same.filter(|_| self.is_reoffer) {
+            Some(same) => Some(same.previous.clone()),
+            None => before.map(|b| b.hash.clone()).or(foreign),
+        };
+        let effective = same.map_or(Match::Unknown, store::Delivery::effective);
+        store::Delivery {
+            owned_since: owned.map_or(self.ctx.snapshot.epoch.0, |b| b.owned_since),
+            offers: same.map_or(0, |b| b.offers) + 1,
+            effective: effective.into(),
+            converged_ms: same.map_or(0, |b| b.converged_ms),
+            previous: previous.unwrap_or_default(),
+            earlier: before.map_or_else(Vec::new, |b| earlier(b, hash)),
+            reoffered: self.is_reoffer || same.is_some_and(|b| b.reoffered),
+            ..store::Delivery::default()
+        }
+    }
+
+    /// Adds the audit event and the transition for a new delivery.
+    fn note_delivery(&mut self, delivery: &store::Delivery, hash: Digest) {
+        let (action, kind) = match delivery.state() {
+            DeliveryState::Offered => ("offer.grant", "offered"),
+            _ => ("offer.adopt", "adopted"),
+        };
+        let (family, role, revision) = (&delivery.family, &delivery.role, delivery.revision);
+        let rollout = delivery.rollout.as_str();
+        let detail = format!(
+            "{family}/{role} revision {revision} ({hash}) in rollout {}{}",
+            if rollout.is_empty() { "none" } else { rollout },
+            if self.is_reoffer { REOFFER_SUFFIX } else { "" }
+        );
+        self.audit("partition", action, detail);
+        let detail = format!(
+            "{hash} {family}/{role} r{revision}{}",
+            if self.is_reoffer { REOFFER_SUFFIX } else { "" }
+        );
+        let event = transition(self.ctx.now_ms, kind, "", kind, &detail);
+        self.merged.transitions.push(event);
+    }
+
+    /// Identifies a report without a message, so that its retry gets the same offer. Otherwise empty.
+    pub(super) fn poll_digest(&self) -> Vec<u8> {
+        match self.report.message {
+            Some(_) => vec![],
+            None => self.report.digest.to_vec(),
+        }
+    }
+
+    /// Records when a healthy agent first applied the delivery. Later failures do not clear it.
     pub(super) fn converge(&mut self) {
         let reported_now = self.agent.status.as_ref().and_then(reported);
-        let sound = is_healthy(&self.agent) && !self.agent.duplicate;
+        let healthy = is_healthy(&self.agent) && !self.agent.duplicate;
         let Some(delivery) = &mut self.agent.delivery else {
             return;
         };
-        let names_it = reported_now == Some((digest(&delivery.hash), Reported::Applied));
-        let applied = delivery.state() == DeliveryState::Applied && names_it;
-        if delivery.converged_ms == 0 && sound && applied && delivery.effective() != Match::No {
+        let reports_it = reported_now == Some((digest(&delivery.hash), Reported::Applied));
+        let applied = delivery.state() == DeliveryState::Applied && reports_it;
+        if delivery.converged_ms == 0 && healthy && applied && delivery.effective() != Match::No {
             delivery.converged_ms = self.ctx.now_ms;
         }
     }
@@ -328,16 +325,16 @@ pub(super) fn count_restart(delivery: &mut store::Delivery, now_ms: u64) {
     delivery.restarted_ms.drain(..old);
 }
 
-/// Is it of no revision, and no order to stop?
+/// Revision 0 is either a baseline or a stop.
 fn is_baseline(delivery: &store::Delivery) -> bool {
     delivery.revision == 0 && delivery.hash != stop_delivery().as_bytes()
 }
 
-/// The rollout by which this reason delivers; empty: none.
+/// The rollout that makes the offer; empty if none does.
 fn rollout_of(reason: &Reason) -> String {
     match reason {
         Reason::Wave { rollout } | Reason::RolledBack { rollout } => rollout.clone(),
-        // A rollout has not touched who waits for it.
+        // An agent that waits for its wave has had nothing from the rollout.
         Reason::Waiting { .. }
         | Reason::Unassigned
         | Reason::Stable
@@ -347,7 +344,7 @@ fn rollout_of(reason: &Reason) -> String {
     }
 }
 
-/// What the agent has applied before this hash, newest first.
+/// The hashes that the agent applied before `next`, newest first.
 pub(super) fn earlier(before: &store::Delivery, next: Digest) -> Vec<Vec<u8>> {
     let applied = before.state() == DeliveryState::Applied;
     let last = Some(&before.hash).filter(|_| applied);

@@ -26,8 +26,8 @@ impl Evaluator<'_> {
         };
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
-                let remembered = self.ctx.remembered;
-                remembered.comparison(delivery_hash(&sent), digest, || compare(&sent, reported))
+                let body_cache = self.ctx.body_cache;
+                body_cache.comparison(delivery_hash(&sent), digest, || compare(&sent, reported))
             }
             _ => compare(&sent, reported),
         }

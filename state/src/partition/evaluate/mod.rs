@@ -1,4 +1,4 @@
-//! What one report means: the new record, what to write, what to answer. A function of its arguments.
+//! Evaluates one report: a pure function that returns the entry to commit and the response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,23 +16,23 @@ use proto::store::{self, Act, DeliveryState, Link, Write};
 use proto::uid::Uid;
 
 mod baseline;
+mod conflict;
 mod decide;
 mod delivery;
-mod doubt;
 mod effective;
+mod finish;
 mod package;
 mod restart;
-mod said;
 mod startup;
 
 pub(super) use decide::changes_owner;
-pub use said::history_key;
+pub use finish::history_key;
 
-use super::body::{Redacted, Remembered};
+use super::body::{BodyCache, Redacted};
 use super::merge::{Merged, link_name, merge, transition};
 use super::millis;
-use super::timing::HOLD;
-use super::withdraw::{is_only_for, never_offered};
+use super::timing::FIRST_LEASE_WAIT;
+use super::withdraw::{is_only_for, undo_attempt};
 use crate::control::digest;
 use crate::inventory::{Build, reported};
 use crate::ledger::act;
@@ -40,54 +40,50 @@ use crate::ledger::act;
 /// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig, OffersPackages and AcceptsPackagesStatus.
 pub const SERVER_CAPABILITIES: u64 = 0x1f;
 
-/// Full state is asked for at most so often by one agent's losses.
+/// Minimum time between two full-state requests to one agent.
 pub const FULL_STATE_PAUSE_MS: u64 = 30_000;
 
-/// So many hosts that speak with one uid are offered one of their own. Then a person has to say that it goes on: `muster agents
-/// retry`.
+/// How many hosts that share a uid are offered a new one. After that, an operator must run `muster agents retry`.
 const REASSIGNED_MAX: usize = 100;
 
-/// Before the same address is offered another one.
+/// Minimum time before the same host is offered another uid.
 const REASSIGNED_PAUSE_MS: u64 = 600_000;
 
-/// What is known around the report.
+/// The inputs of an evaluation besides the report and the record.
 pub struct Context<'a> {
-    /// By which everything is decided.
     pub snapshot: &'a Snapshot,
-    /// The agent's place in an open rollout.
+    /// The agent's assignment in an open rollout.
     pub assignment: Option<Assignment<'a>>,
-    /// May offers be authorised now: is the program lease valid?
+    /// Whether the lease on `snapshot` is valid, which offers require.
     pub lease: bool,
-    /// Set while the region is cut off from the control group: the last known program with every rollout paused. An
+    /// Set while the region is cut off from the control group: the last known snapshot with every rollout paused. An
     /// agent that has no config gets its first one from it, without a lease.
     pub isolated: Option<&'a Snapshot>,
-    /// Can what is answered reach the agent? Not when only time has passed.
+    /// Whether a response reaches the agent. False when a timeout caused the evaluation.
     pub replies: bool,
     /// Labels that the token binds to an agent that enrols now.
     pub token_labels: &'a BTreeMap<String, String>,
-    /// Last number and digest heard through presence.
-    pub heard: Option<(u64, MessageDigest)>,
-    /// So many changes were not written, for its write budget was spent: its whole state is asked for now.
+    /// The last sequence number and digest known to presence.
+    pub last_message: Option<(u64, MessageDigest)>,
+    /// Number of changes that the write budget dropped. If set, full state is requested now.
     pub skipped: Option<u64>,
-    /// Full state was asked for so long ago.
+    /// Time since full state was requested, if the request is still open.
     pub full_asked_ms_ago: Option<u64>,
-    /// A loss was seen before, and full state was not asked for.
-    pub has_lost: bool,
-    /// May full state be asked for now, as far as the whole partition goes?
+    /// An earlier message is missing, and full state has not been requested yet.
+    pub has_gap: bool,
+    /// Takes one full-state request from the partition's rate limit, if one is left.
     pub may_ask_full: &'a dyn Fn() -> bool,
-    /// Config map by delivery hash, if it is one of the program's.
+    /// Looks up the config map of a stored delivery.
     pub config: &'a dyn Fn(&store::Delivery) -> Option<ConfigMap>,
-    /// Config map of what is desired.
     pub desired_config: &'a dyn Fn(&Desired) -> Option<ConfigMap>,
-    /// Does this family send once more what an agent has drifted from?
+    /// Whether this family re-offers a config after drift.
     pub re_offers: &'a dyn Fn(&str) -> bool,
-    /// Is there room for this offer? It is taken, if there is. `true`: the agent is sick, and takes up room already.
-    pub has_room: &'a dyn Fn(&Desired, &dyn Facts, bool) -> bool,
-    /// Bodies that are kept already.
-    pub remembered: &'a Remembered,
-    /// Is the component list with this hash kept?
+    /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
+    pub reserve_quota: &'a dyn Fn(&Desired, &dyn Facts, bool) -> bool,
+    pub body_cache: &'a BodyCache,
+    /// Whether the component list with this hash is stored.
     pub knows_components: &'a dyn Fn(&[u8]) -> bool,
-    /// The component list with this hash, if it is kept.
+    /// The stored component list with this hash.
     pub build: &'a dyn Fn(&[u8]) -> Option<Arc<Build>>,
     /// Unanswered offers of this age are closed.
     pub offer_timeout_ms: u64,
@@ -97,41 +93,42 @@ pub struct Context<'a> {
     pub offer_age_max_ms: u64,
     /// Wall clock.
     pub now_ms: u64,
-    /// A uid for an agent that asks for one; in the same slot.
+    /// The uid to assign if the agent needs a new one. It is in the same slot.
     pub new_uid: Uid,
-    /// This report comes from another stream than the one before: two agents with one uid, seen twice.
+    /// Presence has detected two agents that use this uid.
     pub duplicate: bool,
 }
 
-/// What follows from a report.
+/// The result of evaluating a report.
 pub struct Evaluation {
-    /// Stored before anything is answered; none: nothing changed.
+    /// Must be committed before the response is sent. `None` if nothing changed.
     pub entry: Option<store::Entry>,
-    /// Only health, attributes or the effective config changed: it may be skipped, and asked for later.
+    /// Only health, attributes or the effective config changed, so the entry may be dropped and recovered from full
+    /// state.
     pub can_wait: bool,
-    /// To be remembered of its bodies once it is stored.
-    pub learned: Vec<(Digest, Redacted)>,
-    /// The answers, in order.
+    /// Entries to add to the body cache once `entry` is committed.
+    pub cache_entries: Vec<(Digest, Redacted)>,
+    /// In the order of sending.
     pub replies: Vec<ServerToAgent>,
-    /// An offer is among them.
+    /// `replies` contains an offer.
     pub offers: bool,
-    /// Something more is waiting for the agent.
+    /// More work is pending, so the gateway must forward the agent's next message.
     pub pending: bool,
-    /// It was answered with an offer before, which may not be repeated now: the same is to be asked again.
-    pub unsure: bool,
-    /// The agent has said everything: a loss from now on is a new one.
-    pub told_all: bool,
-    /// Full state is asked for in the answer.
+    /// The report was answered with an offer that cannot be repeated yet, so the gateway must send it again.
+    pub must_retry: bool,
+    /// The message carried full state, which closes any earlier gap.
+    pub got_full_state: bool,
+    /// The response requests full state.
     pub asks_full: bool,
-    /// Full state is needed, and it is not this agent's turn to be asked.
+    /// Full state is needed, but a rate limit postpones the request.
     pub asks_full_later: bool,
-    /// The agent gets this uid.
+    /// The uid that the response assigns.
     pub new_uid: Option<Uid>,
-    /// Said goodbye: close when answered.
-    pub goodbye: bool,
+    /// The message had `agent_disconnect`, so the connection is closed after the response.
+    pub disconnect: bool,
     /// Last stated capabilities.
     pub capabilities: u64,
-    /// The program it was decided by.
+    /// The epoch of the snapshot that was used.
     pub epoch: Epoch,
 }
 
@@ -147,17 +144,18 @@ pub fn evaluate(
     let verdict = message.map(|m| verdict(report, m, stored, ctx));
     let mut evaluator = Evaluator::begin(uid, report, stored, tombstone, ctx);
     match message {
-        // After a restore the message that this seems to repeat is one of yesterday.
+        // After a restore the recorded sequence number is stale, so a match does not prove a retry.
         Some(message) if verdict == Some(Verdict::Retry) && evaluator.doubt() != Doubt::Unheard => {
-            // Where it is still asked, this message was no answer to that.
-            evaluator.full = !evaluator.agent.full_asked && evaluator.says_all(message);
-            return evaluator.again(|offer| offer.number == message.sequence_num);
+            // If the request for full state is still open, this message did not answer it.
+            evaluator.got_full_state =
+                !evaluator.agent.full_asked && evaluator.is_full_state(message);
+            return evaluator.replay(|offer| offer.number == message.sequence_num);
         }
-        Some(message) => evaluator.hear(message, verdict.unwrap_or(Verdict::Next)),
-        None if evaluator.was_asked() => return evaluator.again(|_| true),
+        Some(message) => evaluator.apply_message(message, verdict.unwrap_or(Verdict::Next)),
+        None if evaluator.is_retried_poll() => return evaluator.replay(|_| true),
         None => {}
     }
-    evaluator.answer()
+    evaluator.respond()
 }
 
 fn verdict(
@@ -173,10 +171,10 @@ fn verdict(
         .and_then(|s| Some((s.number, s.digest.as_ref().try_into().ok()?)));
     let recorded = stored
         .and_then(|(_, agent)| Some((agent.number, agent.digest.as_slice().try_into().ok()?)));
-    let last = session.or(ctx.heard).or(recorded);
-    // The answer to a message that was handled may have been lost before the gateway's session learned of it. Not all of
-    // them are in the record: it is not written for one that changes nothing.
-    let mut handled = recorded.into_iter().chain(ctx.heard);
+    let last = session.or(ctx.last_message).or(recorded);
+    // The response may have been lost before the gateway updated its session. Check presence as well as the record, which
+    // is not written for a message that changes nothing.
+    let mut handled = recorded.into_iter().chain(ctx.last_message);
     let repeated = handled.find(|one| *one == (message.sequence_num, digest));
     let last = repeated.or(last);
     judge(
@@ -196,14 +194,14 @@ struct Evaluator<'a> {
     ctx: &'a Context<'a>,
     merged: Merged,
     writes: Vec<Write>,
-    acts: Vec<Act>,
-    /// It has said all that there is to say of what it runs.
-    full: bool,
+    events: Vec<Act>,
+    /// The message carries the agent's full state.
+    got_full_state: bool,
     asks_full: bool,
     asks_full_later: bool,
     offer: Option<(Digest, ConfigMap)>,
-    /// The offer goes once more, since the agent has drifted from it.
-    again: bool,
+    /// The offer repeats a config from which the agent has drifted.
+    is_reoffer: bool,
     restart: bool,
     new_uid: Option<Uid>,
 }
@@ -233,19 +231,19 @@ impl<'a> Evaluator<'a> {
             ctx,
             merged: Merged::default(),
             writes: Vec::new(),
-            acts: Vec::new(),
-            full: false,
+            events: Vec::new(),
+            got_full_state: false,
             asks_full: false,
-            asks_full_later: ctx.has_lost,
+            asks_full_later: ctx.has_gap,
             offer: None,
-            again: false,
+            is_reoffer: false,
             restart: false,
             new_uid: None,
         }
     }
 
-    /// Has this asking of a gateway, without a message of the agent's, been answered with the last offer?
-    fn was_asked(&self) -> bool {
+    /// Whether the gateway repeats the poll, a report without a message, that the open offer answered.
+    fn is_retried_poll(&self) -> bool {
         let offer = self.agent.delivery.as_ref();
         offer.is_some_and(|offer| {
             offer.state() == DeliveryState::Offered
@@ -254,11 +252,11 @@ impl<'a> Evaluator<'a> {
         })
     }
 
-    /// The same once more: the same answer, unless what it offered has been withdrawn.
-    fn again(mut self, is_answer: impl Fn(&store::Delivery) -> bool) -> Evaluation {
-        // Also by the leader before: its answer may have been lost with it.
+    /// Gives a retry the same response, unless its offer is no longer valid.
+    fn replay(mut self, is_answer: impl Fn(&store::Delivery) -> bool) -> Evaluation {
+        // The previous leader may have requested it, in a response that was lost.
         self.asks_full = self.agent.full_asked;
-        self.asks_full_later = self.ctx.has_lost && !self.full;
+        self.asks_full_later = self.ctx.has_gap && !self.got_full_state;
         if !self.agent.alias_of.is_empty() {
             self.new_uid = Uid::from_wire(&self.agent.alias_of).ok();
         }
@@ -268,62 +266,55 @@ impl<'a> Evaluator<'a> {
         if offered {
             let wanted =
                 desired.delivery.map(|d| d.as_bytes().to_vec()) == Some(delivery.hash.clone());
-            // What the leader before has granted must not get lost in the first moments of this one, which has no lease yet:
-            // the same is to be asked again. Later the agent's liveness counts more.
-            let waits = self.ctx.led_ms < millis(HOLD);
+            // A new leader has no lease at first. It makes the gateway retry instead of withdrawing its predecessor's
+            // offer, but only briefly, since the agent needs a response.
+            let waits = self.ctx.led_ms < millis(FIRST_LEASE_WAIT);
             if wanted && desired.offerable && self.may_offer(&desired) {
                 self.offer = (self.ctx.desired_config)(&desired)
                     .map(|config| (digest(&delivery.hash), config));
-                // Stored like the first time, so that the group decides between this and a withdrawal that is under way.
+                // Committed like the first offer, so that the log orders it against a concurrent withdrawal.
                 self.agent.delivery = Some(store::Delivery {
                     repeats: delivery.repeats.wrapping_add(1),
                     repeated_elsewhere: !is_only_for(&delivery, self.report.connection),
                     ..delivery
                 });
             } else if !(wanted && desired.offerable && waits) {
-                // Who asks again has not got it.
+                // The retry shows that the offer did not arrive.
                 self.set_delivery_state(State::Withdrawn, "");
-                self.agent.delivery.as_mut().map(never_offered);
+                self.agent.delivery.as_mut().map(undo_attempt);
             }
         }
         let outstanding = self.agent.delivery.as_ref().map(store::Delivery::state);
         let outstanding = offered && outstanding == Some(DeliveryState::Offered);
         let mut evaluation = self.finish();
-        // What else waits was not looked at: its next message has to come here.
+        // Other pending work was not checked, so the next message must be forwarded.
         evaluation.pending |= !evaluation.offers;
-        evaluation.unsure = outstanding && !evaluation.offers;
+        evaluation.must_retry = outstanding && !evaluation.offers;
         evaluation
     }
 
-    fn hear(&mut self, message: &AgentToServer, verdict: Verdict) {
+    fn apply_message(&mut self, message: &AgentToServer, verdict: Verdict) {
         let ctx = self.ctx;
-        let asks_uid =
-            message.flags & proto::opamp::AgentToServerFlags::RequestInstanceUid as u64 != 0;
-        if asks_uid {
-            // Asking again is no reason for a second identity.
-            let asked_before = Uid::from_wire(&self.agent.alias_of);
-            if asked_before.is_err() {
-                self.reassigned(ctx.new_uid);
-            }
-            self.new_uid = Some(asked_before.unwrap_or(ctx.new_uid));
+        if message.flags & proto::opamp::AgentToServerFlags::RequestInstanceUid as u64 != 0 {
+            self.assign_requested_uid();
         }
         if self.agent.duplicate {
             if ctx.duplicate {
-                self.tell_apart();
+                self.reassign_duplicate();
             }
-            // Two agents speak with this uid: what either says is not the other's. `muster agents retry` ends it.
+            // Reports under a duplicate uid cannot be attributed, so they are ignored until `muster agents retry`.
             self.asks_full_later = false;
             self.agent.number = message.sequence_num;
             self.agent.digest = self.report.digest.to_vec();
             return;
         }
-        // A description alone is no answer to a loss: what was lost may have been something else.
-        self.full = self.says_all(message);
+        // A description alone does not close a gap: the missing message may have carried something else.
+        self.got_full_state = self.is_full_state(message);
         let known = !self.agent.attributes.is_empty();
-        let lost = verdict == Verdict::Lost || !known || ctx.has_lost;
+        let lost = verdict == Verdict::Lost || !known || ctx.has_gap;
         let unheard = self.doubt() == Doubt::Unheard;
         self.asks_full_later = false;
-        if self.full {
+        if self.got_full_state {
             self.agent.full_asked = false;
         } else if lost || unheard {
             self.ask_full();
@@ -337,86 +328,91 @@ impl<'a> Evaluator<'a> {
             _ => "http".to_owned(),
         };
         let reported_before = self.reported_hash();
-        self.merged = merge(
-            &mut self.agent,
-            self.uid,
-            message,
-            ctx.remembered,
-            ctx.now_ms,
-        );
+        let agent = &mut self.agent;
+        self.merged = merge(agent, self.uid, message, ctx.body_cache, ctx.now_ms);
         if let Some(skipped) = ctx.skipped {
-            self.asks_full |= !self.full;
-            self.merged.transitions.push(transition(
-                ctx.now_ms,
-                "changes skipped",
-                "",
-                "",
-                &format!("{skipped} changes came faster than they are written down"),
-            ));
+            self.recover_skipped(skipped);
         }
-        if !self.full && !self.asks_full && crate::bridge::needs_refresh(&self.agent, message) {
+        if !self.got_full_state
+            && !self.asks_full
+            && crate::bridge::needs_refresh(&self.agent, message)
+        {
             self.ask_full();
         }
         self.connect();
         if ctx.duplicate && !self.agent.duplicate {
-            self.agent.duplicate = true;
-            self.act(
-                "partition",
-                "agent.duplicate",
-                format!(
-                    "two agents speak with this uid; the later one from {}",
-                    self.report.peer
-                ),
-            );
-            self.merged.transitions.push(transition(
-                ctx.now_ms,
-                "duplicate uid",
-                "",
-                "",
-                &self.report.peer,
-            ));
-            self.tell_apart();
+            self.mark_duplicate();
         }
-        self.judge_record(reported_before);
+        self.check_conflict(reported_before);
         self.track_startup(message);
         self.note_start(message);
-        self.judge_package(message);
-        self.judge_delivery();
+        self.advance_package(message);
+        self.advance_delivery();
     }
 
-    /// Now, or at a later message.
+    /// A repeated request gets the same uid.
+    fn assign_requested_uid(&mut self) {
+        let assigned = Uid::from_wire(&self.agent.alias_of);
+        if assigned.is_err() {
+            self.audit_reassign(self.ctx.new_uid);
+        }
+        self.new_uid = Some(assigned.unwrap_or(self.ctx.new_uid));
+    }
+
+    /// Requests full state to recover the changes that the write budget dropped.
+    fn recover_skipped(&mut self, skipped: u64) {
+        self.asks_full |= !self.got_full_state;
+        let detail = format!("{skipped} changes came faster than they are written down");
+        let event = transition(self.ctx.now_ms, "changes skipped", "", "", &detail);
+        self.merged.transitions.push(event);
+    }
+
+    fn mark_duplicate(&mut self) {
+        let report = self.report;
+        self.agent.duplicate = true;
+        let detail = format!(
+            "two agents speak with this uid; the later one from {}",
+            report.peer
+        );
+        self.audit("partition", "agent.duplicate", detail);
+        let event = transition(self.ctx.now_ms, "duplicate uid", "", "", &report.peer);
+        self.merged.transitions.push(event);
+        self.reassign_duplicate();
+    }
+
+    /// Requests full state now, or postpones the request if a rate limit applies.
     fn ask_full(&mut self) {
         let ctx = self.ctx;
         let asked_ms_ago = ctx.full_asked_ms_ago;
-        let rested = asked_ms_ago.is_none_or(|ago| ago >= FULL_STATE_PAUSE_MS);
-        // Whose next message may be days away is asked now.
+        let pause_over = asked_ms_ago.is_none_or(|ago| ago >= FULL_STATE_PAUSE_MS);
+        // Without heartbeats the next message may be days away, so such an agent skips the partition's rate limit.
         let heartbeats = AgentCapabilities::ReportsHeartbeat as u64;
         let quiet = self.report.transport() == Transport::Websocket
             && self.agent.capabilities & heartbeats == 0;
-        self.asks_full = rested && (quiet || (ctx.may_ask_full)());
+        self.asks_full = pause_over && (quiet || (ctx.may_ask_full)());
         self.asks_full_later = !self.asks_full;
     }
 
-    /// Does this message say what the agent runs, if only by silence? A description may also come alone, since only that
-    /// has changed.
-    fn says_all(&self, message: &AgentToServer) -> bool {
+    /// Whether the message carries full state, so that an absent field means "none". A description is not enough, since
+    /// it is also sent when only it has changed.
+    fn is_full_state(&self, message: &AgentToServer) -> bool {
         let capabilities = match message.capabilities {
             0 => self.agent.capabilities,
             stated => stated,
         };
-        let says = |capability: AgentCapabilities, said: bool| {
-            said || capabilities & capability as u64 == 0
+        let covers = |capability: AgentCapabilities, present: bool| {
+            present || capabilities & capability as u64 == 0
         };
         let asked = self.agent.full_asked && self.ctx.full_asked_ms_ago.is_some();
-        let whole = says(
+        let whole = covers(
             AgentCapabilities::ReportsRemoteConfig,
             message.remote_config_status.is_some(),
-        ) && says(AgentCapabilities::ReportsHealth, message.health.is_some())
-            && says(
+        ) && covers(AgentCapabilities::ReportsHealth, message.health.is_some())
+            && covers(
                 AgentCapabilities::ReportsEffectiveConfig,
                 message.effective_config.is_some(),
             )
-            && says(
+            && covers(
                 AgentCapabilities::ReportsPackageStatuses,
                 message.package_statuses.is_some(),
             );
@@ -428,12 +424,12 @@ impl<'a> Evaluator<'a> {
         reported.map(|(hash, _)| hash)
     }
 
-    /// Who speaks now, beside others with this uid, gets one of its own: a disk may have been cloned many times. Once for each
-    /// host, since a client may never take it, or after a while, since many may stand behind one address.
-    fn tell_apart(&mut self) {
+    /// Offers a new uid to the sender of a duplicate one; a disk may have been cloned many times. Each host gets one
+    /// offer, since a client may ignore it, and another after a pause, since many agents may share an address.
+    fn reassign_duplicate(&mut self) {
         let (host, _) = self.report.peer.rsplit_once(':').unwrap_or_default();
         let agent = &mut self.agent;
-        let is_other = !agent.reassigned_hosts.iter().any(|told| told == host)
+        let is_other = !agent.reassigned_hosts.iter().any(|listed| listed == host)
             || self.ctx.now_ms >= agent.reassigned_ms + REASSIGNED_PAUSE_MS;
         let may_be = agent.reassigned_to.len() < REASSIGNED_MAX;
         if agent.reassigned_to.is_empty() || is_other && may_be {
@@ -443,12 +439,12 @@ impl<'a> Evaluator<'a> {
                 .push(self.ctx.new_uid.as_bytes().to_vec());
             agent.reassigned_ms = self.ctx.now_ms;
             self.new_uid = Some(self.ctx.new_uid);
-            self.reassigned(self.ctx.new_uid);
+            self.audit_reassign(self.ctx.new_uid);
         }
     }
 
-    fn reassigned(&mut self, new_uid: Uid) {
-        self.act(
+    fn audit_reassign(&mut self, new_uid: Uid) {
+        self.audit(
             "partition",
             "agent.reassign",
             format!("is told to go by {new_uid}"),
@@ -457,7 +453,7 @@ impl<'a> Evaluator<'a> {
 
     fn connect(&mut self) {
         let before = self.agent.link();
-        let now = if self.merged.goodbye {
+        let now = if self.merged.disconnect {
             Link::Left
         } else {
             Link::Connected
@@ -476,14 +472,14 @@ impl<'a> Evaluator<'a> {
         self.agent.link_since_ms = self.ctx.now_ms;
     }
 
-    fn answer(mut self) -> Evaluation {
+    fn respond(mut self) -> Evaluation {
         if let Some(last) = self.last_offer()
             && let Some(next) = offer::on_time(&last, self.ctx.offer_timeout_ms, self.receipt())
         {
             self.set_delivery_state(next, "");
         }
         let mut pending = false;
-        if !self.merged.goodbye
+        if !self.merged.disconnect
             && self.new_uid.is_none()
             && self.agent.alias_of.is_empty()
             && !self.agent.attributes.is_empty()
@@ -491,7 +487,7 @@ impl<'a> Evaluator<'a> {
             pending = self.decide();
             pending |= self.restore_config();
         }
-        // It can be asked, and an offer whose time has passed is open still: only all that it has to say can settle that.
+        // The offer has timed out. Only full state can show whether it arrived.
         let is_overdue = |last| offer::is_to_be_asked(&last, self.ctx.offer_timeout_ms);
         let is_asked = self.asks_full || self.asks_full_later;
         if self.ctx.replies && !is_asked && self.last_offer().is_some_and(is_overdue) {
@@ -503,25 +499,25 @@ impl<'a> Evaluator<'a> {
         } else if self.agent.restart_pending
             && self.accepts_restart()
             && self.ctx.replies
-            && !self.merged.goodbye
+            && !self.merged.disconnect
         {
             self.restart = true;
             self.agent.restart_pending = false;
             self.agent.restart_sent_ms = self.ctx.now_ms;
-            self.act("partition", "restart.send", String::new());
+            self.audit("partition", "restart.send", String::new());
         }
-        // It has to be asked what it runs, and is only when it says something: then its gateway must not answer for us.
+        // Full state can only be requested in response to a message, so the gateway must forward the next one.
         pending |= self.report.message.is_none() && self.doubt() == Doubt::Unheard;
         let mut evaluation = self.finish();
         evaluation.pending |= pending;
         evaluation
     }
 
-    /// For the audit chain, about this agent.
-    fn act(&mut self, actor: &str, action: &str, detail: String) {
+    /// Adds an audit event about this agent.
+    fn audit(&mut self, actor: &str, action: &str, detail: String) {
         let object = format!("agent/{}", self.uid);
         let act = act(actor, action, object, detail, self.ctx.now_ms);
-        self.acts.push(act);
+        self.events.push(act);
     }
 }
 

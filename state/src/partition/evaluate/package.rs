@@ -46,7 +46,7 @@ impl Evaluator<'_> {
         (!has_it).then(|| package.clone())
     }
 
-    /// Whether another delivery's package may still be installed. Until then the agent's version says nothing.
+    /// Whether another delivery's package may still be installed. Until then the agent's version is not final.
     pub(super) fn is_installing_another(&self, delivery: Digest) -> bool {
         let Some(last) = self.agent.delivery.as_ref() else {
             return false;
@@ -69,7 +69,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Whether this report completed the package of a delivery, which therefore still has its place in the budget.
+    /// Whether this report completed the package of a delivery, which therefore still holds its quota.
     pub(super) fn has_just_installed(&self, delivery: Digest) -> bool {
         let before = self.before.and_then(|it| it.delivery.as_ref());
         let was_in_flight = before.is_some_and(|it| {
@@ -137,8 +137,8 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Moves the last offer by what the agent said about its package and its version.
-    pub(super) fn judge_package(&mut self, message: &AgentToServer) {
+    /// Updates the last offer from the reported package status and collector version.
+    pub(super) fn advance_package(&mut self, message: &AgentToServer) {
         let delivery = self.agent.delivery.as_ref();
         let Some(delivery) = delivery.filter(|it| it.package.is_some()).cloned() else {
             return;
@@ -162,7 +162,7 @@ impl Evaluator<'_> {
         let missing = self.missing_package(&delivery.family, digest(&delivery.hash));
         if is_done && missing.is_none() && self.knows_collector(&delivery) {
             self.finish_package(&delivery);
-        } else if self.starts(message) && !is_done && delivery.offers < OFFERS_MAX {
+        } else if self.starts_session(message) && !is_done && delivery.offers < OFFERS_MAX {
             // opamp-go restores its last status after a restart, but does not resume the download.
             self.set_delivery_state(State::Withdrawn, "");
         } else if status.is_some() && self.merged.package_progress {
@@ -219,7 +219,7 @@ impl Evaluator<'_> {
     fn note_package(&mut self, action: &str, kind: &str, detail: String) {
         let event = transition(self.ctx.now_ms, kind, "", "", &detail);
         self.merged.transitions.push(event);
-        self.act("partition", action, detail);
+        self.audit("partition", action, detail);
     }
 }
 

@@ -18,7 +18,7 @@ use crate::partition::merge::transition;
 impl Evaluator<'_> {
     /// Records what the first message of a session says about the last config.
     pub(super) fn note_start(&mut self, message: &AgentToServer) {
-        if !self.starts(message) || !self.can_restore() {
+        if !self.starts_session(message) || !self.can_restore() {
             return;
         }
         let now_ms = self.ctx.now_ms;
@@ -35,7 +35,7 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Sends the last config again if the agent needs it. True: that is due, but cannot be done yet.
+    /// Sends the last config again if the agent needs it. Returns whether that is due but has to wait.
     pub(super) fn restore_config(&mut self) -> bool {
         let Some(last) = self
             .agent
@@ -54,7 +54,7 @@ impl Evaluator<'_> {
         if refused || !is_lost && !self.is_interrupted(last) {
             return false;
         }
-        let mut last = last.clone();
+        let last = last.clone();
         let hash = digest(&last.hash);
         let config = match hash == stop_delivery() {
             true => self.agent.stopped.then(ConfigMap::new),
@@ -66,7 +66,14 @@ impl Evaluator<'_> {
         if !self.ctx.lease || !self.ctx.replies || self.offer_must_wait() {
             return true;
         }
-        let now_ms = self.ctx.now_ms;
+        self.repeat_delivery(last, is_lost);
+        self.offer = Some((hash, config));
+        false
+    }
+
+    /// Records a new offer of the last delivery.
+    fn repeat_delivery(&mut self, mut last: store::Delivery, is_lost: bool) {
+        let (hash, now_ms) = (digest(&last.hash), self.ctx.now_ms);
         if is_lost {
             // Each new offer resets the timeout, so a config that kills its pod must show as a restart loop.
             count_restart(&mut last, now_ms);
@@ -89,7 +96,7 @@ impl Evaluator<'_> {
         } else {
             &last.rollout
         };
-        self.act("partition", "offer.grant", format!("{family}/{role} revision {revision} ({hash}) in rollout {rollout}, again after a restart"));
+        self.audit("partition", "offer.grant", format!("{family}/{role} revision {revision} ({hash}) in rollout {rollout}, again after a restart"));
         self.merged.transitions.push(transition(
             now_ms,
             "offered",
@@ -105,18 +112,13 @@ impl Evaluator<'_> {
             offers: 1,
             effective: Match::Unknown.into(),
             number: self.agent.number,
-            asking: match self.report.message {
-                Some(_) => vec![],
-                None => self.report.digest.to_vec(),
-            },
+            asking: self.poll_digest(),
             connection: self.report.connection,
             repeats: 0,
             repeated_elsewhere: false,
             ..last.clone()
         });
         self.add_package(Some(&last));
-        self.offer = Some((hash, config));
-        false
     }
 
     fn is_lost(&self, delivery: &store::Delivery) -> bool {
@@ -136,7 +138,7 @@ impl Evaluator<'_> {
             DeliveryState::Offered | DeliveryState::NoAnswer => {
                 let message = self.report.message.as_ref();
                 let has_restarted =
-                    self.was_starting() || message.is_some_and(|it| self.starts(it));
+                    self.was_starting() || message.is_some_and(|it| self.starts_session(it));
                 has_restarted && self.may_repeat(delivery)
             }
             _ => false,
@@ -170,11 +172,11 @@ impl Evaluator<'_> {
     }
 
     /// Clients count from 0 or from 1. Number 1 after number 0 continues a session.
-    pub(super) fn starts(&self, message: &AgentToServer) -> bool {
-        // The record alone does not tell: it is not written for a message that changes nothing.
+    pub(super) fn starts_session(&self, message: &AgentToServer) -> bool {
+        // The record is not enough: it is not written for a message that changes nothing.
         let last = [
             self.report.session.as_ref().map(|session| session.number),
-            self.ctx.heard.map(|(number, _)| number),
+            self.ctx.last_message.map(|(number, _)| number),
             self.before.map(|before| before.number),
         ];
         is_fresh(message) && (message.sequence_num == 0 || !last.contains(&Some(0)))

@@ -20,7 +20,7 @@ impl Evaluator<'_> {
         let now_ms = self.ctx.now_ms;
         if reports_on_collector(message) {
             self.agent.starting_since_ms = 0;
-        } else if can_wait && message.health.is_some() && self.starts(message) {
+        } else if can_wait && message.health.is_some() && self.starts_session(message) {
             self.agent.starting_since_ms = now_ms;
         } else if now_ms.abs_diff(self.agent.starting_since_ms) >= STARTUP_TIMEOUT_MS {
             self.agent.starting_since_ms = 0;

@@ -1,4 +1,4 @@
-//! One agent's reports, one after the other: when it converges, and what follows when it drifts.
+//! Evaluates sequences of reports from one agent.
 
 mod isolation;
 mod losses;
@@ -65,26 +65,26 @@ struct World {
     re_offers: bool,
     lease: bool,
     isolated: bool,
-    has_room: bool,
+    has_quota: bool,
     led_ms: u64,
     now_ms: u64,
     number: u64,
     incarnation: u16,
-    /// Of the program since.
+    /// Added to the snapshot's epoch.
     changes: u64,
-    /// By the answer before.
+    /// By the previous response.
     full_asked: bool,
-    /// If it was asked.
+    /// Used only if `full_asked`.
     asked_ms_ago: u64,
-    has_lost: bool,
+    has_gap: bool,
     may_ask_full: bool,
     stored: Option<(u64, store::Agent)>,
-    remembered: Remembered,
-    /// Of the config.
+    body_cache: BodyCache,
+    /// The components that the config uses.
     needs: Arc<Used>,
-    /// The component list that is kept.
+    /// The stored component list.
     build: Option<Arc<Build>>,
-    /// Are lists that agents name kept?
+    /// Whether the lists that agents name are stored.
     knows_components: bool,
 }
 
@@ -95,17 +95,17 @@ impl World {
             re_offers,
             ..World::new()
         };
-        assert!(world.registers().offers);
+        assert!(world.register().offers);
         world
     }
 
-    /// Nobody has spoken yet.
+    /// The agent has not registered yet.
     fn new() -> Self {
         World {
             re_offers: false,
             lease: true,
             isolated: false,
-            has_room: true,
+            has_quota: true,
             led_ms: u64::MAX,
             now_ms: 1000,
             number: 0,
@@ -113,43 +113,43 @@ impl World {
             changes: 0,
             full_asked: false,
             asked_ms_ago: 60_000,
-            has_lost: false,
+            has_gap: false,
             may_ask_full: true,
             stored: None,
-            remembered: Remembered::default(),
+            body_cache: BodyCache::default(),
             needs: Arc::default(),
             build: None,
             knows_components: true,
         }
     }
 
-    fn registers(&mut self) -> Evaluation {
-        self.says(full())
+    fn register(&mut self) -> Evaluation {
+        self.send(full())
     }
 
-    fn says(&mut self, message: AgentToServer) -> Evaluation {
+    fn send(&mut self, message: AgentToServer) -> Evaluation {
         self.number += 1;
         let report = Report {
             message: Some(Box::new(AgentToServer {
                 sequence_num: self.number,
                 ..message
             })),
-            digest: said(self.number).1.to_vec().into(),
+            digest: message_id(self.number).1.to_vec().into(),
             ..Report::default()
         };
-        self.hears(&report)
+        self.handle(&report)
     }
 
-    /// Its gateway asks for it: what there is for the agent, which has said nothing.
-    fn is_asked(&mut self, asking: u8) -> Evaluation {
+    /// A gateway's poll: a report without a message.
+    fn poll(&mut self, id: u8) -> Evaluation {
         let report = Report {
-            digest: vec![asking; 16].into(),
+            digest: vec![id; 16].into(),
             ..Report::default()
         };
-        self.hears(&report)
+        self.handle(&report)
     }
 
-    fn hears(&mut self, report: &Report) -> Evaluation {
+    fn handle(&mut self, report: &Report) -> Evaluation {
         self.now_ms += 1000;
         let number = self.number;
         let uid = Uid::from_wire(&[7; 16]).unwrap();
@@ -162,16 +162,16 @@ impl World {
             isolated: self.isolated.then_some(&snapshot),
             replies: true,
             token_labels: &BTreeMap::new(),
-            heard: number.checked_sub(1).map(said).filter(|_| number > 1),
+            last_message: number.checked_sub(1).map(message_id).filter(|_| number > 1),
             skipped: None,
             full_asked_ms_ago: self.full_asked.then_some(self.asked_ms_ago),
-            has_lost: self.has_lost,
+            has_gap: self.has_gap,
             may_ask_full: &|| self.may_ask_full,
             config: &|_| Some(config()),
             desired_config: &|_| Some(config()),
             re_offers: &|family| family == "web" && self.re_offers,
-            has_room: &|_, _, _| self.has_room,
-            remembered: &self.remembered,
+            reserve_quota: &|_, _, _| self.has_quota,
+            body_cache: &self.body_cache,
             knows_components: &|_| self.knows_components,
             build: &|hash| self.build.clone().filter(|build| build.hash() == hash),
             offer_timeout_ms: OFFER_TIMEOUT_MS,
@@ -184,7 +184,7 @@ impl World {
         let stored = self.stored.as_ref().map(|(v, agent)| (*v, agent));
         let evaluation = evaluate(uid, report, stored, None, &ctx);
         self.full_asked = evaluation.asks_full;
-        self.has_lost = evaluation.asks_full_later;
+        self.has_gap = evaluation.asks_full_later;
         let mut writes = evaluation.entry.iter().flat_map(|entry| &entry.writes);
         let record = writes.rfind(|write| write.table == u32::from(table::AGENT));
         if let Some(record) = record {
@@ -201,11 +201,11 @@ impl World {
 }
 
 /// Number and digest of an agent's message.
-fn said(number: u64) -> (u64, [u8; 16]) {
+fn message_id(number: u64) -> (u64, [u8; 16]) {
     (number, [u8::try_from(number).unwrap(); 16])
 }
 
-/// Everything there is to say, but for a status.
+/// A description and capabilities, without any status.
 fn full() -> AgentToServer {
     let name = opamp::KeyValue {
         key: "service.name".into(),
@@ -281,8 +281,8 @@ fn runs(body: &str) -> AgentToServer {
     }
 }
 
-/// The list of a build that has these processors, or its hash alone.
-fn names(processors: &[&str], whole: bool) -> AgentToServer {
+/// Reports a build with these processors: the whole list, or only its hash.
+fn component_report(processors: &[&str], whole: bool) -> AgentToServer {
     let full = full();
     let details = |name: &&str| ((*name).to_owned(), opamp::ComponentDetails::default());
     let list = opamp::ComponentDetails {
@@ -313,42 +313,44 @@ fn redacting() -> World {
 }
 
 #[test]
-fn who_tells_that_it_lacks_a_component_is_not_offered_what_needs_it() {
+fn an_agent_that_lacks_a_component_is_not_offered_a_config_that_needs_it() {
     for (processors, offers) in [(&["batch"][..], false), (&["batch", "redaction"], true)] {
-        let told = redacting().says(names(processors, true));
-        assert_eq!(told.offers, offers, "{processors:?}");
+        let evaluation = redacting().send(component_report(processors, true));
+        assert_eq!(evaluation.offers, offers, "{processors:?}");
     }
-    // Whose list nobody knows is unknown, as is who reports none.
-    assert!(redacting().says(names(&["batch"], false)).offers);
-    assert!(redacting().registers().offers);
+    // An unknown or absent component list does not block the offer.
+    assert!(redacting().send(component_report(&["batch"], false)).offers);
+    assert!(redacting().register().offers);
 }
 
 #[test]
-fn the_first_of_a_build_is_offered_something_once_it_has_told_its_components_or_has_not_when_asked()
-{
+fn the_first_agent_of_a_build_is_asked_for_its_components_once_before_an_offer() {
     let first = || {
         let mut world = World {
             knows_components: false,
             ..redacting()
         };
-        let named = world.says(names(&["batch"], false));
+        let named = world.send(component_report(&["batch"], false));
         assert!(!named.offers && named.pending);
         world
     };
-    assert!(!first().says(names(&["batch"], true)).offers, "it lacks it");
     assert!(
-        first().says(names(&["batch"], false)).offers,
+        !first().send(component_report(&["batch"], true)).offers,
+        "it lacks it"
+    );
+    assert!(
+        first().send(component_report(&["batch"], false)).offers,
         "it only names it again"
     );
-    assert!(first().says(AgentToServer::default()).offers);
+    assert!(first().send(AgentToServer::default()).offers);
     let mut able = redacting();
     able.knows_components = false;
-    assert!(!able.says(names(&["redaction"], false)).offers);
-    assert!(able.says(names(&["redaction"], true)).offers);
+    assert!(!able.send(component_report(&["redaction"], false)).offers);
+    assert!(able.send(component_report(&["redaction"], true)).offers);
 }
 
 #[test]
-fn who_names_a_list_that_another_agent_has_told_is_held_to_it() {
+fn a_component_list_from_another_agent_applies_to_the_same_build() {
     let index = crate::inventory::Index::default();
     let mut mirror = index.mirror();
     let agent = store::Agent {
@@ -372,8 +374,8 @@ fn who_names_a_list_that_another_agent_has_told_is_held_to_it() {
         build: Some(build.clone()),
         ..redacting()
     };
-    assert!(!world().says(names(&["batch"], false)).offers);
-    assert!(world().says(names(&["redaction"], false)).offers);
+    assert!(!world().send(component_report(&["batch"], false)).offers);
+    assert!(world().send(component_report(&["redaction"], false)).offers);
 }
 
 fn acts(evaluation: &Evaluation) -> Vec<&Act> {
@@ -384,21 +386,21 @@ fn acts(evaluation: &Evaluation) -> Vec<&Act> {
 #[test]
 fn an_agent_converges_once_it_is_healthy_with_what_it_applied() {
     let mut world = World::offered(false);
-    world.says(healthy(false));
-    world.says(applied());
+    world.send(healthy(false));
+    world.send(applied());
     assert_eq!(world.delivery().converged_ms, 0);
-    world.says(healthy(true));
+    world.send(healthy(true));
     assert_eq!(world.delivery().converged_ms, world.now_ms);
 }
 
 #[test]
 fn a_config_that_contradicts_what_was_sent_has_not_converged() {
     let mut world = World::offered(false);
-    world.says(healthy(true));
-    world.says(runs(EDITED));
-    world.says(applied());
+    world.send(healthy(true));
+    world.send(runs(EDITED));
+    world.send(applied());
     assert_eq!(world.delivery().converged_ms, 0);
-    world.says(runs(DELIVERED));
+    world.send(runs(DELIVERED));
     assert_eq!(world.delivery().converged_ms, world.now_ms);
 }
 
@@ -416,7 +418,7 @@ fn reports_that_differ_only_in_a_host_name_are_compared_apart_if_the_config_has_
                 value: Some(any_value::Value::StringValue(host.into())),
             }),
         });
-        world.says(AgentToServer {
+        world.send(AgentToServer {
             agent_description: Some(description),
             ..runs(&DELIVERED.replace("exporters", host))
         });
@@ -425,20 +427,20 @@ fn reports_that_differ_only_in_a_host_name_are_compared_apart_if_the_config_has_
 }
 
 #[test]
-fn what_comes_later_does_not_unsay_when_it_converged() {
+fn later_reports_do_not_change_the_convergence_time() {
     let mut world = World::offered(false);
-    world.says(healthy(true));
-    world.says(applied());
+    world.send(healthy(true));
+    world.send(applied());
     let first = world.now_ms;
-    world.says(healthy(false));
-    world.says(runs(EDITED));
-    world.says(healthy(true));
+    world.send(healthy(false));
+    world.send(runs(EDITED));
+    world.send(healthy(true));
     assert_eq!(world.delivery().converged_ms, first);
 }
 
 #[test]
-fn who_was_given_the_baseline_back_comes_to_its_family_anew() {
-    for (revision, anew) in [(1, false), (0, true)] {
+fn an_agent_rolled_back_to_the_baseline_joins_its_family_again() {
+    for (revision, rejoins) in [(1, false), (0, true)] {
         let mut world = World::offered(false);
         let first = world.delivery().owned_since;
         let (_, agent) = world.stored.as_mut().unwrap();
@@ -447,71 +449,71 @@ fn who_was_given_the_baseline_back_comes_to_its_family_anew() {
         delivery.revision = revision;
         delivery.set_state(DeliveryState::Applied);
         world.changes += 1;
-        assert!(world.registers().offers);
-        assert_eq!(world.delivery().owned_since > first, anew);
+        assert!(world.register().offers);
+        assert_eq!(world.delivery().owned_since > first, rejoins);
     }
 }
 
 #[test]
 fn converging_is_not_written_by_itself() {
     let mut world = World::offered(false);
-    world.says(healthy(true));
-    world.says(applied());
-    // As a record that was written before it was noted.
+    world.send(healthy(true));
+    world.send(applied());
+    // Like a record from a version without `converged_ms`.
     let (_, agent) = world.stored.as_mut().unwrap();
     agent.delivery.as_mut().unwrap().converged_ms = 0;
-    assert!(world.says(AgentToServer::default()).entry.is_none());
+    assert!(world.send(AgentToServer::default()).entry.is_none());
 }
 
 #[test]
 fn drift_is_only_reported_where_the_family_does_not_re_offer() {
     let mut world = World::offered(false);
-    world.says(healthy(true));
-    world.says(applied());
-    assert!(!world.says(runs(EDITED)).offers);
+    world.send(healthy(true));
+    world.send(applied());
+    assert!(!world.send(runs(EDITED)).offers);
     assert_eq!(world.delivery().state(), DeliveryState::Applied);
 }
 
 #[test]
-fn what_an_agent_drifted_from_is_offered_once_more_and_never_again() {
+fn a_config_is_re_offered_only_once_after_drift() {
     let mut world = World::offered(true);
-    world.says(healthy(true));
-    world.says(applied());
+    world.send(healthy(true));
+    world.send(applied());
     let converged = world.delivery().converged_ms;
-    let again = world.says(runs(EDITED));
+    let again = world.send(runs(EDITED));
     assert!(again.offers);
-    let said: Vec<_> = acts(&again).iter().map(|act| act.detail.clone()).collect();
+    let details: Vec<_> = acts(&again).iter().map(|act| act.detail.clone()).collect();
     assert!(
-        said[0].ends_with(", once more, since it drifted"),
-        "{said:?}"
+        details[0].ends_with(", once more, since it drifted"),
+        "{details:?}"
     );
     let delivery = world.delivery();
     assert_eq!(delivery.state(), DeliveryState::Offered);
     assert!(delivery.reoffered);
     assert_eq!(delivery.offers, 2);
     assert_eq!(delivery.converged_ms, converged);
-    // It applies it, and somebody edits it again.
-    world.says(applied());
+    // The agent applies it, and then drifts again.
+    world.send(applied());
     assert_eq!(world.delivery().state(), DeliveryState::Applied);
-    assert!(!world.says(runs(DELIVERED)).offers);
-    assert!(!world.says(runs(EDITED)).offers);
-    assert!(!world.says(applied()).offers);
+    assert!(!world.send(runs(DELIVERED)).offers);
+    assert!(!world.send(runs(EDITED)).offers);
+    assert!(!world.send(applied()).offers);
 }
 
 #[test]
-fn an_agent_that_answers_applied_and_runs_something_else_is_not_asked_for_ever() {
+fn an_agent_that_reports_applied_and_still_drifts_is_not_re_offered_forever() {
     let mut world = World::offered(true);
-    world.says(healthy(true));
-    world.says(applied());
-    assert!(world.says(runs(EDITED)).offers);
+    world.send(healthy(true));
+    world.send(applied());
+    assert!(world.send(runs(EDITED)).offers);
     for _ in 0..3 {
-        assert!(!world.says(applied()).offers);
-        assert!(!world.says(runs(EDITED)).offers);
+        assert!(!world.send(applied()).offers);
+        assert!(!world.send(runs(EDITED)).offers);
     }
 }
 
 #[test]
-fn what_an_agent_had_applied_before_is_remembered_newest_first_and_not_without_end() {
+fn earlier_hashes_are_kept_newest_first_and_bounded() {
     let hash = |n: u8| Digest::of("test", &[&[n]]);
     let bytes = |n: u8| hash(n).as_bytes().to_vec();
     let mut last = store::Delivery {
@@ -523,7 +525,7 @@ fn what_an_agent_had_applied_before_is_remembered_newest_first_and_not_without_e
         let earlier = earlier(&last, hash(n));
         last = store::Delivery {
             hash: bytes(n),
-            // What it never ran cannot come back.
+            // A config that never ran is not kept.
             state: match n {
                 9 => DeliveryState::Failed,
                 _ => DeliveryState::Applied,
@@ -535,24 +537,24 @@ fn what_an_agent_had_applied_before_is_remembered_newest_first_and_not_without_e
     }
     let newest: Vec<_> = [10, 8, 7, 6, 5, 4, 3, 2].map(bytes).to_vec();
     assert_eq!(last.earlier, newest);
-    // Back to one of them: it is the last again, and no earlier one.
+    // An earlier hash that is offered again leaves the list.
     assert_eq!(earlier(&last, hash(7)).len(), EARLIER_MAX);
     assert!(!earlier(&last, hash(7)).contains(&bytes(7)));
 }
 
 #[test]
-fn an_agent_that_was_put_back_is_offered_the_last_once_more_where_its_family_says_so() {
+fn an_agent_reverted_to_an_earlier_config_is_re_offered_if_its_family_allows_it() {
     for re_offers in [false, true] {
         let mut world = World::offered(re_offers);
-        world.says(healthy(true));
-        world.says(applied());
+        world.send(healthy(true));
+        world.send(applied());
         let old = Digest::of("test", &[b"an older config"]);
         let (_, agent) = world.stored.as_mut().unwrap();
         agent.delivery.as_mut().unwrap().earlier = vec![old.as_bytes().to_vec()];
         let mut put_back = applied();
         let status = put_back.remote_config_status.as_mut().unwrap();
         status.last_remote_config_hash = old.as_bytes().to_vec();
-        assert_eq!(world.says(put_back).offers, re_offers);
+        assert_eq!(world.send(put_back).offers, re_offers);
         assert_eq!(world.delivery().reoffered, re_offers);
     }
 }
@@ -560,62 +562,62 @@ fn an_agent_that_was_put_back_is_offered_the_last_once_more_where_its_family_say
 #[test]
 fn without_a_lease_the_second_offer_waits() {
     let mut world = World::offered(true);
-    world.says(healthy(true));
-    world.says(applied());
+    world.send(healthy(true));
+    world.send(applied());
     world.lease = false;
-    let waits = world.says(runs(EDITED));
+    let waits = world.send(runs(EDITED));
     assert!(!waits.offers && waits.pending);
     assert!(!world.delivery().reoffered);
     world.lease = true;
-    assert!(world.says(AgentToServer::default()).offers);
+    assert!(world.send(AgentToServer::default()).offers);
 }
 
 #[test]
-fn without_room_in_its_domain_the_second_offer_waits() {
+fn without_quota_the_second_offer_waits() {
     let mut world = World::offered(true);
-    world.says(healthy(true));
-    world.says(applied());
-    world.has_room = false;
-    let waits = world.says(runs(EDITED));
+    world.send(healthy(true));
+    world.send(applied());
+    world.has_quota = false;
+    let waits = world.send(runs(EDITED));
     assert!(!waits.offers && waits.pending);
     assert!(!world.delivery().reoffered);
-    world.has_room = true;
-    assert!(world.says(AgentToServer::default()).offers);
+    world.has_quota = true;
+    assert!(world.send(AgentToServer::default()).offers);
 }
 
 #[test]
 fn a_config_that_failed_the_second_time_is_not_offered_a_third() {
     let mut world = World::offered(true);
-    world.says(healthy(true));
-    world.says(applied());
-    assert!(world.says(runs(EDITED)).offers);
+    world.send(healthy(true));
+    world.send(applied());
+    assert!(world.send(runs(EDITED)).offers);
     let hash = delivery_hash(&config());
     let failed = reports(hash.as_bytes(), RemoteConfigStatuses::Failed);
-    assert!(!world.says(failed).offers);
+    assert!(!world.send(failed).offers);
     assert_eq!(world.delivery().state(), DeliveryState::Failed);
-    assert!(!world.says(runs(EDITED)).offers);
+    assert!(!world.send(runs(EDITED)).offers);
 }
 
 #[test]
-fn an_agent_that_went_back_before_it_could_say_why_is_not_offered_it_again() {
+fn a_config_that_the_agent_reverted_without_an_error_is_refused() {
     let mut world = World::offered(false);
     let offered = world.delivery().hash;
-    world.says(reports(&offered, RemoteConfigStatuses::Applying));
-    world.says(reports(&[7; 32], RemoteConfigStatuses::Applied));
+    world.send(reports(&offered, RemoteConfigStatuses::Applying));
+    world.send(reports(&[7; 32], RemoteConfigStatuses::Applied));
     assert_eq!(world.delivery().state(), DeliveryState::RolledBackByAgent);
     assert!(world.delivery().error.contains("went back"));
     let (_, agent) = world.stored.as_ref().unwrap();
     assert_eq!(agent.refused.len(), 1);
     assert_eq!(agent.refused[0].hash, offered);
-    assert!(!world.says(AgentToServer::default()).offers);
+    assert!(!world.send(AgentToServer::default()).offers);
 }
 
 #[test]
-fn a_refusal_is_of_the_program_in_force_when_it_failed_not_of_the_one_that_offered_it() {
+fn a_refusal_has_the_epoch_of_the_failure_not_of_the_offer() {
     let mut world = World::offered(false);
     let offered = world.delivery();
     world.changes += 1;
-    world.says(reports(&offered.hash, RemoteConfigStatuses::Failed));
+    world.send(reports(&offered.hash, RemoteConfigStatuses::Failed));
     let (_, agent) = world.stored.as_ref().unwrap();
     assert_eq!(agent.refused[0].epoch, offered.epoch + 1);
 }
@@ -623,13 +625,13 @@ fn a_refusal_is_of_the_program_in_force_when_it_failed_not_of_the_one_that_offer
 #[test]
 fn the_newest_three_restarts_of_a_collector_are_remembered_with_their_times() {
     let mut world = World::offered(false);
-    world.says(applied());
+    world.send(applied());
     let mut seen = vec![];
     for start in 2..=6 {
         let mut health = healthy(true);
         let collector = health.health.as_mut().unwrap();
         collector.start_time_unix_nano = start * 1_000_000_000;
-        world.says(health);
+        world.send(health);
         seen.push(world.now_ms);
     }
     let (_, agent) = world.stored.as_ref().unwrap();
@@ -638,13 +640,13 @@ fn the_newest_three_restarts_of_a_collector_are_remembered_with_their_times() {
 }
 
 #[test]
-fn an_offer_without_an_answer_has_failed_by_the_program_in_force_when_its_time_ran_out() {
+fn an_unanswered_offer_records_the_epoch_of_its_timeout() {
     let mut world = World::offered(false);
     let offered = world.delivery();
     assert_eq!(offered.unanswered_epoch, 0);
     world.changes += 1;
     world.now_ms += open_for_ms(OFFER_TIMEOUT_MS);
-    world.says(AgentToServer::default());
+    world.send(AgentToServer::default());
     let late = world.delivery();
     assert_eq!(late.state(), DeliveryState::NoAnswer);
     assert_eq!(
@@ -654,7 +656,7 @@ fn an_offer_without_an_answer_has_failed_by_the_program_in_force_when_its_time_r
 }
 
 #[test]
-fn an_offer_of_a_leader_whose_clock_went_otherwise_has_its_time() {
+fn an_offer_gets_its_full_timeout_despite_clock_skew_between_leaders() {
     const HOUR: u64 = 3_600_000;
     let state = |led_ms, now_ms| {
         let mut world = World::offered(false);
@@ -662,10 +664,10 @@ fn an_offer_of_a_leader_whose_clock_went_otherwise_has_its_time() {
         let (_, agent) = world.stored.as_mut().unwrap();
         agent.delivery.as_mut().unwrap().offered_ms = world.now_ms;
         (world.led_ms, world.now_ms) = (led_ms, world.now_ms + now_ms - 5 * HOUR);
-        world.says(AgentToServer::default());
+        world.send(AgentToServer::default());
         world.delivery().state()
     };
-    // The next one's clock goes an hour before that, or an hour behind.
+    // The next leader's clock is an hour behind or an hour ahead.
     for now_ms in [4 * HOUR, 6 * HOUR] {
         let open_ms = open_for_ms(OFFER_TIMEOUT_MS);
         assert_eq!(state(open_ms - 1, now_ms), DeliveryState::Offered);
@@ -674,12 +676,12 @@ fn an_offer_of_a_leader_whose_clock_went_otherwise_has_its_time() {
 }
 
 #[test]
-fn a_clone_that_tells_of_an_older_config_while_the_original_applies_the_new_one_refuses_nothing() {
+fn an_older_config_reported_by_a_clone_causes_no_refusal() {
     let mut world = World::offered(false);
     let offered = world.delivery().hash;
-    world.says(reports(&offered, RemoteConfigStatuses::Applying));
+    world.send(reports(&offered, RemoteConfigStatuses::Applying));
     world.number = 0;
-    world.says(AgentToServer {
+    world.send(AgentToServer {
         remote_config_status: reports(&[7; 32], RemoteConfigStatuses::Applied).remote_config_status,
         ..full()
     });
@@ -689,33 +691,33 @@ fn a_clone_that_tells_of_an_older_config_while_the_original_applies_the_new_one_
 }
 
 #[test]
-fn what_a_gateway_asks_again_since_no_answer_came_is_answered_with_the_same_offer() {
+fn a_retried_poll_gets_the_same_offer() {
     let mut world = World::new();
     world.lease = false;
-    assert!(!world.registers().offers);
+    assert!(!world.register().offers);
     world.lease = true;
-    assert!(world.is_asked(5).offers);
+    assert!(world.poll(5).offers);
     let offer = world.delivery();
-    assert!(world.is_asked(5).offers, "the answer may have been lost");
+    assert!(world.poll(5).offers, "the answer may have been lost");
     let repeated = store::Delivery {
         repeats: 1,
         ..offer
     };
     assert_eq!(world.delivery(), repeated, "it is not another one");
-    assert!(!world.is_asked(6).offers, "that one was answered");
-    // A new leader without a lease cannot repeat it, and does not say that there is nothing.
+    assert!(!world.poll(6).offers, "that one was answered");
+    // A new leader without a lease cannot repeat the offer, so it makes the gateway retry.
     (world.lease, world.led_ms) = (false, 1_000);
-    let unsure = world.is_asked(5);
-    assert!(unsure.unsure && unsure.pending && !unsure.offers);
+    let must_retry = world.poll(5);
+    assert!(must_retry.must_retry && must_retry.pending && !must_retry.offers);
     world.lease = true;
-    assert!(world.is_asked(5).offers);
+    assert!(world.poll(5).offers);
 }
 
 #[test]
-fn an_offer_is_stored_when_it_is_repeated_and_taken_back_only_by_the_one_connection_that_had_it() {
+fn a_repeated_offer_is_stored_and_can_be_withdrawn_only_if_one_connection_had_it() {
     let mut world = World::new();
     world.lease = false;
-    world.registers();
+    world.register();
     world.lease = true;
     let mut may_take_back_after = |connection| {
         let report = Report {
@@ -723,7 +725,7 @@ fn an_offer_is_stored_when_it_is_repeated_and_taken_back_only_by_the_one_connect
             connection,
             ..Report::default()
         };
-        let evaluation = world.hears(&report);
+        let evaluation = world.handle(&report);
         assert!(evaluation.offers && evaluation.entry.is_some());
         [1, 2].map(|by| {
             let (_, mut agent) = world.stored.clone().unwrap();
@@ -736,7 +738,7 @@ fn an_offer_is_stored_when_it_is_repeated_and_taken_back_only_by_the_one_connect
     assert_eq!(may_take_back_after(1), [false, false]);
 }
 
-/// The kinds of what is written to its history.
+/// The kinds of the transitions written to the history.
 fn history(evaluation: &Evaluation) -> Vec<String> {
     let writes = evaluation.entry.iter().flat_map(|entry| &entry.writes);
     let history = writes.filter(|write| write.table == u32::from(table::HISTORY));
@@ -745,17 +747,17 @@ fn history(evaluation: &Evaluation) -> Vec<String> {
 }
 
 #[test]
-fn when_an_agent_came_to_run_something_else_than_it_had_applied_is_in_its_history() {
+fn the_start_and_end_of_drift_are_in_the_history() {
     let mut world = World::offered(false);
-    world.says(healthy(true));
-    // What it had before says nothing of the offer.
-    let early = world.says(runs(EDITED));
-    world.says(applied());
-    let settled = world.says(runs(DELIVERED));
+    world.send(healthy(true));
+    // The previous config is not drift.
+    let early = world.send(runs(EDITED));
+    world.send(applied());
+    let settled = world.send(runs(DELIVERED));
     assert!(!history(&early).contains(&"drifted".to_owned()));
     assert!(!history(&settled).contains(&"drift over".to_owned()));
-    assert!(history(&world.says(runs(EDITED))).contains(&"drifted".to_owned()));
+    assert!(history(&world.send(runs(EDITED))).contains(&"drifted".to_owned()));
     world.now_ms += 60_000;
-    let over = world.says(runs(DELIVERED));
+    let over = world.send(runs(DELIVERED));
     assert!(history(&over).contains(&"drift over".to_owned()));
 }

@@ -1,4 +1,4 @@
-//! What is kept from count to count, against the plain count, which asks everybody each time.
+//! Compares the cached count with a full scan.
 
 use std::sync::Arc;
 
@@ -6,13 +6,13 @@ use fleet::desired_state::Epoch;
 use prost::Message;
 use proto::store;
 
-use super::kept::Counter;
+use super::cache::Counter;
 use super::*;
 use crate::inventory::{Index, IndexMirror, chunk};
 use crate::ledger::{Mirror, table};
-use crate::partition::drawn::{Draw, ID, OTHER_ID, agent, member, snapshot};
+use crate::partition::arbitrary::{Draw, ID, OTHER_ID, agent, member, snapshot};
 
-/// Everybody at once.
+/// No limit on evaluations per count.
 const ALL: usize = usize::MAX;
 
 fn uid(n: u16) -> Uid {
@@ -21,7 +21,7 @@ fn uid(n: u16) -> Uid {
     Uid::from_wire(&bytes).expect("a uid")
 }
 
-/// Half of them able to take something, so that many wait.
+/// Writes a random agent. Half of them can take an offer, so that many wait.
 fn write(mirror: &mut IndexMirror, draw: &mut Draw, uid: Uid) {
     let mut agent = agent(draw);
     agent.heard_in = draw.of(&[0, 1]);
@@ -33,7 +33,7 @@ fn write(mirror: &mut IndexMirror, draw: &mut Draw, uid: Uid) {
     mirror.put(table::AGENT, uid.as_bytes(), 1, &agent.encode_to_vec());
 }
 
-/// A list of these agents, of whom it leaves some out.
+/// Writes a member list with about two thirds of these agents.
 fn list(mirror: &mut IndexMirror, draw: &mut Draw, id: &str, uids: &[Uid]) {
     let members = uids.iter().filter_map(|uid| {
         let member = member(draw);
@@ -73,31 +73,31 @@ fn limits(draw: &mut Draw) -> Limits {
     }
 }
 
-/// What a count is: every agent is asked. [`Counter::count`] has to find the same.
+/// The reference for [`Counter::count`], which evaluates every agent.
 fn count(
     columns: &Columns,
     snapshot: &Snapshot,
     re_offering: &BTreeSet<String>,
     limits: &Limits,
-) -> (Occupancy, BTreeMap<Lane, u64>) {
-    let mut asked = Asked::of(columns, snapshot, re_offering, limits);
+) -> (Occupancy, BTreeMap<QuotaKey, u64>) {
+    let mut classifier = Classifier::of(columns, snapshot, re_offering, limits);
     // By borrowed names: rollout, role, domain.
     let mut in_flight: BTreeMap<(&str, &str, &str), u64> = BTreeMap::new();
     let mut waiting: BTreeMap<(&str, &str, &str), (u64, Vec<Uid>)> = BTreeMap::new();
     let mut domains: BTreeMap<&str, Domain> = BTreeMap::new();
     for row in columns.rows.values() {
-        let Some(found) = asked.find(row) else {
+        let Some(found) = classifier.classify(row) else {
             continue;
         };
         let domain = domains.entry(found.domain).or_default();
         domain.agents += 1;
-        domain.unhealthy += u64::from(found.is_sick());
-        match found.standing {
-            Standing::InFlight(Some(lane)) => *in_flight.entry(lane).or_default() += 1,
-            Standing::Waiting { lane, .. } => {
-                let (wanted, some) = waiting.entry(lane).or_default();
+        domain.unhealthy += u64::from(found.is_unhealthy());
+        match found.usage {
+            BudgetUse::InFlight(Some(key)) => *in_flight.entry(key).or_default() += 1,
+            BudgetUse::Waiting { key, .. } => {
+                let (wanted, some) = waiting.entry(key).or_default();
                 *wanted += 1;
-                if some.len() < NAMED {
+                if some.len() < NOTIFIED_MAX {
                     some.push(row.uid);
                 }
             }
@@ -110,17 +110,19 @@ fn count(
         domains: domains
             .map(|(name, seen)| (name.to_owned(), seen))
             .collect(),
-        waiting: waiting.map(|(lane, who)| (Lane::of(lane), who)).collect(),
+        waiting: waiting
+            .map(|(key, agents)| (QuotaKey::of(key), agents))
+            .collect(),
     };
     let in_flight = in_flight.into_iter();
     let in_flight = in_flight
-        .map(|(lane, agents)| (Lane::of(lane), agents))
+        .map(|(key, agents)| (QuotaKey::of(key), agents))
         .collect();
     (seen, in_flight)
 }
 
 #[test]
-fn what_is_kept_counts_what_would_be_found_anew() {
+fn a_cached_count_equals_a_full_scan() {
     let mut draw = Draw(17);
     let index = Index::default();
     let mut mirror = index.mirror();
@@ -129,19 +131,19 @@ fn what_is_kept_counts_what_would_be_found_anew() {
         .for_each(|uid| write(&mut mirror, &mut draw, *uid));
     list(&mut mirror, &mut draw, ID, &uids);
     mirror.publish();
-    let mut decides = Arc::new(snapshot(&mut draw));
+    let mut current = Arc::new(snapshot(&mut draw));
     let mut re_offering = Arc::new(BTreeSet::new());
     let mut limited = limits(&mut draw);
     let mut counter = Counter::default();
-    let (mut lanes, mut most) = (BTreeSet::new(), Domain::default());
+    let (mut keys, mut most) = (BTreeSet::new(), Domain::default());
     for round in 0..2_000 {
         match draw.below(10) {
-            0 => decides = Arc::new(snapshot(&mut draw)),
+            0 => current = Arc::new(snapshot(&mut draw)),
             1 => {
-                // After a restore, or only stamped anew.
-                let mut other = Snapshot::clone(&decides);
+                // A restore, or just a new epoch.
+                let mut other = Snapshot::clone(&current);
                 other.epoch = Epoch::new(draw.of(&[0, 1]), round);
-                decides = Arc::new(other);
+                current = Arc::new(other);
             }
             2 => limited = limits(&mut draw),
             3 => {
@@ -171,26 +173,26 @@ fn what_is_kept_counts_what_would_be_found_anew() {
         }
         mirror.publish();
         let columns = index.read();
-        let plain = count(&columns, &decides, &re_offering, &limited);
-        let kept = counter.count(&columns, &decides, &re_offering, &limited, ALL);
-        assert_eq!(kept, plain, "round {round}");
+        let plain = count(&columns, &current, &re_offering, &limited);
+        let cached = counter.count(&columns, &current, &re_offering, &limited, ALL);
+        assert_eq!(cached, plain, "round {round}");
         let (seen, in_flight) = plain;
-        lanes.extend(seen.waiting.into_keys().map(|lane| (false, lane)));
-        lanes.extend(in_flight.into_keys().map(|lane| (true, lane)));
+        keys.extend(seen.waiting.into_keys().map(|key| (false, key)));
+        keys.extend(in_flight.into_keys().map(|key| (true, key)));
         for domain in seen.domains.values() {
             most.unhealthy = most.unhealthy.max(domain.unhealthy);
         }
     }
-    let is_of = |rollout: &str, flies| {
-        let mut lanes = lanes.iter();
-        lanes.any(|(in_flight, lane)| *in_flight == flies && *lane.rollout == *rollout)
+    let is_of = |rollout: &str, updating| {
+        let mut keys = keys.iter();
+        keys.any(|(in_flight, key)| *in_flight == updating && *key.rollout == *rollout)
     };
     assert!(most.unhealthy > 30, "{most:?}");
     assert!(["", ID, OTHER_ID].iter().all(|id| is_of(id, true)));
     assert!(["", ID, OTHER_ID].iter().all(|id| is_of(id, false)));
 }
 
-/// A family that everybody is to join, and so many agents in one of two domains, of whom one in three is broken.
+/// Agents in two domains that are all due to join a family. A third of them are unhealthy.
 fn joining(agents: u16) -> (Index, IndexMirror, Arc<Snapshot>) {
     let index = Index::default();
     let mut mirror = index.mirror();
@@ -223,7 +225,7 @@ fn join(mirror: &mut IndexMirror, n: u16, env: &str) {
     mirror.put(table::AGENT, uid(n).as_bytes(), 1, &agent.encode_to_vec());
 }
 
-/// Every third is sick, and waits for no room.
+/// Every third agent is unhealthy, and so needs no quota.
 fn is_healthy(n: u16) -> bool {
     !n.is_multiple_of(3)
 }
@@ -236,9 +238,9 @@ fn by_env() -> Limits {
 }
 
 #[test]
-fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
+fn the_first_waiting_agents_are_listed_and_unhealthy_ones_do_not_wait() {
     let (index, _mirror, snapshot) = joining(4_500);
-    let (columns, nobody) = (index.read(), Arc::default());
+    let (columns, no_families) = (index.read(), Arc::default());
     let mut counter = Counter::default();
     for limits in [
         Limits {
@@ -247,13 +249,13 @@ fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
         },
         by_env(),
     ] {
-        let plain = count(&columns, &snapshot, &nobody, &limits);
+        let plain = count(&columns, &snapshot, &no_families, &limits);
         for _ in 0..2 {
-            let kept = counter.count(&columns, &snapshot, &nobody, &limits, ALL);
-            assert_eq!(kept, plain);
+            let cached = counter.count(&columns, &snapshot, &no_families, &limits, ALL);
+            assert_eq!(cached, plain);
         }
     }
-    let (seen, in_flight) = count(&columns, &snapshot, &nobody, &by_env());
+    let (seen, in_flight) = count(&columns, &snapshot, &no_families, &by_env());
     let domain = Domain {
         agents: 2_250,
         unhealthy: 750,
@@ -261,54 +263,54 @@ fn the_first_of_those_who_wait_are_named_and_the_sick_wait_for_nothing() {
     };
     let domains = ["a", "b"].map(|name| (name.to_owned(), domain));
     assert_eq!((seen.domains, in_flight), (domains.into(), [].into()));
-    let named = |odd: u16| {
+    let uids = |odd: u16| {
         let all = (1..=4_500).filter(|n| n % 2 == odd && is_healthy(*n));
         all.map(uid).take(1_000).collect::<Vec<_>>()
     };
     let waiting: Vec<_> = seen.waiting.into_values().collect();
-    assert_eq!(waiting, [(1_500, named(0)), (1_500, named(1))]);
+    assert_eq!(waiting, [(1_500, uids(0)), (1_500, uids(1))]);
 }
 
 #[test]
-fn only_who_has_changed_is_asked_again() {
+fn only_changed_agents_are_evaluated_again() {
     let (index, mut mirror, snapshot) = joining(300);
-    let nobody = Arc::default();
+    let no_families = Arc::default();
     let mut counter = Counter::default();
-    let mut asked = |snapshot: &Arc<Snapshot>| {
-        let before = counter.asked;
-        counter.count(&index.read(), snapshot, &nobody, &by_env(), ALL);
-        counter.asked - before
+    let mut evaluated = |snapshot: &Arc<Snapshot>| {
+        let before = counter.evaluated;
+        counter.count(&index.read(), snapshot, &no_families, &by_env(), ALL);
+        counter.evaluated - before
     };
-    assert_eq!((asked(&snapshot), asked(&snapshot)), (300, 0));
+    assert_eq!((evaluated(&snapshot), evaluated(&snapshot)), (300, 0));
     let mut stamped = Snapshot::clone(&snapshot);
     stamped.epoch = Epoch(stamped.epoch.0 + 1);
     let stamped = Arc::new(stamped);
-    assert_eq!(asked(&stamped), 0);
+    assert_eq!(evaluated(&stamped), 0);
     (1..=3).for_each(|n| join(&mut mirror, n, "c"));
     mirror.publish();
-    assert_eq!((asked(&stamped), asked(&stamped)), (3, 0));
+    assert_eq!((evaluated(&stamped), evaluated(&stamped)), (3, 0));
     list(&mut mirror, &mut Draw(1), ID, &[uid(1)]);
     mirror.publish();
-    assert_eq!((asked(&stamped), asked(&stamped)), (300, 0));
+    assert_eq!((evaluated(&stamped), evaluated(&stamped)), (300, 0));
 }
 
 #[test]
 fn labels_that_agents_had_once_are_forgotten() {
     let (index, mut mirror, snapshot) = joining(10);
-    let nobody = Arc::default();
+    let no_families = Arc::default();
     let mut counter = Counter::default();
     for round in 0..500 {
         (1..=10).for_each(|n| join(&mut mirror, n, &format!("{round}-{n}")));
         mirror.publish();
         let columns = index.read();
-        let kept = counter.count(&columns, &snapshot, &nobody, &by_env(), ALL);
-        assert_eq!(kept, count(&columns, &snapshot, &nobody, &by_env()));
+        let cached = counter.count(&columns, &snapshot, &no_families, &by_env(), ALL);
+        assert_eq!(cached, count(&columns, &snapshot, &no_families, &by_env()));
         assert!(counter.findings() < 2_000, "round {round}");
     }
 }
 
 #[test]
-fn what_is_in_flight_uses_room_whether_it_waited_or_not() {
+fn an_offer_in_flight_counts_even_if_it_needed_no_quota() {
     let (index, mut mirror, snapshot) = joining(4);
     let back = Limits {
         back: [ID.to_owned()].into(),
@@ -328,25 +330,24 @@ fn what_is_in_flight_uses_room_whether_it_waited_or_not() {
     };
     mirror.put(table::AGENT, uid(9).as_bytes(), 1, &agent.encode_to_vec());
     mirror.publish();
-    let nobody = Arc::default();
-    let (_, in_flight) = Counter::default().count(&index.read(), &snapshot, &nobody, &back, ALL);
-    let lane = Lane::of((ID, "agent", "a"));
-    assert_eq!(in_flight, BTreeMap::from([(lane, 1)]));
+    let no_families = Arc::default();
+    let (_, in_flight) =
+        Counter::default().count(&index.read(), &snapshot, &no_families, &back, ALL);
+    let key = QuotaKey::of((ID, "agent", "a"));
+    assert_eq!(in_flight, BTreeMap::from([(key, 1)]));
 }
 
 #[test]
-fn a_count_in_parts_has_everything_but_some_of_those_who_wait() {
+fn a_partial_count_omits_only_waiting_agents() {
     let (index, mut mirror, snapshot) = joining(300);
-    let nobody = Arc::default();
-    let (whole, in_flight) = count(&index.read(), &snapshot, &nobody, &by_env());
+    let no_families = Arc::default();
+    let (whole, in_flight) = count(&index.read(), &snapshot, &no_families, &by_env());
     let mut counter = Counter::default();
     let mut in_parts = |snapshot: &Arc<Snapshot>| {
-        let (seen, flies) = counter.count(&index.read(), snapshot, &nobody, &by_env(), 100);
-        assert_eq!((&seen.domains, &flies), (&whole.domains, &in_flight));
+        let (seen, updating) = counter.count(&index.read(), snapshot, &no_families, &by_env(), 100);
+        assert_eq!((&seen.domains, &updating), (&whole.domains, &in_flight));
         let waiting = seen.waiting.into_values();
-        waiting
-            .flat_map(|(_, named)| named)
-            .collect::<BTreeSet<_>>()
+        waiting.flat_map(|(_, uids)| uids).collect::<BTreeSet<_>>()
     };
     let up_to = |n| {
         (1..=n)
@@ -358,25 +359,25 @@ fn a_count_in_parts_has_everything_but_some_of_those_who_wait() {
     for found in [up_to(100), up_to(200), all.clone(), all.clone()] {
         assert_eq!(in_parts(&snapshot), found);
     }
-    // Who has changed is asked at once, once all others were.
+    // Once all agents have been evaluated, changed ones are evaluated at once.
     (1..=3).for_each(|n| join(&mut mirror, n, ["a", "b"][usize::from(n % 2)]));
     mirror.publish();
     assert_eq!(in_parts(&snapshot), all);
 }
 
 #[test]
-fn everybody_is_asked_in_turn_though_everything_changes_at_each_count() {
+fn every_agent_is_reached_even_if_each_count_invalidates_the_cache() {
     let (index, _mirror, snapshot) = joining(300);
-    let nobody = Arc::default();
+    let no_families = Arc::default();
     let mut counter = Counter::default();
-    let mut named: BTreeSet<Uid> = BTreeSet::new();
+    let mut uids: BTreeSet<Uid> = BTreeSet::new();
     for round in 0..4 {
         let limits = Limits {
             back: [format!("ro-{round}")].into(),
             ..by_env()
         };
-        let (seen, _) = counter.count(&index.read(), &snapshot, &nobody, &limits, 100);
-        named.extend(seen.waiting.into_values().flat_map(|(_, named)| named));
+        let (seen, _) = counter.count(&index.read(), &snapshot, &no_families, &limits, 100);
+        uids.extend(seen.waiting.into_values().flat_map(|(_, uids)| uids));
     }
-    assert_eq!(named.len(), 200, "all that are well");
+    assert_eq!(uids.len(), 200, "all that are well");
 }

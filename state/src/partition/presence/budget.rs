@@ -1,33 +1,30 @@
-//! How often an agent may change its record: whoever goes on and on is written down as it is now and then.
+//! A token bucket per agent that limits how often its record is written.
 
 use std::collections::HashMap;
 
 use proto::uid::Uid;
 
-/// An agent may change its record so often in a row, and once in [`WRITE_EVERY_MS`] in the long run.
+/// The burst size. The bucket gains one write every [`WRITE_EVERY_MS`].
 pub(super) const WRITES: u32 = 30;
 pub(super) const WRITE_EVERY_MS: u64 = 2_000;
 
-/// Who has earned so many changes since has rested, and is asked for what was skipped: after 6 s of quiet.
-const RESTED: u32 = 3;
+/// Dropped changes are recovered once the bucket holds this many writes, which takes 6 s without any.
+const RECOVERED_WRITES: u32 = 3;
 
-/// Only agents that wrote lately have one.
+/// Only agents that wrote recently have an entry.
 #[derive(Default)]
 pub(super) struct Budgets(HashMap<Uid, Budget>);
 
-/// What an agent has left of its write budget.
 #[derive(Clone, Copy, Debug)]
 struct Budget {
     left: u32,
     since_ms: u64,
-    /// Changes that were not written.
+    /// Number of changes that were dropped.
     skipped: u64,
 }
 
-// === impl Budgets ===
-
 impl Budgets {
-    /// May a change be written? If not, it counts as skipped.
+    /// Whether a change may be written. If not, it counts as skipped.
     pub(super) fn may_write(&mut self, uid: Uid, now_ms: u64) -> bool {
         let budget = self.0.entry(uid).or_insert(Budget {
             left: WRITES,
@@ -40,30 +37,29 @@ impl Budgets {
         may
     }
 
-    /// It was written. What was tried and not stored uses up nothing.
+    /// Charges a committed write. Failed attempts are free.
     pub(super) fn wrote(&mut self, uid: Uid) {
         if let Some(budget) = self.0.get_mut(&uid) {
             budget.left = budget.left.saturating_sub(1);
         }
     }
 
-    /// How many changes were skipped of an agent that may write again: once.
-    pub(super) fn owed(&mut self, uid: Uid, now_ms: u64) -> Option<u64> {
+    /// Returns and resets the number of skipped changes, once the bucket has recovered.
+    pub(super) fn take_skipped(&mut self, uid: Uid, now_ms: u64) -> Option<u64> {
         let budget = self.0.get_mut(&uid)?;
         budget.refill(now_ms);
-        // Not at the first write that is free: an agent that goes on would be asked at every other message.
-        let rested = budget.left >= RESTED && budget.skipped > 0;
-        rested.then(|| std::mem::take(&mut budget.skipped))
+        // Not at the first free write, or a busy agent would be asked for full state at every other message.
+        let recovered = budget.left >= RECOVERED_WRITES && budget.skipped > 0;
+        recovered.then(|| std::mem::take(&mut budget.skipped))
     }
 
-    /// Was something skipped that nobody has asked for?
-    pub(super) fn owes(&self, uid: Uid) -> bool {
+    pub(super) fn has_skipped(&self, uid: Uid) -> bool {
         let budget = self.0.get(&uid);
         budget.is_some_and(|budget| budget.skipped > 0)
     }
 
-    /// Forgets budgets that are whole again.
-    pub(super) fn rest(&mut self, now_ms: u64) {
+    /// Drops the buckets that are full and have no skipped changes.
+    pub(super) fn prune_budgets(&mut self, now_ms: u64) {
         self.0.retain(|_, budget| {
             budget.refill(now_ms);
             budget.left < WRITES || budget.skipped > 0

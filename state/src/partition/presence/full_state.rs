@@ -1,27 +1,25 @@
-//! The pace at which agents are asked for full state.
+//! The rate limit on full-state requests.
 
 use std::collections::HashSet;
 
 use proto::uid::Uid;
 
-/// So many agents in a second are asked for full state, and so many at once: after a loss of power none of a million
-/// conversations may be known, and each answer is some KiB to be stored.
+/// Both the rate and the burst size, per partition. After a power loss a million sessions may be unknown, and each
+/// response is several KiB to store.
 pub const FULL_ASKS_PER_S: u64 = 500;
 
-/// Who has lost a message and is asked for full state when it is its turn.
+/// A token bucket, and the agents that wait for it.
 #[derive(Default)]
-pub(super) struct FullAsks {
-    /// In thousandths of an ask.
+pub(super) struct FullStateLimiter {
+    /// In thousandths of a request.
     used: u64,
     since_ms: u64,
-    /// Agents whose loss was seen and who were not asked.
+    /// Agents with a gap that have not been asked for full state yet.
     postponed: HashSet<Uid>,
 }
 
-// === impl FullAsks ===
-
-impl FullAsks {
-    /// May an agent be asked now? It uses up what there is.
+impl FullStateLimiter {
+    /// Takes a token, if there is one.
     pub(super) fn may_ask(&mut self, now_ms: u64) -> bool {
         let earned = now_ms
             .saturating_sub(self.since_ms)
@@ -45,7 +43,6 @@ impl FullAsks {
         self.postponed.contains(&uid)
     }
 
-    /// How many are still to be asked.
     pub(super) fn postponed(&self) -> usize {
         self.postponed.len()
     }

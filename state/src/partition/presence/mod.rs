@@ -1,5 +1,4 @@
-//! What a partition leader knows of its agents that is never replicated: who is there, where each conversation stands,
-//! who has something pending. `step`-like: every method takes the time and returns what is to be done.
+//! A partition's unreplicated knowledge of its agents: last-seen times, sequence numbers and pending full-state requests.
 
 mod budget;
 mod full_state;
@@ -15,7 +14,7 @@ use proto::sequence::Digest;
 use proto::uid::Uid;
 
 use self::budget::Budgets;
-use self::full_state::FullAsks;
+use self::full_state::FullStateLimiter;
 use self::grace::Grace;
 use self::overload::Overload;
 use self::suspects::Suspects;
@@ -24,10 +23,10 @@ use crate::rising::Rising;
 
 pub use self::full_state::FULL_ASKS_PER_S;
 
-/// Two backward jumps within so many intervals tell that two agents use one uid.
+/// Two backward jumps of the sequence number within this many intervals mean that two agents share a uid.
 const DUPLICATE_INTERVALS: u64 = 10;
 
-/// An agent as heard.
+/// An agent's session.
 #[derive(Clone, Copy, Debug)]
 struct Live {
     number: u64,
@@ -37,62 +36,61 @@ struct Live {
     /// When it last checked in after a [long gap](fleet::churn::is_long_gap); 0 if it never has.
     returned_ms: u64,
     connection: u64,
-    /// That served it last.
+    /// Index of the gateway that served it last.
     gateway: u32,
-    /// The connection has not been told to have ended.
+    /// The connection is not known to have ended.
     open: bool,
-    /// Its end was told by itself, and may have overtaken what was said of its last messages.
+    /// The end was reported separately, and may have overtaken presence for the connection's last messages.
     ended: bool,
 }
 
-/// What was said, and where it came in.
-struct Said {
+/// One message, and the connection on which it arrived.
+struct Observation {
     number: u64,
     digest: Digest,
     connection: u64,
     open: bool,
     gateway: u32,
-    /// It has lost a message, and is still to be asked for full state.
+    /// An earlier message is missing, and full state has not been requested yet.
     lost: bool,
 }
 
-/// What a gateway's word of an agent comes to.
+/// What a gateway's presence entry shows about an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum News {
-    /// It has said something that was not known.
-    Spoke {
-        /// Its connection has ended since, if it was a WebSocket: what was said before a goodbye may arrive after it.
+pub enum Update {
+    NewMessage {
+        /// Its WebSocket has closed since. Presence for a message can arrive after the disconnect.
         closed: bool,
     },
-    /// It has not, and its WebSocket stands.
-    Stands,
+    /// No new message, but the connection is open.
+    StillConnected,
 }
 
-/// What two gateways say of one agent may be under way for so long, and come in the wrong order.
-const UNDER_WAY_MS: u64 = 5_000;
+/// How long presence from two gateways may be delayed, and so arrive out of order.
+const DELAY_MAX_MS: u64 = 5_000;
 
-/// What is late by that is not so many messages behind: a client of a lower number has begun anew.
-const UNDER_WAY_MAX: u64 = 10;
+/// Delayed presence is at most this many messages behind. A larger difference means that the client restarted.
+const DELAYED_MESSAGES_MAX: u64 = 10;
 
-/// Ages and clocks are whole milliseconds: of two messages in a moment the later one may seem to be older by so much.
+/// Ages and clocks are rounded to milliseconds, so the later of two messages can seem older by this much.
 const ROUNDED_MS: u64 = 2;
 
-/// Nothing of a conversation is under way after so long.
-const SILENT_MS: u64 = 3_600_000;
+/// A session without a record is dropped after this much silence.
+const ORPHAN_TTL_MS: u64 = 3_600_000;
 
 /// Timing of liveness.
 #[derive(Clone, Copy, Debug)]
 pub struct Timing {
     /// Expected time between two messages of an agent.
     pub interval_ms: u64,
-    /// Silent for so long: lost.
+    /// Silence after which an agent is lost.
     pub lost_after_ms: u64,
 }
 
-/// Sans-I/O: no clock, no channel.
+/// Presence of one partition. It has no clock and does no I/O.
 pub struct Core {
     timing: Timing,
-    /// In order, so that all of it can be held against a list in one walk.
+    /// Ordered, so that it can be merged with a sorted list in one pass.
     live: BTreeMap<Uid, Live>,
     repack: Repack,
     /// When full state was requested, until it arrives. Few agents have this or the next, so [`Live`] does not hold them.
@@ -100,17 +98,15 @@ pub struct Core {
     /// How often the sequence number went back on another connection, and when it first did.
     jumps_back: BTreeMap<Uid, (u8, u64)>,
     budgets: Budgets,
-    full_asks: FullAsks,
+    full_asks: FullStateLimiter,
     led_from_ms: u64,
     grace: Grace,
     overload: Overload,
     suspects: Suspects,
 }
 
-// === impl Core ===
-
 impl Core {
-    /// A leader that has just begun at `now_ms`: nobody is lost before a whole grace period.
+    /// No agent is lost until a full timeout after `now_ms`.
     pub fn new(timing: Timing, now_ms: u64) -> Self {
         Core {
             timing,
@@ -119,7 +115,7 @@ impl Core {
             full_asked_ms: BTreeMap::new(),
             jumps_back: BTreeMap::new(),
             budgets: Budgets::default(),
-            full_asks: FullAsks::default(),
+            full_asks: FullStateLimiter::default(),
             led_from_ms: now_ms,
             grace: Grace::from(now_ms),
             overload: Overload::default(),
@@ -127,33 +123,33 @@ impl Core {
         }
     }
 
-    /// Begins to lead: everybody has a whole grace period to be heard, also who is known, since this node may have been
-    /// cut off until now. Where conversations stand holds.
+    /// Call on becoming leader. Sessions are kept, but every agent gets a full timeout, since this node may have been cut
+    /// off until now.
     pub fn begin(&mut self, now_ms: u64) {
         self.led_from_ms = now_ms;
         self.grace.begin(now_ms);
         self.suspects = Suspects::default();
     }
 
-    /// Until then agents may speak without this node hearing of it: it leads without a majority and answers nobody, or the
-    /// leader before it may still answer them. Silence counts from then on.
-    pub fn may_miss(&mut self, until_ms: u64) {
+    /// Ignores silence before `until_ms`. Until then this node may miss messages: it lacks quorum, or the previous leader
+    /// may still be responding.
+    pub fn extend_grace(&mut self, until_ms: u64) {
         self.grace.begin(until_ms);
     }
 
-    /// Looks for who is lost, after it has done so before. This node may have stood still in between and heard nobody:
-    /// then everybody has a grace period.
-    pub fn looks(&mut self, before_ms: u64, now_ms: u64) {
+    /// Call at each scan, with the time of the previous one. If the node stalled in between, every agent gets a full
+    /// timeout.
+    pub fn note_scan(&mut self, before_ms: u64, now_ms: u64) {
         self.grace
-            .looks(before_ms, now_ms, self.timing.lost_after_ms);
+            .note_scan(before_ms, now_ms, self.timing.lost_after_ms);
     }
 
-    /// A gateway can be heard from now on, or cannot be for now. When it is back it says at once where its conversations
-    /// stand and how old each is, so that little more time is needed then.
-    pub fn gateway_is_here(&mut self, gateway: &str, here: bool, now_ms: u64) {
+    /// Agents of a disconnected gateway do not time out. On reconnecting it sends all its sessions with their ages, so
+    /// they need only a short grace period then.
+    pub fn set_gateway_connected(&mut self, gateway: &str, connected: bool, now_ms: u64) {
         let gateway = self.gateway(gateway);
         self.grace
-            .is_here(gateway, here, now_ms, self.timing.lost_after_ms);
+            .set_connected(gateway, connected, now_ms, self.timing.lost_after_ms);
     }
 
     /// The gateway that holds the agent's session, if it is another one.
@@ -163,15 +159,15 @@ impl Core {
         (!holder.is_empty() && &**holder != gateway).then(|| holder.clone())
     }
 
-    /// Agents spoke without saying anything new. Answers for those of whom nothing later is known. `leads`: this node does,
-    /// and has handled itself whatever was new since.
-    pub fn heard(
+    /// Records messages that a gateway answered from memory. Returns an update for each entry that is not stale. `leads`:
+    /// this node is the leader, and so has itself handled every message that changed something.
+    pub fn record_presence(
         &mut self,
         gateway: &str,
         batch: &[Presence],
         leads: bool,
         now_ms: u64,
-    ) -> Vec<(Uid, News)> {
+    ) -> Vec<(Uid, Update)> {
         let gateway = self.gateway(gateway);
         let led_from_ms = self.led_from_ms;
         let mut uids = Vec::with_capacity(batch.len());
@@ -183,16 +179,16 @@ impl Core {
             let seen_ms = now_ms.saturating_sub(presence.age_ms.into());
             // Presence from the agent's previous gateway may be delayed, and its age does not include that delay. A nearby
             // number is stale unless it is higher. A distant one is from the other side of a restart, and a leader would
-            // have handled a newer restart itself. After `UNDER_WAY_MS`, any presence is believed.
+            // have handled a newer restart itself. After `DELAY_MAX_MS`, any presence is believed.
             let elsewhere = |live: &&Live| {
-                let is_stale = match live.number.abs_diff(presence.number) <= UNDER_WAY_MAX {
+                let is_stale = match live.number.abs_diff(presence.number) <= DELAYED_MESSAGES_MAX {
                     true => presence.number <= live.number,
                     false => leads && live.seen_ms >= led_from_ms,
                 };
-                live.gateway != gateway && seen_ms < live.seen_ms + UNDER_WAY_MS && is_stale
+                live.gateway != gateway && seen_ms < live.seen_ms + DELAY_MAX_MS && is_stale
             };
             if let Some(live) = self.live.get(&uid).filter(elsewhere).copied() {
-                // The same message, repeated elsewhere: whoever serves the agent, it was there.
+                // The same message was retried through another gateway, which still shows that the agent is alive.
                 if (live.number, live.digest) == (presence.number, digest)
                     && let Some(live) = self.live.get_mut(&uid)
                 {
@@ -200,7 +196,7 @@ impl Core {
                 }
                 continue;
             }
-            let said = Said {
+            let observation = Observation {
                 number: presence.number,
                 digest,
                 connection: presence.connection,
@@ -208,42 +204,45 @@ impl Core {
                 gateway,
                 lost: presence.lost,
             };
-            uids.extend(self.note(uid, said, seen_ms).map(|news| (uid, news)));
+            uids.extend(
+                self.note(uid, observation, seen_ms)
+                    .map(|update| (uid, update)),
+            );
         }
         uids
     }
 
-    /// A message with something new was handled, by this gateway and connection.
+    /// Records a message that this leader evaluated. `by` is its gateway and connection.
     pub fn handled(&mut self, uid: Uid, number: u64, digest: Digest, by: (&str, u64), now_ms: u64) {
-        let said = Said {
+        let observation = Observation {
             number,
             digest,
             connection: by.1,
             open: true,
             gateway: self.gateway(by.0),
-            lost: self.has_lost(uid),
+            lost: self.has_gap(uid),
         };
-        self.note(uid, said, now_ms);
+        self.note(uid, observation, now_ms);
     }
 
-    /// It is asked for full state in this answer.
+    /// Records that a response requests full state.
     pub fn asked_full(&mut self, uid: Uid, now_ms: u64) {
         if self.live.contains_key(&uid) {
             self.full_asked_ms.insert(uid, now_ms);
         }
     }
 
-    /// None: something later is known, or just this: gateways name an agent for each message, also for the goodbye that was
-    /// handled already.
-    fn note(&mut self, uid: Uid, said: Said, seen_ms: u64) -> Option<News> {
-        let Said {
+    /// `None` if the observation is stale, or repeats a known message of a closed connection. Gateways send presence for
+    /// every message, including a disconnect that was already handled.
+    fn note(&mut self, uid: Uid, observation: Observation, seen_ms: u64) -> Option<Update> {
+        let Observation {
             number,
             digest,
             connection,
             open,
             gateway,
             lost,
-        } = said;
+        } = observation;
         self.repack.if_grown(&mut self.live);
         let before = self.last(uid);
         let live = self.live.entry(uid).or_insert(Live {
@@ -267,24 +266,24 @@ impl Core {
             }
             (live.number, live.digest, live.seen_ms) = (number, digest, seen_ms);
             (live.connection, live.gateway) = (connection, gateway);
-            // Also where this node does not lead yet: whoever leads next has to know.
+            // Followers track this too, since they may lead next.
             self.full_asks.postpone(uid, lost);
         }
-        // The same message may seem older when it is told again; what is said of its connection is newer all the same.
+        // A repeated entry may seem older, but its connection state is still the newer one.
         if !(latest || is_known && same_connection) {
             return None;
         }
         live.ended &= same_connection;
         live.open = open && !live.ended;
         match is_known {
-            true => live.open.then_some(News::Stands),
-            false => Some(News::Spoke { closed: !open }),
+            true => live.open.then_some(Update::StillConnected),
+            false => Some(Update::NewMessage { closed: !open }),
         }
     }
 
-    /// Does this message tell that two agents use one uid? Numbers that go back, from another connection, without a
-    /// fresh start, twice in ten intervals.
-    pub fn sees_double(
+    /// Whether this message shows that two agents share a uid. That takes two backward jumps of the sequence number
+    /// within [`DUPLICATE_INTERVALS`], each on another connection and without a fresh start.
+    pub fn detect_duplicate(
         &mut self,
         uid: Uid,
         number: u64,
@@ -307,12 +306,12 @@ impl Core {
         *jumps >= 2
     }
 
-    /// Last number and digest heard.
+    /// The last known sequence number and digest.
     pub fn last(&self, uid: Uid) -> Option<(u64, Digest)> {
         self.live.get(&uid).map(|live| (live.number, live.digest))
     }
 
-    /// A connection ended, in whatever way.
+    /// A connection has ended, cleanly or not.
     pub fn closed(&mut self, uid: Uid, connection: u64) {
         if let Some(live) = self
             .live
@@ -323,20 +322,20 @@ impl Core {
         }
     }
 
-    /// Each process of a gateway has a name of its own: one that is new takes the place of one that is gone, and that no
-    /// agent names any more.
+    /// Interns a gateway's name. Each process has a new name, so the slots of gone gateways that no session uses are
+    /// reused.
     fn gateway(&mut self, name: &str) -> u32 {
-        let known = self.grace.known(name);
+        let known = self.grace.index_of(name);
         known.unwrap_or_else(|| {
-            let named: BTreeSet<u32> = self.live.values().map(|live| live.gateway).collect();
-            self.grace.add(name, |gateway| named.contains(&gateway))
+            let in_use: BTreeSet<u32> = self.live.values().map(|live| live.gateway).collect();
+            self.grace.add(name, |gateway| in_use.contains(&gateway))
         })
     }
 
-    /// A gateway is gone, and its connections with it. Its agents have a grace period to come elsewhere.
+    /// Closes the gateway's connections. Its agents get a full timeout to connect elsewhere.
     pub fn gateway_gone(&mut self, gateway: &str, now_ms: u64) {
         let gateway = self.gateway(gateway);
-        self.grace.is_gone(gateway, now_ms);
+        self.grace.mark_gone(gateway, now_ms);
         for live in self
             .live
             .values_mut()
@@ -346,51 +345,51 @@ impl Core {
         }
     }
 
-    /// Is the connection open that was heard last? It is the sign of life of agents that promise no heartbeats.
+    /// Whether the agent's latest connection is open. That is the only sign of life of an agent without heartbeats.
     pub fn is_open(&self, uid: Uid) -> bool {
         self.live.get(&uid).is_some_and(|live| live.open)
     }
 
-    /// The connection that was heard last.
+    /// The agent's latest connection.
     pub fn connection(&self, uid: Uid) -> Option<u64> {
         self.live.get(&uid).map(|live| live.connection)
     }
 
-    /// How long ago full state was asked for.
+    /// Time since full state was requested, if the request is still open.
     pub fn full_asked_ms_ago(&self, uid: Uid, now_ms: u64) -> Option<u64> {
         Some(now_ms.saturating_sub(*self.full_asked_ms.get(&uid)?))
     }
 
-    /// How long ago the agent was heard; since this node leads if not yet.
+    /// Time since the agent was last seen or, if it never was, since this node became leader.
     pub fn age_ms(&self, uid: Uid, now_ms: u64) -> u64 {
         let seen = self.live.get(&uid).map(|live| live.seen_ms);
         now_ms.saturating_sub(seen.unwrap_or(self.led_from_ms))
     }
 
-    /// When each of these agents, which come in rising order, was heard, since this node leads if not yet; and whether the
-    /// connection that was heard last is open.
-    pub fn heard_at(&self, uids: &[Uid]) -> Vec<(u64, bool)> {
+    /// For each of these uids, in ascending order: when it was last seen and whether its connection is open. An unknown
+    /// agent counts as seen when this node became leader.
+    pub fn last_seen_at(&self, uids: &[Uid]) -> Vec<(u64, bool)> {
         let mut live = Rising::of(&self.live);
-        let heard = |uid: &Uid| match live.find(uid) {
+        let last_seen = |uid: &Uid| match live.find(uid) {
             Some(live) => (live.seen_ms, live.open),
             None => (self.led_from_ms, false),
         };
-        uids.iter().map(heard).collect()
+        uids.iter().map(last_seen).collect()
     }
 
-    /// When each of these agents, which come in rising order, last spoke after a long silence.
+    /// For each of these uids, in ascending order: when it last checked in after a long gap.
     pub fn returned_at(&self, uids: &[Uid]) -> Vec<Option<u64>> {
         let mut live = Rising::of(&self.live);
         let returned = |uid: &Uid| Some(live.find(uid)?.returned_ms).filter(|at| *at > 0);
         uids.iter().map(returned).collect()
     }
 
-    /// Has it been silent for too long, of a time in which it could be heard?
+    /// Whether the agent has timed out. Time in which it could not have been seen does not count.
     pub fn is_lost(&self, uid: Uid, now_ms: u64) -> bool {
         self.has_timed_out(self.live.get(&uid), now_ms)
     }
 
-    /// The lost ones among these agents, which come in rising order, each with whether its open connection excuses silence.
+    /// The lost ones among these agents, in ascending order. The flag says whether an open connection excuses silence.
     pub fn lost_among(&self, agents: Vec<(Uid, bool)>, now_ms: u64) -> Vec<Uid> {
         let mut all = Rising::of(&self.live);
         let lost = agents.into_iter().filter(|(uid, quiet)| {
@@ -410,44 +409,45 @@ impl Core {
         })
     }
 
-    /// May a change that can wait be written? It can if the agent's state is asked for in full later.
+    /// Whether the write budget allows a change that can wait. A dropped change is recovered from full state later.
     pub fn may_write(&mut self, uid: Uid, now_ms: u64) -> bool {
         self.budgets.may_write(uid, now_ms)
     }
 
-    /// Such a change was written, and not only tried.
+    /// Charges a committed change to the write budget.
     pub fn wrote(&mut self, uid: Uid) {
         self.budgets.wrote(uid);
     }
 
-    /// How many changes were skipped of an agent that may write again: once, for they are told and asked for now.
-    pub fn owed(&mut self, uid: Uid, now_ms: u64) -> Option<u64> {
-        self.budgets.owed(uid, now_ms)
+    /// Returns and resets the number of dropped changes once the budget has recovered. The caller must request full
+    /// state.
+    pub fn take_skipped(&mut self, uid: Uid, now_ms: u64) -> Option<u64> {
+        self.budgets.take_skipped(uid, now_ms)
     }
 
-    /// Is there something that this agent has not been asked for: skipped changes, or its full state? Its next message
-    /// must come here.
-    pub fn is_owed(&self, uid: Uid) -> bool {
-        self.budgets.owes(uid) || self.has_lost(uid)
+    /// Whether a gap or dropped changes still need a full-state request. If so, the gateway must forward the next
+    /// message.
+    pub fn needs_full_state(&self, uid: Uid) -> bool {
+        self.budgets.has_skipped(uid) || self.has_gap(uid)
     }
 
-    /// Has a loss been seen of it, for which it is still to be asked?
-    pub fn has_lost(&self, uid: Uid) -> bool {
+    /// Whether a message is missing and full state has not been requested yet.
+    pub fn has_gap(&self, uid: Uid) -> bool {
         self.full_asks.is_postponed(uid)
     }
 
-    /// May an agent be asked for full state now? It uses up what there is.
+    /// Takes one request from the rate limit, if one is left.
     pub fn may_ask_full(&mut self, now_ms: u64) -> bool {
         self.full_asks.may_ask(now_ms)
     }
 
-    /// Its loss was seen, and it is asked later; or it was asked, or has told everything.
+    /// Sets whether a full-state request for the agent waits for the rate limit.
     pub fn postpone_full(&mut self, uid: Uid, postponed: bool) {
         self.full_asks.postpone(uid, postponed);
     }
 
-    /// It has told everything: a loss from now on is a new one.
-    pub fn told_full(&mut self, uid: Uid) {
+    /// Closes the open full-state request, so that a later gap can cause a new one at once.
+    pub fn close_full_request(&mut self, uid: Uid) {
         self.full_asked_ms.remove(&uid);
     }
 
@@ -456,13 +456,13 @@ impl Core {
         self.full_asks.postponed()
     }
 
-    /// Forgets budgets that are whole again.
-    pub fn rest(&mut self, now_ms: u64) {
-        self.budgets.rest(now_ms);
+    /// Drops the write budgets that are full again.
+    pub fn prune_budgets(&mut self, now_ms: u64) {
+        self.budgets.prune_budgets(now_ms);
     }
 
-    /// Everything heard, to be written down by a clean stop: uid, number, digest, age.
-    pub fn conversations(&self, now_ms: u64) -> impl Iterator<Item = (Uid, u64, Digest, u64)> {
+    /// The uid, sequence number, digest and age of each session, to be saved on a clean shutdown.
+    pub fn sessions(&self, now_ms: u64) -> impl Iterator<Item = (Uid, u64, Digest, u64)> {
         self.live.iter().map(move |(uid, live)| {
             (
                 *uid,
@@ -473,11 +473,11 @@ impl Core {
         })
     }
 
-    /// Conversations with agents that have no record any more, and were silent for an hour: another node has forgotten
-    /// them. Who has just come may not have one yet.
+    /// Drops the sessions of agents whose records another node has deleted. Recent ones stay, since a new agent may have
+    /// no record yet.
     pub fn forget_gone(&mut self, has_record: impl Fn(Uid) -> bool, now_ms: u64) {
         let is_gone = |uid: Uid, live: &Live| {
-            now_ms.saturating_sub(live.seen_ms) >= SILENT_MS && !has_record(uid)
+            now_ms.saturating_sub(live.seen_ms) >= ORPHAN_TTL_MS && !has_record(uid)
         };
         let gone = self.live.iter().filter(|(uid, live)| is_gone(**uid, live));
         for uid in gone.map(|(uid, _)| *uid).collect::<Vec<_>>() {
@@ -485,7 +485,7 @@ impl Core {
         }
     }
 
-    /// The agent's record is gone.
+    /// Call when the agent's record is deleted.
     pub fn forget(&mut self, uid: Uid) {
         self.live.remove(&uid);
         self.full_asked_ms.remove(&uid);

@@ -18,7 +18,7 @@ const WIDESPREAD_MIN: usize = 50;
 /// When each sign was last seen; 0 if never.
 #[derive(Default)]
 pub(super) struct Overload {
-    turned_away_ms: u64,
+    overloaded_ms: u64,
     widespread_ms: u64,
     /// Both at once.
     suspended_ms: u64,
@@ -27,7 +27,7 @@ pub(super) struct Overload {
 impl Overload {
     pub(super) fn has_timed_out(&self, silent_from_ms: u64, timeout_ms: u64, now_ms: u64) -> bool {
         let silent_from_ms = silent_from_ms.max(self.suspended_ms);
-        let last_sign_ms = self.turned_away_ms.max(self.widespread_ms);
+        let last_sign_ms = self.overloaded_ms.max(self.widespread_ms);
         now_ms.saturating_sub(silent_from_ms.max(last_sign_ms)) >= timeout_ms
             || now_ms.saturating_sub(silent_from_ms) >= TIMEOUTS_WITH_ONE_SIGN * timeout_ms
     }
@@ -35,11 +35,11 @@ impl Overload {
 
 impl Core {
     /// A gateway has refused agents or fallen behind. It does not know which agents that affects.
-    pub fn turned_away(&mut self, now_ms: u64) {
-        self.overload.turned_away_ms = now_ms;
+    pub fn note_overload(&mut self, now_ms: u64) {
+        self.overload.overloaded_ms = now_ms;
     }
 
-    /// The connected agents, which come in rising order, that have been silent for two thirds of the timeout.
+    /// The connected agents, in ascending order, that have been silent for two thirds of the timeout.
     pub fn overdue(&self, connected: &[(Uid, bool)], now_ms: u64) -> Vec<Uid> {
         let limit_ms = self.timing.lost_after_ms * 2 / 3;
         let mut all = Rising::of(&self.live);
@@ -64,7 +64,7 @@ impl Core {
 
     /// Whether a gateway was overloaded within the last timeout, so that agents' reports may be outstanding.
     pub fn is_overloaded(&self, now_ms: u64) -> bool {
-        self.is_recent(self.overload.turned_away_ms, now_ms)
+        self.is_recent(self.overload.overloaded_ms, now_ms)
     }
 
     /// Whether no agent can be called lost now.
@@ -74,7 +74,7 @@ impl Core {
 
     /// How long ago a gateway was last overloaded, if one ever was.
     pub fn overloaded_ago_ms(&self, now_ms: u64) -> Option<u64> {
-        let at_ms = self.overload.turned_away_ms;
+        let at_ms = self.overload.overloaded_ms;
         (at_ms > 0).then(|| now_ms.saturating_sub(at_ms))
     }
 
@@ -104,7 +104,7 @@ mod tests {
                 core.handled(uid(number), *second, [0; 16], ("gateway", 1), now_ms);
             }
             if *second <= overloaded_s {
-                core.turned_away(now_ms);
+                core.note_overload(now_ms);
             }
             core.note_silence(core.overdue(&all, now_ms).len(), all.len(), now_ms);
             !core.lost_among(all.clone(), now_ms).is_empty()

@@ -11,30 +11,30 @@ const SCAN_EVERY_MAX_MS: u64 = 10_000;
 /// The result of the last full scan.
 #[derive(Default)]
 pub(super) struct Suspects {
-    /// In rising order.
+    /// In ascending order.
     uids: Vec<Uid>,
     /// No other agent of that scan can time out before then.
     until_ms: u64,
 }
 
 impl Core {
-    /// The only agents that can be lost now, in rising order. None: it is time for [`Core::find_suspects`].
+    /// The only agents that can be lost now, in ascending order. `None` if it is time for [`Core::find_suspects`].
     ///
     /// An agent that connected since the scan waits for the next one, which comes within a third of its timeout.
     pub fn suspects(&self, now_ms: u64) -> Option<Vec<Uid>> {
         (now_ms < self.suspects.until_ms).then(|| self.suspects.uids.clone())
     }
 
-    /// Keeps those of the connected agents, which come in rising order, that time out before the next scan if they stay silent.
+    /// Keeps the connected agents, in ascending order, that time out before the next scan if they stay silent.
     pub fn find_suspects(&mut self, connected: &mut Vec<(Uid, bool)>, now_ms: u64) {
         let lost_after_ms = self.timing.lost_after_ms;
         let until_ms = now_ms + SCAN_EVERY_MAX_MS.min(lost_after_ms / 3);
         // Both times only move forward. Whatever else excuses silence can end at any moment, so it is ignored here.
-        let listens_from_ms = self.grace.since_ms(None).unwrap_or(0);
+        let counts_from_ms = self.grace.since_ms(None).unwrap_or(0);
         let mut live = Rising::of(&self.live);
         connected.retain(|(uid, _)| {
             let seen_ms = live.find(uid).map_or(0, |live| live.seen_ms);
-            seen_ms.max(listens_from_ms) + lost_after_ms <= until_ms
+            seen_ms.max(counts_from_ms) + lost_after_ms <= until_ms
         });
         let uids = connected.iter().map(|(uid, _)| *uid).collect();
         self.suspects = Suspects { uids, until_ms };

@@ -26,14 +26,14 @@ fn the_offer_waits_for_a_report_on_the_collector() {
     for effective_config in [runs("").effective_config, None] {
         for report in [runs(EDITED), healthy(true), crashed.clone()] {
             let mut world = World::new();
-            let first = world.says(AgentToServer {
+            let first = world.send(AgentToServer {
                 effective_config: effective_config.clone(),
                 ..starting()
             });
             assert!(first.pending && !first.offers);
-            assert!(!world.is_asked(1).offers);
-            assert!(!world.says(starting()).offers, "a full-state report");
-            assert!(world.says(report).offers);
+            assert!(!world.poll(1).offers);
+            assert!(!world.send(starting()).offers, "a full-state report");
+            assert!(world.send(report).offers);
         }
     }
 }
@@ -42,10 +42,10 @@ fn the_offer_waits_for_a_report_on_the_collector() {
 fn a_heartbeat_ends_the_wait_after_the_timeout() {
     for (elapsed_ms, offers) in [(STARTUP_TIMEOUT_MS - 1, false), (STARTUP_TIMEOUT_MS, true)] {
         let mut world = World::new();
-        world.says(starting());
+        world.send(starting());
         // Each message advances the clock by a second.
         world.now_ms += elapsed_ms - 1000;
-        assert_eq!(world.says(AgentToServer::default()).offers, offers);
+        assert_eq!(world.send(AgentToServer::default()).offers, offers);
     }
 }
 
@@ -60,7 +60,7 @@ fn an_agent_with_a_config_or_without_heartbeats_does_not_wait() {
         ..starting()
     };
     for first in [composed, quiet] {
-        assert!(World::new().says(first).offers);
+        assert!(World::new().send(first).offers);
     }
 }
 
@@ -68,12 +68,12 @@ fn an_agent_with_a_config_or_without_heartbeats_does_not_wait() {
 fn lost_storage_brings_one_offer_after_the_wait() {
     for before_restart in [applied(), healthy(true)] {
         let mut world = World::offered(false);
-        world.says(before_restart);
+        world.send(before_restart);
         world.number = 0;
-        let first = world.says(starting());
+        let first = world.send(starting());
         assert!(first.pending && !first.offers);
-        assert!(world.says(runs(EDITED)).offers);
-        assert!(!world.says(healthy(true)).offers);
+        assert!(world.send(runs(EDITED)).offers);
+        assert!(!world.send(healthy(true)).offers);
         assert_eq!(world.delivery().restarted_ms.len(), 1);
     }
 }
@@ -82,24 +82,24 @@ fn lost_storage_brings_one_offer_after_the_wait() {
 fn a_restart_command_waits_too() {
     let restarts = |it: &Evaluation| it.replies.iter().any(|reply| reply.command.is_some());
     let mut world = World::offered(false);
-    world.says(applied());
+    world.send(applied());
     world.stored.as_mut().unwrap().1.restart_pending = true;
     world.number = 0;
-    let first = world.says(AgentToServer {
+    let first = world.send(AgentToServer {
         remote_config_status: applied().remote_config_status,
         ..starting()
     });
     assert!(first.pending && !restarts(&first));
-    assert!(restarts(&world.says(healthy(true))));
+    assert!(restarts(&world.send(healthy(true))));
 }
 
 #[test]
 fn a_duplicate_uid_does_not_hold_a_restart_command_forever() {
     let mut world = World::new();
-    world.says(starting());
+    world.send(starting());
     let agent = &mut world.stored.as_mut().unwrap().1;
     (agent.duplicate, agent.restart_pending) = (true, true);
-    let evaluation = world.says(healthy(true));
+    let evaluation = world.send(healthy(true));
     assert!(evaluation.replies.iter().any(|it| it.command.is_some()));
     assert!(!evaluation.offers);
 }

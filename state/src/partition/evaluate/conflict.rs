@@ -1,4 +1,4 @@
-//! What a restore has left open about an agent: is its record older than what it runs?
+//! After a restore from backup, detects agents that run a config which their restored record lacks.
 
 use fleet::digest::Digest;
 use fleet::restored::{Doubt, is_conflict};
@@ -9,27 +9,26 @@ use crate::inventory::last_full_report;
 use crate::partition::merge::transition;
 
 impl Evaluator<'_> {
-    /// What a restore has left open about this agent.
+    /// Whether a restore has left this agent's record unconfirmed or in conflict.
     pub(super) fn doubt(&self) -> Doubt {
         last_full_report(&self.agent).doubt(self.ctx.snapshot.epoch.incarnation())
     }
 
-    /// Is its record older than what it runs? Asked when it is first heard in full after a restore, and of a conflict each
-    /// time that it says what it runs.
-    pub(super) fn judge_record(&mut self, reported_before: Option<Digest>) {
+    /// Checks until the agent's first full state after a restore, and then at each config status while a conflict lasts.
+    pub(super) fn check_conflict(&mut self, reported_before: Option<Digest>) {
         let doubt = self.doubt();
         let recorded = match doubt {
-            // What was found to be a conflict is not known because it was said twice.
-            Doubt::Unheard if self.full || self.merged.status => {
+            // A conflicting hash does not become acceptable by being reported twice.
+            Doubt::Unheard if self.got_full_state || self.merged.status => {
                 reported_before.filter(|hash| self.agent.conflict != hash.as_bytes())
             }
             Doubt::Conflict(_) if self.merged.status => None,
             Doubt::None | Doubt::Unheard | Doubt::Conflict(_) => return,
         };
         let (reported, desired) = (self.reported_hash(), self.desired().delivery);
-        let recorded = recorded.into_iter().chain(given_last(&self.agent));
+        let recorded = recorded.into_iter().chain(expected_hashes(&self.agent));
         let conflict = reported.filter(|_| is_conflict(reported, recorded, desired));
-        if self.full || doubt != Doubt::Unheard {
+        if self.got_full_state || doubt != Doubt::Unheard {
             self.agent.heard_in = self.ctx.snapshot.epoch.incarnation().into();
         }
         self.set_conflict(conflict);
@@ -41,7 +40,7 @@ impl Evaluator<'_> {
         if before == self.agent.conflict {
             return;
         }
-        let (action, word, detail) = match conflict {
+        let (action, kind, detail) = match conflict {
             Some(hash) => (
                 "agent.conflict",
                 "conflict",
@@ -53,16 +52,16 @@ impl Evaluator<'_> {
                 "it runs what this server knows of it again".to_owned(),
             ),
         };
-        self.act("partition", action, detail.clone());
+        self.audit("partition", action, detail.clone());
         self.merged
             .transitions
-            .push(transition(self.ctx.now_ms, word, "", "", &detail));
+            .push(transition(self.ctx.now_ms, kind, "", "", &detail));
     }
 }
 
-/// What it may run if nothing has happened since the backup: the last offer, or what it had before where that has no good
-/// end. What it had longer ago it would have got again from somebody who took something back, or stopped it.
-fn given_last(agent: &store::Agent) -> Vec<Digest> {
+/// What the agent may run if nothing has changed since the backup: the last offer or, unless that was applied, the config
+/// before it. An older hash is a conflict, since it implies a rollback or a stop that the backup lacks.
+fn expected_hashes(agent: &store::Agent) -> Vec<Digest> {
     let Some(delivery) = &agent.delivery else {
         return vec![];
     };

@@ -1,4 +1,4 @@
-//! Agents, members and programs of every kind, for tests that hold what is kept against what is found anew.
+//! Random agents, members and snapshots, for tests that compare a cache with a full recomputation.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(crate) const OTHER_ID: &str = "ro-2";
 pub(crate) const NOW_MS: u64 = 1_000_000;
 pub(crate) const ROLES: [&str; 2] = ["agent", "gateway"];
 
-/// Numbers as if drawn, the same in each run.
+/// A deterministic random number generator.
 pub(crate) struct Draw(pub(crate) u64);
 
 impl Draw {
@@ -145,7 +145,7 @@ pub(crate) fn snapshot(draw: &mut Draw) -> Snapshot {
     }
 }
 
-pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
+fn labels(draw: &mut Draw) -> BTreeMap<String, String> {
     let mut labels = BTreeMap::new();
     for (key, values) in [
         ("role", ["agent", "gateway", ""]),
@@ -156,19 +156,13 @@ pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
             labels.insert(key.to_owned(), value.to_owned());
         }
     }
-    let mut some_hash = || {
-        let (family, role) = (draw.of(&["web", "web", "db"]), draw.of(&ROLES));
-        hash(family, role, draw.below(3)).as_bytes().to_vec()
-    };
-    let (delivered, reported, refused) = (some_hash(), some_hash(), some_hash());
-    let reported = if draw.one_in(3) {
-        reported
-    } else {
-        delivered.clone()
-    };
+    labels
+}
+
+fn delivery(draw: &mut Draw, hash: Vec<u8>) -> store::Delivery {
     let error = draw.of(&["", "exit code 1", "no"]);
-    let delivery = store::Delivery {
-        hash: delivered,
+    store::Delivery {
+        hash,
         state: draw.of(&[1, 2, 3, 3, 3, 4, 5, 6, 7]),
         family: draw.of(&["web", "web", "web", "db"]).into(),
         role: draw.of(&ROLES).into(),
@@ -179,7 +173,33 @@ pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
         epoch: draw.of(&[1, 12]),
         error: error.into(),
         ..store::Delivery::default()
+    }
+}
+
+fn capabilities(draw: &mut Draw) -> u64 {
+    let accepts = AgentCapabilities::AcceptsRemoteConfig as u64;
+    let reports = AgentCapabilities::ReportsRemoteConfig as u64;
+    match draw.below(8) {
+        0 => accepts,
+        1 => reports,
+        _ => accepts | reports,
+    }
+}
+
+pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
+    use Link::{Connected, Left, Lost};
+    let labels = labels(draw);
+    let mut some_hash = || {
+        let (family, role) = (draw.of(&["web", "web", "db"]), draw.of(&ROLES));
+        hash(family, role, draw.below(3)).as_bytes().to_vec()
     };
+    let (delivered, reported, refused) = (some_hash(), some_hash(), some_hash());
+    let reported = if draw.one_in(3) {
+        reported
+    } else {
+        delivered.clone()
+    };
+    let delivery = delivery(draw, delivered);
     store::Agent {
         operator_labels: labels.into_iter().collect(),
         delivery: (!draw.one_in(6)).then_some(delivery),
@@ -196,27 +216,14 @@ pub(crate) fn agent(draw: &mut Draw) -> store::Agent {
             }],
             false => vec![],
         },
-        capabilities: match draw.below(8) {
-            0 => AgentCapabilities::AcceptsRemoteConfig as u64,
-            1 => AgentCapabilities::ReportsRemoteConfig as u64,
-            _ => {
-                AgentCapabilities::AcceptsRemoteConfig as u64
-                    | AgentCapabilities::ReportsRemoteConfig as u64
-            }
-        },
+        capabilities: capabilities(draw),
         health: Some(store::HealthState {
             healthy: !draw.one_in(3),
             since_ms: draw.of(&[1, NOW_MS - 1]),
             ..store::HealthState::default()
         }),
         link: draw
-            .of(&[
-                Link::Connected,
-                Link::Connected,
-                Link::Connected,
-                Link::Lost,
-                Link::Left,
-            ])
+            .of(&[Connected, Connected, Connected, Lost, Left])
             .into(),
         granted: draw.one_in(6).then(|| store::Owner {
             family: draw.of(&["web", "db"]).into(),

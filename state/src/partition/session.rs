@@ -1,4 +1,4 @@
-//! One agent's conversation with its leader: what is known before a report is evaluated, and what is afterwards.
+//! An agent's session on its leader: read before a report is evaluated, and updated afterwards.
 
 use proto::edge::{Answer, Report, Session, Transport};
 use proto::sequence::{Digest, is_fresh};
@@ -8,46 +8,44 @@ use super::evaluate::Evaluation;
 use super::presence::Core;
 use super::timing::GRANT_LIFE;
 
-/// What presence knows of an agent that says something.
+/// What presence knows about an agent when its report arrives.
 #[derive(Default)]
-pub struct Known {
-    /// Last number and digest.
-    pub heard: Option<(u64, Digest)>,
-    /// Full state was asked for so long ago.
-    pub asked_ago: Option<u64>,
-    /// It has lost a message, and was not asked.
-    pub has_lost: bool,
-    /// Two agents speak with its uid.
+pub struct SessionState {
+    /// Sequence number and digest.
+    pub last_message: Option<(u64, Digest)>,
+    /// Time since full state was requested, if the request is still open.
+    pub full_asked_ms_ago: Option<u64>,
+    /// A message is missing, and full state has not been requested yet.
+    pub has_gap: bool,
+    /// Two agents use this uid.
     pub duplicate: bool,
-    /// Changes that were not written.
+    /// Number of changes that the write budget dropped.
     pub skipped: Option<u64>,
 }
 
-// === impl Known ===
-
-impl Known {
-    /// Of the agent of this report. `has_lost`: by its gateway's word, as the leader before may have seen it.
-    pub fn of(core: &mut Core, uid: Uid, report: &Report, has_lost: bool, now_ms: u64) -> Self {
-        let duplicate = report.message.as_deref().is_some_and(|m| {
-            core.sees_double(uid, m.sequence_num, report.connection, is_fresh(m), now_ms)
+impl SessionState {
+    /// Also updates `core`. `has_gap` comes from the gateway, because a previous leader may have seen the gap.
+    pub fn of(core: &mut Core, uid: Uid, report: &Report, has_gap: bool, now_ms: u64) -> Self {
+        let message = report.message.as_deref();
+        let duplicate = message.is_some_and(|m| {
+            core.detect_duplicate(uid, m.sequence_num, report.connection, is_fresh(m), now_ms)
         });
-        let spoke = report.message.is_some();
-        let skipped = if spoke { core.owed(uid, now_ms) } else { None };
-        Known {
-            heard: core.last(uid),
-            asked_ago: core.full_asked_ms_ago(uid, now_ms),
-            has_lost: has_lost || core.has_lost(uid),
+        let skipped = message.and_then(|_| core.take_skipped(uid, now_ms));
+        SessionState {
+            last_message: core.last(uid),
+            full_asked_ms_ago: core.full_asked_ms_ago(uid, now_ms),
+            has_gap: has_gap || core.has_gap(uid),
             duplicate,
             skipped,
         }
     }
 }
 
-/// A report was evaluated and what follows from it is stored: the conversation goes on from there.
+/// Advances the session once the report's entry is committed.
 pub fn handled(core: &mut Core, uid: Uid, report: &Report, evaluation: &Evaluation, now_ms: u64) {
     core.postpone_full(uid, evaluation.asks_full_later);
-    if evaluation.told_all {
-        core.told_full(uid);
+    if evaluation.got_full_state {
+        core.close_full_request(uid);
     }
     if let Some(message) = &report.message {
         core.handled(
@@ -63,14 +61,14 @@ pub fn handled(core: &mut Core, uid: Uid, report: &Report, evaluation: &Evaluati
     }
 }
 
-/// Does this report go on where the conversation stood, as far as is known? `here`: by its gateway's session.
-pub fn follows(core: &Core, uid: Uid, here: Option<u64>, number: Option<u64>) -> bool {
-    let last = core.last(uid).map(|(number, _)| number).max(here);
+/// Whether `number` leaves no gap after the last sequence number that the leader or the gateway knows, if any.
+pub fn is_contiguous(core: &Core, uid: Uid, at_gateway: Option<u64>, number: Option<u64>) -> bool {
+    let last = core.last(uid).map(|(number, _)| number).max(at_gateway);
     last.zip(number)
         .is_none_or(|(last, number)| last + 1 >= number)
 }
 
-/// What the gateway is told.
+/// The response to the gateway.
 pub fn answer(report: &Report, evaluation: Evaluation) -> Answer {
     let many = evaluation.replies.len() > 1 && report.transport() != Transport::Websocket;
     let (number, digest) = match (&report.message, &report.session) {
@@ -98,6 +96,6 @@ pub fn answer(report: &Report, evaluation: Evaluation) -> Answer {
             .new_uid
             .map(|uid| uid.as_bytes().to_vec().into())
             .unwrap_or_default(),
-        disconnect: evaluation.goodbye && report.transport() == Transport::Websocket,
+        disconnect: evaluation.disconnect && report.transport() == Transport::Websocket,
     }
 }

@@ -1,4 +1,4 @@
-//! What follows from a turn: the answer to the agent, and the entry that is stored before it is given.
+//! Builds the result of an evaluation: the response, and the entry to commit before it is sent.
 
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
@@ -12,7 +12,7 @@ use crate::ledger::{entry, put, put_any, table};
 use crate::partition::merge::{link_name, transition};
 
 impl Evaluator<'_> {
-    /// Has it named a component list that nobody has told yet?
+    /// Whether the message names a component list that no agent has sent yet.
     pub(super) fn asks_components(&self) -> bool {
         let reports = AgentCapabilities::ReportsAvailableComponents as u64;
         let message = self.report.message.as_deref();
@@ -26,7 +26,8 @@ impl Evaluator<'_> {
         self.agent.capabilities & reports != 0 && named && unknown
     }
 
-    pub(super) fn finish(mut self) -> Evaluation {
+    /// The messages to send, and whether they contain an offer.
+    fn replies(&mut self) -> (Vec<ServerToAgent>, bool) {
         let mut flags = 0;
         if self.asks_full {
             self.agent.full_asked = true;
@@ -60,8 +61,8 @@ impl Evaluator<'_> {
             Some((hash, config)) => (Some(remote_config(hash, &config)), None),
         };
         let offers = remote_config.is_some() || packages_available.is_some();
-        let says_something = flags != 0 || identification.is_some() || offers;
-        if !self.restart || says_something {
+        let has_content = flags != 0 || identification.is_some() || offers;
+        if !self.restart || has_content {
             replies.push(ServerToAgent {
                 flags,
                 agent_identification: identification,
@@ -70,6 +71,11 @@ impl Evaluator<'_> {
                 ..base
             });
         }
+        (replies, offers)
+    }
+
+    pub(super) fn finish(mut self) -> Evaluation {
+        let (replies, offers) = self.replies();
         let same_delivery = self.before.is_some_and(|before| {
             before.delivery == self.agent.delivery
                 && before.restart_pending == self.agent.restart_pending
@@ -77,25 +83,25 @@ impl Evaluator<'_> {
         let can_wait = same_delivery
             && !offers
             && !self.asks_full
-            && !self.full
+            && !self.got_full_state
             && !self.merged.status
             && !self.merged.package_progress
-            && !self.merged.goodbye
+            && !self.merged.disconnect
             && self.new_uid.is_none()
-            && self.acts.is_empty();
+            && self.events.is_empty();
         Evaluation {
             can_wait,
             entry: self.entry(offers),
-            learned: std::mem::take(&mut self.merged.learned),
+            cache_entries: std::mem::take(&mut self.merged.cache_entries),
             replies,
             offers,
             pending: false,
-            unsure: false,
-            told_all: self.full,
+            must_retry: false,
+            got_full_state: self.got_full_state,
             asks_full: self.asks_full,
             asks_full_later: self.asks_full_later,
             new_uid: self.new_uid,
-            goodbye: self.merged.goodbye,
+            disconnect: self.merged.disconnect,
             capabilities: self.agent.capabilities,
             epoch: self.ctx.snapshot.epoch,
         }
@@ -120,8 +126,12 @@ impl Evaluator<'_> {
             }
             self.agent.link = Link::Left.into();
         }
-        let is_uneventful = self.merged.transitions.is_empty() && self.acts.is_empty();
-        if is_uneventful && self.before.is_some_and(|before| same(before, &self.agent)) {
+        let is_uneventful = self.merged.transitions.is_empty() && self.events.is_empty();
+        if is_uneventful
+            && self
+                .before
+                .is_some_and(|before| is_same_record(before, &self.agent))
+        {
             return None;
         }
         let mut writes = std::mem::take(&mut self.writes);
@@ -138,7 +148,7 @@ impl Evaluator<'_> {
                 token => format!(", token `{token}`"),
             };
             let detail = format!("{} from {}{by}", self.agent.transport, self.report.peer);
-            self.act("agent", "agent.register", detail);
+            self.audit("agent", "agent.register", detail);
         }
         for (i, transition) in self.merged.transitions.iter().enumerate() {
             writes.push(put_any(
@@ -150,12 +160,12 @@ impl Evaluator<'_> {
         let epoch = if offers { self.ctx.snapshot.epoch.0 } else { 0 };
         Some(store::Entry {
             epoch,
-            ..entry(writes, std::mem::take(&mut self.acts))
+            ..entry(writes, std::mem::take(&mut self.events))
         })
     }
 }
 
-/// Key of a transition: newest last. The record's version before it tells two of one millisecond apart.
+/// Keys sort by time. The record's previous version separates transitions within one millisecond.
 pub fn history_key(uid: Uid, at_ms: u64, version: u64, i: usize) -> Vec<u8> {
     let mut key = uid.as_bytes().to_vec();
     key.extend_from_slice(&at_ms.to_be_bytes());
@@ -164,21 +174,21 @@ pub fn history_key(uid: Uid, at_ms: u64, version: u64, i: usize) -> Vec<u8> {
     key
 }
 
-/// Equal but for what changes with every message.
-fn same(a: &store::Agent, b: &store::Agent) -> bool {
+/// Ignores the fields that change with every message.
+fn is_same_record(a: &store::Agent, b: &store::Agent) -> bool {
     let neutral = |agent: &store::Agent| {
         let mut agent = agent.clone();
         agent.number = 0;
         agent.digest.clear();
         agent.last_seen_ms = 0;
         agent.peer.clear();
-        // Written with what makes it so, never by itself.
+        // Stored with the change that caused it; never worth a write of its own.
         if let Some(delivery) = &mut agent.delivery {
             delivery.converged_ms = 0;
         }
         agent
     };
-    // What changes most often is seen without a copy.
+    // Compare the fields that change most often first, to avoid the clones.
     a.health == b.health
         && a.status == b.status
         && a.effective == b.effective
