@@ -12,7 +12,7 @@ export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The releases whose API and stored data must keep working.
-RELEASED := 66291bb 4d866a5
+RELEASED := 66291bb 4d866a5 5798b93
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
@@ -24,8 +24,8 @@ help: ## list the targets
 setup: ## install the build dependencies, or name what is missing
 	@scripts/setup build
 
-build: setup ## build muster and muster-loadtest for development
-	@scripts/cargo build -p muster -p muster-loadtest
+build: setup ## build muster and muster-loadtest for development, without jemalloc
+	@scripts/cargo build -p muster -p muster-loadtest --no-default-features --features muster/server
 
 # Selecting a test gives the dependencies the features that all tests need, so that they are compiled once.
 test-server: setup ## build both for the test suites, unless MUSTER_BIN names a server
@@ -64,7 +64,7 @@ docs: test-server ## regenerate the CLI and RPC references
 test: test-server ## run unit, simulation and system tests; TESTS=name selects some
 	@scripts/test default $(TESTS)
 
-test-full: test-server ## run the system tests on default timers, including the slow ones
+test-full: test-server ## run the slow tests, and those that depend on cluster timers on the default ones
 	@scripts/test full $(TESTS)
 
 test-dist: dist ## run the quickstart with the binaries of the .deb and of `cargo install`

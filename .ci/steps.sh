@@ -2,11 +2,21 @@
 # Shared by .ci/run and .ci/full.
 export CI=${CI:-true} CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never} CARGO_TERM_PROGRESS_WHEN=never
 
+# A directory in which each target that passes leaves a file. Such a target is not made again.
+PASSED=
+
 # run_target DIRECTORY TARGET: makes it, and records its output and its result in the directory.
 run_target() {
     local start=$SECONDS result=ok
+    # Another checkout may have replaced the server since, so that is always made.
+    if [[ -n $PASSED && -e $PASSED/$2 && $2 != test-server ]]; then
+        printf '%-17s passed in an earlier run\n' "$2" >>"$1/report"
+        cat "$PASSED/$2" >>"$1/log"
+        return
+    fi
     printf '\n=== make %s\n' "$2"
-    make "$2" </dev/null 2>&1 | tee -a "$1/log" || result=FAILED
+    make "$2" </dev/null 2>&1 | tee -a "$1/log" "$1/$2.log" || result=FAILED
+    [[ -z $PASSED || $result != ok ]] || sed -n '/^SKIPPED: /p' "$1/$2.log" >"$PASSED/$2"
     printf '%-17s %-6s %5d s\n' "$2" "$result" "$((SECONDS - start))" >>"$1/report"
 }
 

@@ -14,7 +14,7 @@ use prost::Message;
 use proto::{api, yaml};
 use tonic::Status;
 
-use crate::{Api, heavy};
+use crate::{Actor, Api, heavy};
 
 /// Keys and values in one YAML text.
 const NODES_MAX: usize = 100_000;
@@ -36,13 +36,18 @@ const _: () = assert!(control::ops::ENTRY_BYTES_MAX == raft::ENTRY_BYTES_MAX);
 
 impl Api {
     /// Checks an encoded request. Those of other methods, and those that do not decode, pass.
-    pub async fn check_apply_limits(&self, method: &str, message: &[u8]) -> Result<(), Status> {
+    pub async fn check_apply_limits(
+        &self,
+        caller: &Actor,
+        method: &str,
+        message: &[u8],
+    ) -> Result<(), Status> {
         let queue = match method {
             "Apply" | "ExplainApply" | "RunSample" => &heavy::APPLIES,
             "DiffManifests" => &heavy::REVIEWS,
             _ => return Ok(()),
         };
-        let _permit = queue.acquire().await;
+        let _permit = queue.acquire(caller).await;
         heavy::run(|| {
             let request = as_apply(method, message).unwrap_or_default();
             let documents = self.node.control.read().clone();

@@ -33,8 +33,8 @@ impl AuthoringService for Api {
         let operator = self.operator(&request, Act::Read)?;
         let request = request.into_inner();
         let sent = request.manifests.clone();
-        let _permit = heavy::REVIEWS.acquire().await;
-        let lint = |families| self.check(families, operator.role());
+        let permit = heavy::REVIEWS.acquire(&operator.0).await;
+        let lint = |families| self.check(families, operator.role(), &permit);
         let rehearsed = rehearsal::diff(&self.node, request, &operator, lint).await;
         let response = match rehearsed.map_err(status) {
             Ok(rehearsal) => heavy::run(|| diffs(rehearsal))?,
@@ -151,7 +151,7 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
             from: 0,
             to: result.revision,
         };
-        revision_diff(&rehearsal.documents, &request, true)
+        revision_diff(&rehearsal.documents, &request, crate::secrets::Hidden::All)
     });
     // A family that changes without a new revision has a new owner.
     let text = match change == "changed" || !is_family && change != "unchanged" {
@@ -163,7 +163,8 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
     let messages = findings.chain(&mut result.findings);
     let messages = messages.map(|it| &mut it.message);
     let messages = messages.chain(&mut refusals);
-    let mask = control::masks::of_family(&rehearsal.documents, &result.name, result.revision);
+    let mask =
+        partition::control::masks::of_family(&rehearsal.documents, &result.name, result.revision);
     for message in messages.chain([&mut result.not_started]) {
         hide(message);
         mask.hide_in_text(message);

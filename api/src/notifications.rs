@@ -229,7 +229,7 @@ impl Api {
                 "the URL is longer than {URL_BYTES_MAX} bytes: use a shorter one"
             ));
         }
-        let uri = self.node.asker.webhook_uri(url)?;
+        let uri = self.node.check_runner.webhook_uri(url)?;
         match uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
             true => Err("a user and password in the URL are not sent: start the server with --webhook-headers-file HOST=FILE instead".to_owned()),
             false => Ok(()),

@@ -25,6 +25,10 @@ impl Caller for Operator {
         self.0.role
     }
 
+    fn owns_family(&self, documents: &Documents, family: &str) -> bool {
+        teams::owns_family(documents, self.0.teams.as_ref(), family)
+    }
+
     fn check_apply(
         &self,
         documents: &Documents,

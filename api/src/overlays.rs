@@ -35,7 +35,7 @@ fn adoptions(
         owner: family.owner.clone(),
         version: documents.adopted(&family.name, &head.name),
     });
-    all.filter(|it| it.version != 0 || latest.selects(&it.family))
+    all.filter(|it| it.version != 0 || latest.selects(&it.family, &it.owner))
         .collect()
 }
 
@@ -59,7 +59,7 @@ fn overlay_view(
         source: head.source.clone(),
         selected: families
             .iter()
-            .filter(|it| latest.selects(&it.family))
+            .filter(|it| latest.selects(&it.family, &it.owner))
             .count() as u32,
         adopted: families.iter().filter(|it| it.version != 0).count() as u32,
         deleting: latest.is_removal() && head.stable != head.latest,

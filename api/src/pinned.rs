@@ -1,16 +1,13 @@
 //! Pins as the API shows them, with the number of agents that each holds.
 
-use control::ops::pins;
 use fleet::desired_state::{PinTarget, RevisionNumber};
 use partition::Partition;
-use partition::client::{Located, Query};
+use partition::client::Query;
 use proto::uid::Uid;
 use proto::{api, store};
 use state::inventory::{Delivery, Row};
-use tonic::Status;
 
-use crate::operations::status;
-use crate::{Api, teams};
+use crate::Api;
 
 impl Api {
     pub(super) fn pin_view(&self, stored: &store::Pin) -> api::Pin {
@@ -44,16 +41,6 @@ impl Api {
             }
         }
         view
-    }
-
-    /// See [`pins::end_outside_team`].
-    pub(super) async fn end_pins_outside_team(
-        &self,
-        agents: &[Located],
-        actor: &str,
-    ) -> Result<bool, Status> {
-        let ended = pins::end_outside_team(&self.node, agents, actor, teams::team_of);
-        ended.await.map_err(status)
     }
 }
 

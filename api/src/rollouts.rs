@@ -13,7 +13,7 @@ use control::{regions, typed};
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
-use fleet::rollout::{Observed, Signs, State};
+use fleet::rollout::{HealthCounts, Observed, State};
 use partition::MemberView;
 use partition::client::rollouts::{CountChunks, Failed};
 use partition::control::rollout_state;
@@ -91,7 +91,7 @@ impl Api {
         shown
     }
 
-    /// Without `convergence` and `left_behind`, which scan every agent and are only added by `GetRollout`.
+    /// Without `convergence`, `left_behind` and `remaining`, which scan every agent.
     fn describe_rollout(&self, stored: &store::Rollout) -> api::Rollout {
         let domain = self.node.control.read().domain(stored);
         let plan = stored.plan.as_ref().map(|plan| plan.name.clone());
@@ -146,7 +146,9 @@ impl Api {
                 .collect(),
             ..self.count_members(stored, &domain)
         };
-        approvals::add(&self.node.control.read(), stored, &mut shown);
+        let documents = self.node.control.read();
+        approvals::add(&documents, stored, &mut shown);
+        shown.recorded_failures = control::failures::of(&documents, stored);
         shown
     }
 
@@ -167,7 +169,7 @@ impl Api {
             return self.count_families(stored);
         }
         let mut observed = self.observed(stored);
-        observed.findings = self.node.asker.shown_findings(stored, domain);
+        observed.findings = self.node.check_runner.shown_findings(stored, domain);
         observed.churn = self.node.waiting.churn(&stored.id);
         let measured = self.node.evidence.shown(stored);
         evidence::add_findings(&measured, &mut observed.findings);
@@ -272,7 +274,10 @@ impl Api {
         let mut last = None;
         while self.node.leads() {
             let stored = self.stored_rollout(id)?;
-            let view = self.rollout_view(&stored);
+            let view = self.with_unreadable(&stored, || api::Rollout {
+                remaining: control::remaining::of(&self.node, &stored),
+                ..self.describe_rollout(&stored)
+            });
             let is_new = last.replace(view.clone()).as_ref() != Some(&view);
             if is_new && send.send(Ok(view)).await.is_err() || !lookup::is_open(&stored) {
                 return Ok(());
@@ -341,8 +346,8 @@ fn final_counts(stored: &store::Rollout) -> Observed {
         waves[at] = Counts::from_members(&ended.members);
     }
     for (role, waves) in &observed.roles {
-        let signs = vec![Signs::default(); waves.len()];
-        observed.signs.insert(role.clone(), signs);
+        let health = vec![HealthCounts::default(); waves.len()];
+        observed.health.insert(role.clone(), health);
     }
     observed
 }
@@ -417,6 +422,7 @@ impl RolloutService for Api {
         let stored = self.stored_rollout(&request.into_inner().id)?;
         let describe = || api::Rollout {
             left_behind: self.left_behind(&stored),
+            remaining: control::remaining::of(&self.node, &stored),
             convergence: window::curve(&self.node, &stored),
             ..self.describe_rollout(&stored)
         };

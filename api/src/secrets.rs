@@ -1,19 +1,36 @@
 //! Literal secrets in family configs: a warning for their author, and redaction for viewers.
 
-use control::{checks, masks};
+use control::checks;
 use fleet::governance::actor::Act;
 use fleet::redact::{literal_secrets, redact, redact_text};
 use fleet::rollout::Check;
 use fleet::variables::Mask;
 use manifest::{FamilySpec, Manifest};
-use partition::control::Documents;
+use partition::control::{Documents, masks};
 use partition::merged_config;
 use proto::{api, store, yaml};
 use tonic::{Request, Status};
 
 use super::{Actor, Api};
 
+/// The secrets that a caller may not read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hidden {
+    Nothing,
+    /// A team reads the secrets of its own families, but overlays belong to no team.
+    Overlays,
+    All,
+}
+
 impl Api {
+    pub(super) fn hidden<T>(request: &Request<T>) -> Hidden {
+        match request.extensions().get::<Actor>() {
+            _ if Api::hides_secrets(request) => Hidden::All,
+            Some(actor) if actor.grants.fleet_role(Act::ReadSecrets).is_some() => Hidden::Nothing,
+            _ => Hidden::Overlays,
+        }
+    }
+
     /// Whether the response to this request must be redacted.
     pub(super) fn hides_secrets<T>(request: &Request<T>) -> bool {
         !request
@@ -108,6 +125,14 @@ pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
     overlays.chain(&mut detail.effective).for_each(hide_in_file);
 }
 
+/// As [`hide_in_overlays`], for a family's revision.
+pub(super) fn hide_overlays_in_family(detail: &mut api::FamilyDetail) {
+    let roles = detail.revision.iter_mut().flat_map(|it| &mut it.roles);
+    let files = roles.flat_map(|role| &mut role.config);
+    let overlays = files.filter(|file| file.name == fleet::overlay::FILE);
+    overlays.for_each(hide_in_file);
+}
+
 /// The texts that can quote the agent's config.
 fn messages(detail: &mut api::AgentDetail) -> Vec<&mut String> {
     let mut all = Vec::new();
@@ -149,8 +174,14 @@ pub(super) fn hide_in_groups(response: &mut api::GroupAgentsResponse) {
 }
 
 /// Redacts both sides of a diff. All files are rewritten or none, so that formatting does not show as a change.
-pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>) {
-    let files: Vec<_> = roles.flat_map(|role| role.config.values_mut()).collect();
+pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>, hidden: Hidden) {
+    let is_hidden = |name: &str| match hidden {
+        Hidden::Nothing => false,
+        Hidden::Overlays => name == fleet::overlay::FILE,
+        Hidden::All => true,
+    };
+    let files = roles.flat_map(|role| &mut role.config);
+    let files: Vec<_> = files.filter(|it| is_hidden(it.0)).map(|it| it.1).collect();
     if files.iter().any(|file| has_secrets(&file.body)) {
         for file in files {
             file.body = without_secrets(&file.body);

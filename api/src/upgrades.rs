@@ -25,7 +25,7 @@ impl UpgradeService for Api {
         &self,
         request: Request<api::GetUpgradeReadinessRequest>,
     ) -> Reply<api::UpgradeReadiness> {
-        self.require(&request, Act::Read)?;
+        let caller = self.operator(&request, Act::Read)?.0;
         let request = request.into_inner();
         let versions = self.node.otelcol.versions().await;
         let candidate = choose(&versions, &request.version)?.filter(|_| !request.skip_check);
@@ -38,6 +38,7 @@ impl UpgradeService for Api {
         report.candidates.dedup();
         if let Some((version, binary)) = candidate {
             report.compare_with(Some(version));
+            let _permit = heavy::UPGRADE_CHECKS.acquire(&caller).await;
             self.try_configs(&inventory, binary, &mut report).await?;
         }
         Ok(Response::new(report))
@@ -82,7 +83,6 @@ impl Api {
         binary: &Binary,
         report: &mut api::UpgradeReadiness,
     ) -> Result<(), Status> {
-        let _permit = heavy::UPGRADE_CHECKS.acquire().await;
         let check = self.node.otelcol.check(binary).await;
         let mut check = check.map_err(|error| {
             Status::failed_precondition(format!("{binary} does not start: {error}"))
@@ -95,7 +95,9 @@ impl Api {
                 if !outcome.message.is_empty() {
                     // The collector's error can quote a variable.
                     let (family, number) = (&config.family, config.revision);
-                    let mask = || control::masks::of_family(inventory.documents(), family, number);
+                    let mask = || {
+                        partition::control::masks::of_family(inventory.documents(), family, number)
+                    };
                     heavy::run(mask).hide_in_text(&mut outcome.message);
                 }
                 if let Some(role) = report.role_of(&config) {

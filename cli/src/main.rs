@@ -19,7 +19,7 @@ use tokio::runtime::Builder;
 use args::{Cli, Command};
 
 /// Unlike glibc's allocator, it returns memory to the system after a burst of registrations.
-#[cfg(feature = "server")]
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

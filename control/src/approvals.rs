@@ -5,6 +5,8 @@ use fleet::rollout::PlanSpec;
 use partition::control::{self, Documents};
 use proto::store;
 
+use crate::ops::lookup;
+use crate::overlays::progress::Progress;
 use crate::preview::Preview;
 
 /// A takeover needs as many approvals as the strictest of the families that lose agents.
@@ -14,7 +16,7 @@ pub fn takeover_approvals(documents: &Documents, takeovers: &[(String, u64)]) ->
 }
 
 /// The least number of approvals that the agents' current families demand of a previewed rollout. An overlay needs as many
-/// as the strictest of its families, except to return to an earlier version.
+/// as the strictest of its families. If it returns to an earlier version, each family that never had that waits by itself.
 pub fn demanded(documents: &Documents, preview: &Preview, back: bool) -> u32 {
     let families = preview
         .overlay
@@ -23,6 +25,17 @@ pub fn demanded(documents: &Documents, preview: &Preview, back: bool) -> u32 {
         .flat_map(|it| &it.families);
     let of_families = families.map(|it| documents.asked_for(&it.family));
     of_families.fold(takeover_approvals(documents, &preview.takeovers), u32::max)
+}
+
+/// As [`demanded`], for a stored rollout. Other families may have raised their numbers since it started.
+pub fn demanded_now(documents: &Documents, rollout: &store::Rollout) -> u32 {
+    if !lookup::is_open(rollout) {
+        return rollout.approvals;
+    }
+    let is_running_parent = rollout.overlay.is_some() && rollout.prepared;
+    let awaited = is_running_parent.then(|| Progress::new(documents, rollout).awaited_approvals());
+    let losing = rollout.takes_from.iter().map(|it| documents.asked_for(it));
+    losing.chain(awaited).fold(rollout.approvals, u32::max)
 }
 
 /// What a rollout of the revision with this plan needs. `at_least` comes from [`takeover_approvals`].
@@ -73,5 +86,12 @@ pub fn still_missing(documents: &Documents, rollout: &store::Rollout) -> Option<
     }
     let revision = &documents.revision(&rollout.family, rollout.to)?.value;
     let plan = control::plan_spec(rollout.plan.as_ref()?);
-    check_approvals(documents, revision, &plan, rollout.approvals, rollout.back).err()
+    check_approvals(
+        documents,
+        revision,
+        &plan,
+        demanded_now(documents, rollout),
+        rollout.back,
+    )
+    .err()
 }

@@ -4,20 +4,22 @@
 //! its own, and runs in the simulator unchanged.
 
 pub mod approvals;
+pub mod authority;
 pub mod certificate;
 pub mod checks;
 pub mod controller;
 pub mod drift;
+pub mod failures;
 pub mod folding;
 pub mod history;
 pub mod leak_tests;
-pub mod masks;
 pub mod ops;
 pub mod overlays;
 pub mod packages;
 pub mod preview;
 pub mod preview_quota;
 pub mod regions;
+pub mod remaining;
 pub mod survey;
 pub mod typed;
 pub mod upgrades;
@@ -27,7 +29,7 @@ use std::sync::Arc;
 use partition::client::Partitions;
 use partition::ledger::Log;
 
-use controller::{Board, ask, evidence::Evidence, tally::Tally};
+use controller::{StatusCache, evidence::Evidence, external_checks, tally::Tally};
 
 /// What the controller and the operator API share on one node. Cheap to clone; it dereferences to [`Partitions`].
 #[derive(Clone)]
@@ -36,26 +38,30 @@ pub struct Context {
     /// The control group.
     pub control_ledger: Arc<dyn Log>,
     /// What each open rollout waits for, as the controller saw it last.
-    pub waiting: Board,
+    pub waiting: StatusCache,
     /// The controller's counters.
     pub tally: Arc<Tally>,
     /// Runs the external checks of gates.
-    pub asker: ask::Asker,
+    pub check_runner: external_checks::CheckRunner,
     /// What the collectors' own metrics show about open waves.
     pub evidence: Evidence,
     /// `None` if the server has no collector binary.
     tester: Option<Arc<dyn leak_tests::LeakTester>>,
-    package_hosts: Arc<[ask::Host]>,
+    package_hosts: Arc<[external_checks::Host]>,
 }
 
 impl Context {
-    pub fn new(partitions: Partitions, control_ledger: Arc<dyn Log>, ask: ask::Config) -> Self {
+    pub fn new(
+        partitions: Partitions,
+        control_ledger: Arc<dyn Log>,
+        external_checks: external_checks::Config,
+    ) -> Self {
         Context {
             partitions,
             control_ledger,
-            waiting: Board::default(),
+            waiting: StatusCache::default(),
             tally: Arc::default(),
-            asker: ask::Asker::new(ask),
+            check_runner: external_checks::CheckRunner::new(external_checks),
             evidence: Evidence::default(),
             tester: None,
             package_hosts: Arc::default(),
@@ -67,7 +73,7 @@ impl Context {
     }
 
     /// Allows packages whose URLs name these hosts.
-    pub fn with_package_hosts(mut self, hosts: Vec<ask::Host>) -> Self {
+    pub fn with_package_hosts(mut self, hosts: Vec<external_checks::Host>) -> Self {
         self.package_hosts = hosts.into();
         self
     }
@@ -89,7 +95,11 @@ impl Context {
     async fn in_memory() -> Self {
         let partitions = partition::testing::partitions().await;
         let log = partition::testing::MemoryLog::new(partitions.control.mirror());
-        Context::new(partitions, Arc::new(log), ask::Config::default())
+        Context::new(
+            partitions,
+            Arc::new(log),
+            external_checks::Config::default(),
+        )
     }
 }
 
@@ -99,4 +109,15 @@ impl std::ops::Deref for Context {
     fn deref(&self) -> &Partitions {
         &self.partitions
     }
+}
+
+/// The control leader's background work. Boxed, so that it is compiled in this crate and not in the one that polls it.
+pub fn tasks(
+    cx: &Context,
+    stop: &tokio_util::sync::CancellationToken,
+) -> [futures::future::BoxFuture<'static, ()>; 2] {
+    [
+        Box::pin(controller::Controller::new(cx.clone()).run(stop.clone())),
+        Box::pin(controller::inheritance::run(cx.clone(), stop.clone())),
+    ]
 }

@@ -5,6 +5,7 @@
 //! knows about gRPC, so the API and the simulator run the same code.
 
 mod activate;
+pub mod agents;
 mod apply;
 pub mod approval;
 pub mod deletion;
@@ -47,12 +48,16 @@ pub use steer::steer;
 
 /// The operator on whose behalf an action runs.
 ///
-/// The two checks keep a team's role to its own families. An action calls them because only it learns which families a
+/// The checks keep a team's role to its own families. An action calls them because only it learns which families a
 /// request means: from the manifests, or from a saved preview.
 pub trait Caller: Sync {
     fn name(&self) -> &str;
 
     fn role(&self) -> Role;
+
+    fn owns_family(&self, _: &Documents, _family: &str) -> bool {
+        true
+    }
 
     fn check_apply(&self, _: &Documents, _source: &str, _: &[Manifest]) -> Result<(), Denied> {
         Ok(())

@@ -43,7 +43,7 @@ pub fn forbidden_hosts(
 }
 
 fn forbidden_host(cx: &Context, url: &str) -> Option<String> {
-    let is_allowed = |uri| cx.package_hosts.iter().any(|host| host.is_of(&uri));
+    let is_allowed = |uri| cx.package_hosts.iter().any(|host| host.matches(&uri));
     let host = url.split('/').nth(2).unwrap_or(url);
     (!url.parse().is_ok_and(is_allowed)).then(|| host.to_owned())
 }

@@ -8,6 +8,7 @@ mod changes;
 mod findings;
 mod groups;
 mod kept;
+mod lost;
 mod matrix;
 mod settings;
 mod summary;
@@ -30,9 +31,10 @@ use prost::Message;
 use proto::{api, store};
 
 use crate::{Context, overlays, regions};
-pub use assignment::{Assignment, Unassignable, assign, put_ahead};
+pub use assignment::{Assignment, Unassignable, assign, mark_ahead};
 use groups::Comparer;
 pub use kept::{KEPT_MS, differences, is_shown, keep, kept, shown, shown_bytes};
+pub use lost::lost_before;
 pub use matrix::{candidates, lacking};
 
 /// How many agents are named for each group.
@@ -140,7 +142,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let (revision, candidates) = (&inputs.revision, &inputs.candidates);
     let mut shown = inputs.empty_response();
     inputs.check_revision(&plan, &mut shown);
-    let against = inputs.check_policies(&mut shown);
+    let mut against = inputs.check_policies(&mut shown);
     let baselines = baseline::warnings(&inputs.roles, candidates);
     shown.findings.extend(baselines);
 
@@ -153,16 +155,16 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     };
     let assignment = assign(cx, candidates, revision, &plan, request.back)?;
     inputs.summarise(&plan, &assignment, &mut shown);
+    (shown.findings).extend(lost::warnings(&assignment.rollout, revision, candidates));
     (shown.groups, shown.effects) = Comparer::new(cx).groups(revision, candidates)?;
 
     inputs.describe_upgrades(&mut shown);
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);
     shown.findings.extend(inputs.unmatched_agents());
-    let mask = crate::masks::of_revision(revision);
-    for finding in &mut shown.findings {
-        mask.hide_in_text(&mut finding.message);
-    }
+    let mask = control::masks::of_revision(revision);
+    let messages = shown.findings.iter_mut().map(|it| &mut it.message);
+    (messages.chain(&mut against)).for_each(|it| mask.hide_in_text(it));
     let blocked = match inputs.new_settings.missing {
         components::Policy::Exclude => None,
         components::Policy::Block => lacking(cx, candidates),
@@ -207,7 +209,7 @@ impl<'a> Inputs<'a> {
             && open.prepared
             && !control::rollout_state(open.state()).is_final()
         {
-            put_ahead(cx, &open.id, &mut candidates);
+            mark_ahead(cx, &open.id, &mut candidates);
         }
         let failed = failed_before(&documents, &revision);
         for candidate in candidates.iter_mut().flatten() {

@@ -141,7 +141,7 @@ pub fn check(spec: &CheckSpec) -> api::Check {
         Check::Resources => (CheckKind::Resources, String::new()),
         Check::PromQl(expression) => (CheckKind::Promql, expression.clone()),
         Check::Webhook(url) => (CheckKind::Webhook, redact_text(url)),
-        Check::Person(who) => (CheckKind::Manual, who.clone()),
+        Check::Manual(who) => (CheckKind::Manual, who.clone()),
         Check::Unknown { kind, .. } => (CheckKind::Unspecified, kind.clone()),
     };
     api::Check {
@@ -181,6 +181,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::FailuresRemain { .. }
         | Waiting::ManualApproval { .. }
         | Waiting::Approvals { .. }
+        | Waiting::LacksOverlay { .. }
         | Waiting::Decision
         | Waiting::RollbackHalted
         | Waiting::NotStarted => Kind::Operator,

@@ -1,55 +1,50 @@
-//! Where a member of a rollout stands. Every member is in exactly one bucket, so that the figures add up.
+//! The status of a rollout's member. Each member is in exactly one bucket, so that the counts add up.
 
-use crate::desired_state::Epoch;
-use crate::digest::Digest;
-use crate::membership::Exclusion;
-use crate::offer::{Failure, Reported, State, failure_of};
+mod rules;
 
-/// An agent that was healthy before its offer has so long to become healthy again before it counts as failed.
-pub const UNHEALTHY_AFTER_MS: u64 = 30_000;
+pub use rules::{
+    DRIFTED_AFTER_MS, LastOffer, Member, Presence, Report, RollbackPhase, UNHEALTHY_AFTER_MS,
+    bucket, buckets,
+};
 
-/// What an agent runs is told after it says that it has applied it, with its next message at the latest: before this time
-/// has passed since the offer, what it ran before is no contradiction.
-pub const DRIFTED_AFTER_MS: u64 = 300_000;
+use crate::offer::Failure;
 
-/// Buckets in the order in which people read them.
+/// In display order.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
 )]
 pub enum Bucket {
-    /// Its wave has not begun.
+    /// Its wave has not opened.
     Waiting,
-    /// To be offered, or offered and not answered.
+    /// Due to be offered the config, or has not responded to the offer.
     PendingPickup,
-    /// In work at the agent.
     Applying,
-    /// Applied; not yet converged by all signs.
+    /// Has applied the config, but its health or effective config does not confirm that yet.
     Soaking,
-    /// Runs it, by all signs.
+    /// Runs the config and is healthy.
     Converged,
-    /// Its delivery does not change.
+    /// The target gives it the same delivery as the stable revision.
     Unchanged,
-    /// Failed, by kind.
     Failed(Failure),
-    /// Not healthy, as before its offer.
+    /// Unhealthy, as it was before its offer.
     WasUnhealthy,
-    /// Silent before its offer.
+    /// Silent since before its offer.
     NotReached,
-    /// Cannot say what it runs.
+    /// Reports neither a config status nor a matching effective config.
     Unverifiable,
-    /// Disconnected in order, or went silent after it had converged.
+    /// Disconnected cleanly, or went silent after it had converged.
     Left,
     /// Its record is gone.
     Deleted,
-    /// Failed with this config before this rollout, and before those that it replaces: see [`Sighting::since`].
+    /// Failed with this config before [`Member::failures_since`].
     Refused,
-    /// Cannot be configured now, or belongs here no more: see [`crate::membership::Exclusion`].
+    /// See [`crate::membership::Exclusion`].
     Excluded,
-    /// Rolled back, and proven to be.
+    /// Rolled back, and converged on its previous config.
     Returned,
     /// Held at another revision by a pin.
     Pinned,
-    /// Applied, and what it runs contradicts what it was sent: its host overrides it, say, or it could not be upgraded.
+    /// Has applied the config, but runs something else: its host overrides it, or its collector was not upgraded.
     Drifted,
 }
 
@@ -80,202 +75,6 @@ pub const ALL: [Bucket; 23] = [
     Bucket::Drifted,
 ];
 
-/// Is the agent there?
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Presence {
-    /// Heard of within its time.
-    Connected,
-    /// Silent for longer.
-    Lost,
-    /// Lost after it had converged on its last offer, or after a clean stop. [`crate::churn`] judges these departures together.
-    Departed,
-    /// Said goodbye.
-    Left,
-    /// No record.
-    Deleted,
-}
-
-/// A member as seen now.
-#[derive(Clone, Debug)]
-pub struct Sighting<'a> {
-    /// Is it there?
-    pub presence: Presence,
-    /// Its delivery did not change when the list was made.
-    pub unchanged: bool,
-    /// Its wave is open, or a rollback has reached it.
-    pub open: bool,
-    /// It was offered this rollout's revision.
-    pub touched: bool,
-    /// A rollback covers it.
-    pub covered: bool,
-    /// The rollback has reached it: its goal is what it had before.
-    pub taken_back: bool,
-    /// It was heard within two intervals.
-    pub fresh: bool,
-    /// Why it cannot be configured now, or no longer belongs here.
-    pub excluded: Option<Exclusion>,
-    /// A pin holds it at another revision.
-    pub pinned: bool,
-    /// From this program on a failure counts: by it the rollout was opened, or the first of those that it replaces
-    /// without a gap. What failed before is a refusal, which a person knows of.
-    pub since: Epoch,
-    /// It refuses the target, or what it is to be given back: which program was in force when it failed, and how it failed.
-    pub refused: Option<(Epoch, Failure)>,
-    /// It reports config statuses.
-    pub reports_status: bool,
-    /// What the rollout brings it.
-    pub target: Option<Digest>,
-    /// What it should run now. While its rollout stands still that is what it has, which is no way to converge.
-    pub goal: Option<Digest>,
-    /// Last authorised offer: hash, where it stands, the error.
-    pub offer: Option<(Digest, State, &'a str)>,
-    /// The program in force when its time ran out; before that, the one that made it.
-    pub unanswered: Epoch,
-    /// Last reported hash and status.
-    pub reported: Option<(Digest, Reported)>,
-    /// Healthy now; agents that do not report health count as healthy.
-    pub healthy: bool,
-    /// For how long it has been what `healthy` says.
-    pub health_age_ms: u64,
-    /// Set if its bad health may be a clean stop: how old the report must be for `fresh` to prove a later check-in.
-    pub stopping_for_ms: Option<u64>,
-    /// Healthy when the offer was made.
-    pub was_healthy: bool,
-    /// The effective config contradicts what was sent.
-    pub contradicts: bool,
-    /// The rollout changes its role's collector version, and it reports another one.
-    pub is_not_upgraded: bool,
-    /// How long ago its last offer was made.
-    pub offer_age_ms: u64,
-    /// The effective config proves what was sent.
-    pub proves: bool,
-}
-
-/// The one bucket this member is in.
-pub fn bucket(s: &Sighting<'_>) -> Bucket {
-    if s.presence == Presence::Deleted {
-        return Bucket::Deleted;
-    }
-    let at_goal = s.goal.is_some() && s.offer.map(|(hash, ..)| hash) == s.goal;
-    if s.taken_back && s.touched {
-        return match progress(s, at_goal) {
-            Bucket::Converged if !s.pinned => Bucket::Returned,
-            Bucket::PendingPickup if s.excluded.is_some() => Bucket::Excluded,
-            Bucket::PendingPickup | Bucket::Converged if s.pinned => Bucket::Pinned,
-            Bucket::PendingPickup if s.refused.is_some() => Bucket::Refused,
-            other => other,
-        };
-    }
-    // It failed in this rollout and kept its earlier config: see `crate::baseline`.
-    if s.covered && s.offer.is_none() && s.refused.is_some_and(|(by, _)| by >= s.since) {
-        return Bucket::Returned;
-    }
-    let runs_another_config = matches!(s.excluded, Some(Exclusion::ReOwned | Exclusion::Stopped));
-    if s.unchanged && !s.pinned && !runs_another_config {
-        return Bucket::Unchanged;
-    }
-    if s.pinned {
-        return Bucket::Pinned;
-    }
-    if s.excluded.is_some() {
-        return Bucket::Excluded;
-    }
-    if !s.touched && (s.covered || !s.open) {
-        return Bucket::Waiting;
-    }
-    let has_target = at_goal && s.goal == s.target;
-    if let Some((by, failure)) = s.refused.filter(|_| !has_target) {
-        return match by < s.since {
-            true => Bucket::Refused,
-            false => Bucket::Failed(failure),
-        };
-    }
-    progress(s, has_target)
-}
-
-/// The bucket if it was heard lately, and the one if not, whatever `fresh` says: a recent check-in proves only that
-/// it has converged, or that its bad health was no clean stop.
-pub fn buckets(s: &Sighting<'_>) -> (Bucket, Bucket) {
-    let heard = |fresh| bucket(&Sighting { fresh, ..s.clone() });
-    let fresh = heard(true);
-    let stale = match fresh {
-        Bucket::Converged
-        | Bucket::Returned
-        | Bucket::Pinned
-        | Bucket::Drifted
-        | Bucket::Failed(Failure::Unhealthy) => heard(false),
-        same => same,
-    };
-    (fresh, stale)
-}
-
-fn progress(s: &Sighting<'_>, at_goal: bool) -> Bucket {
-    let Some((_, state, error)) = s.offer.filter(|_| at_goal) else {
-        return match s.presence {
-            Presence::Connected => Bucket::PendingPickup,
-            Presence::Left => Bucket::Left,
-            Presence::Lost | Presence::Departed | Presence::Deleted => Bucket::NotReached,
-        };
-    };
-    let failed = matches!(
-        state,
-        State::Failed | State::RolledBackByAgent | State::NoAnswer
-    );
-    let failed_by = s.refused.map_or(s.unanswered, |(by, _)| by);
-    if failed && !s.touched && failed_by < s.since {
-        return Bucket::Refused;
-    }
-    match (s.presence, state) {
-        (_, State::Failed) => Bucket::Failed(failure_of(error)),
-        (_, State::RolledBackByAgent) => Bucket::Failed(Failure::RolledBackByAgent),
-        (Presence::Left | Presence::Departed, _) => Bucket::Left,
-        // It was taken back unsent, or a person has had it tried again: nothing stands that could be why it is silent.
-        (Presence::Lost, State::Withdrawn) => Bucket::NotReached,
-        (Presence::Lost, _) => Bucket::Failed(Failure::Vanished),
-        (_, State::NoAnswer | State::Offered) if !s.reports_status => unverified(s),
-        (_, State::NoAnswer) => Bucket::Failed(Failure::NoAnswer),
-        (_, State::Offered | State::Withdrawn) => Bucket::PendingPickup,
-        (_, State::Applying) => Bucket::Applying,
-        (_, State::Applied) => applied(s),
-    }
-}
-
-/// APPLIED is a timer at the agent, not proof: health and the effective config have to agree.
-fn applied(s: &Sighting<'_>) -> Bucket {
-    if !s.healthy {
-        let has_checked_in = s
-            .stopping_for_ms
-            .is_none_or(|ms| s.fresh && s.health_age_ms >= ms);
-        let is_lasting = s.health_age_ms >= UNHEALTHY_AFTER_MS;
-        return match (
-            s.was_healthy,
-            is_lasting && (has_checked_in || !s.was_healthy),
-        ) {
-            (_, false) => Bucket::Soaking,
-            (true, true) => Bucket::Failed(Failure::Unhealthy),
-            (false, true) => Bucket::WasUnhealthy,
-        };
-    }
-    let names_it =
-        s.reported.map(|(hash, status)| (Some(hash), status)) == Some((s.goal, Reported::Applied));
-    match (names_it && s.fresh, s.contradicts) {
-        (true, _) if s.is_not_upgraded => Bucket::Drifted,
-        (true, false) => Bucket::Converged,
-        (true, true) if s.offer_age_ms >= DRIFTED_AFTER_MS => Bucket::Drifted,
-        _ => Bucket::Soaking,
-    }
-}
-
-/// An agent without config statuses converges by its effective config, if it was heard lately as anybody, or is counted
-/// apart.
-fn unverified(s: &Sighting<'_>) -> Bucket {
-    match (s.proves, s.healthy && s.fresh) {
-        (true, true) => Bucket::Converged,
-        (true, false) => applied(s),
-        (false, _) => Bucket::Unverifiable,
-    }
-}
-
 /// Members by bucket.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Counts([u64; ALL.len()]);
@@ -283,7 +82,7 @@ pub struct Counts([u64; ALL.len()]);
 // === impl Bucket ===
 
 impl Bucket {
-    /// What a member in it is called everywhere.
+    /// The name in filters, JSON and text.
     pub fn name(self) -> &'static str {
         match self {
             Bucket::Waiting => "waiting",
@@ -306,9 +105,8 @@ impl Bucket {
         }
     }
 
-    /// Does a rollout complete without such a member? *Was unhealthy*, *unverifiable* and *drifted* are counted apart like
-    /// *not reached*: who was broken before, cannot say what it runs, or has something of its host's own over what it is
-    /// sent would otherwise keep every rollout open for ever.
+    /// Whether a rollout can complete without such a member. An agent that was already unhealthy, reports no status or has
+    /// a local override would otherwise keep every rollout open for ever.
     pub fn is_named_exception(self) -> bool {
         matches!(
             self,
@@ -371,8 +169,7 @@ impl Counts {
         }
     }
 
-    /// Members for whom there is nothing more to wait for. Not those that may still come to take the config, since they
-    /// return, are let go by a pin, or may be configured again.
+    /// Members whose status is final. Unreachable, pinned and excluded members are not, since they may still be updated.
     pub fn outcomes(&self) -> u64 {
         let open = [
             Bucket::Waiting,
@@ -393,18 +190,18 @@ impl Counts {
         self.failed().map(|(_, count)| count).sum()
     }
 
-    /// Members whose failure [spreads](Failure::spreads).
-    pub fn spreading(&self) -> u64 {
-        let failed = self.failed().filter(|(failure, _)| failure.spreads());
+    /// Members whose failure [is harmful](Failure::is_harmful).
+    pub fn harmful(&self) -> u64 {
+        let failed = self.failed().filter(|(failure, _)| failure.is_harmful());
         failed.map(|(_, count)| count).sum()
     }
 
     /// The failure that most members have, and how many; among those that spread, or among the others. Ties go to the one
     /// named first.
-    pub fn main_failure(&self, spreads: bool) -> Option<(Failure, u64)> {
+    pub fn main_failure(&self, is_harmful: bool) -> Option<(Failure, u64)> {
         let failed = self
             .failed()
-            .filter(|(failure, _)| failure.spreads() == spreads);
+            .filter(|(failure, _)| failure.is_harmful() == is_harmful);
         failed.max_by_key(|(failure, count)| (*count, std::cmp::Reverse(*failure)))
     }
 
@@ -439,7 +236,7 @@ impl Counts {
     }
 }
 
-/// Its place in [`ALL`]. Written out: it is asked for a million members at a time.
+/// The position in [`ALL`]. A `match` is faster than a search, which matters for a million members.
 fn index(bucket: Bucket) -> usize {
     match bucket {
         Bucket::Waiting => 0,

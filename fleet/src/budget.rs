@@ -39,7 +39,7 @@ pub type Partition = u32;
 
 /// May only be sent when there is room? A rollback, a pin and the stop that a person ordered need none; what they have in
 /// flight counts.
-pub fn needs_room<S>(reason: &Reason<S>) -> bool {
+pub fn needs_quota<S>(reason: &Reason<S>) -> bool {
     // *Waiting* is who gets stable while its wave has not begun: it was away, and converges under the same budget.
     matches!(
         reason,
@@ -84,22 +84,6 @@ impl Budget {
         match urgent && domain.in_flight == 0 {
             true => room.max(1),
             false => room,
-        }
-    }
-
-    /// The budget of one rollout in one domain: what it has in flight there and what is free, but not more than its
-    /// wave allows (0: no limit).
-    pub fn of_rollout(
-        &self,
-        domain: &Domain,
-        own_in_flight: u64,
-        urgent: bool,
-        wave_max: u32,
-    ) -> u64 {
-        let budget = own_in_flight + self.room(domain, urgent);
-        match wave_max {
-            0 => budget,
-            max => budget.min(u64::from(max)),
         }
     }
 }
@@ -171,8 +155,6 @@ mod tests {
             ..healthy
         };
         assert_eq!(budget.room(&sick, false), 1);
-        assert_eq!(budget.of_rollout(&sick, 4, false, 0), 5);
-        assert_eq!(budget.of_rollout(&sick, 4, false, 2), 2);
         let broken = Domain {
             unhealthy: 90,
             ..healthy
@@ -207,10 +189,10 @@ mod tests {
     #[test]
     fn going_back_needs_no_room() {
         let rollout = || "ro-1".to_owned();
-        assert!(needs_room(&Reason::Wave { rollout: rollout() }));
-        assert!(needs_room(&Reason::<String>::Stable));
-        assert!(needs_room(&Reason::Waiting { rollout: rollout() }));
-        assert!(!needs_room(&Reason::RolledBack { rollout: rollout() }));
+        assert!(needs_quota(&Reason::Wave { rollout: rollout() }));
+        assert!(needs_quota(&Reason::<String>::Stable));
+        assert!(needs_quota(&Reason::Waiting { rollout: rollout() }));
+        assert!(!needs_quota(&Reason::RolledBack { rollout: rollout() }));
     }
 
     #[test]

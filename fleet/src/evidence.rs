@@ -13,7 +13,7 @@ pub use flow::flow;
 pub use resources::resources;
 
 use crate::reasons::{Waiting, describe_samples};
-use crate::rollout::Answer;
+use crate::rollout::CheckResult;
 use crate::usage::Usage;
 
 /// Members of a wave that are sampled.
@@ -164,7 +164,7 @@ pub struct Example {
 /// The result of one check, with its evidence.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Report {
-    pub answer: Answer,
+    pub answer: CheckResult,
     /// The answer's reason, and for a pass what it rests on.
     pub summary: String,
     pub tally: Tally,
@@ -387,9 +387,9 @@ impl Wave {
         };
         Report {
             answer: if waits {
-                Answer::Inconclusive(summary.clone())
+                CheckResult::Inconclusive(summary.clone())
             } else {
-                Answer::Pass
+                CheckResult::Pass
             },
             summary,
             tally,
@@ -417,7 +417,7 @@ impl Tally {
 }
 
 impl Report {
-    fn with(mut self, answer: fn(String) -> Answer, summary: String) -> Report {
+    fn with(mut self, answer: fn(String) -> CheckResult, summary: String) -> Report {
         self.answer = answer(summary.clone());
         self.summary = summary;
         self

@@ -1,26 +1,26 @@
-//! Who counts how: why a member is excluded, who is late, and how far an activation may reach.
+//! Why a member is excluded, and how many agents a rollout may reach without confirmation.
 //!
-//! Members are the agents present when the rollout opens, and their replacements (see [`crate::churn`]). Each is counted
-//! under one name. Other agents that join are *late* and counted outside.
+//! Members are the agents present when the rollout opens, and their replacements (see [`crate::churn`]). Other agents
+//! that join are *late*, and are not counted in any wave.
 
 pub mod enlist;
 
 use crate::wording::plural;
 
-/// Why a member cannot be configured now, or belongs to the rollout no more.
+/// Why a rollout cannot configure one of its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Exclusion {
-    /// Two agents speak with its uid.
+    /// Two agents use its uid.
     Duplicate,
-    /// A person has ordered its collector to be stopped.
+    /// An operator has stopped its collector.
     Stopped,
     /// Another family owns it now, or another role of this one.
     ReOwned,
-    /// It no longer matches its role, and has not been offered anything.
+    /// It stopped matching its role before it was offered anything.
     Relabelled,
-    /// It came to match two roles.
+    /// It has come to match several roles.
     AmbiguousRole,
-    /// It does not take remote configuration.
+    /// It does not accept remote configuration.
     DoesNotAccept,
     /// It is an opamp-bridge that cannot be sent this config.
     ManyCollectors,
@@ -28,40 +28,32 @@ pub enum Exclusion {
     LacksComponents,
     /// The variables have no row for it, or its key has changed.
     OtherRow,
-    /// Its uid was replaced by another.
+    /// It has been given another uid.
     Reassigned,
-    /// A restore left it with a config that the database does not know: a person has to resume it.
+    /// After a restore it runs a config that the store did not give it last. An operator must retry it.
     Conflict,
 }
 
-/// What decides whether a member is excluded.
+/// The causes of each [`Exclusion`], of which several may apply.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Circumstances {
-    /// Two agents speak with its uid.
     pub duplicate: bool,
-    /// Its uid was replaced.
     pub reassigned: bool,
-    /// Another family or role made the last authorised offer, and the list does not take it over.
     pub re_owned: bool,
-    /// A person has ordered its collector to be stopped.
     pub stopped: bool,
-    /// It was offered this rollout's revision: relabelling takes nothing back.
-    pub touched: bool,
-    /// Roles of its family's target revision that match it; 0 where that of the list is not among them.
+    /// Such a member keeps the target, whatever becomes of its labels and its build.
+    pub was_offered: bool,
+    /// How many roles of the target match it; 0 if its listed role is not among them.
     pub roles: usize,
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// It is an opamp-bridge that cannot be sent this config.
     pub many_collectors: bool,
-    /// Its build lacks a component.
     pub lacks_components: bool,
-    /// The variables have no row for it, or its key has changed.
     pub other_row: bool,
-    /// After a restore it reports a delivery hash that the database lacks, or has not given it last.
     pub conflict: bool,
 }
 
-/// The one reason for which this member is excluded; none: it is not. What is most in the way comes first.
+/// The exclusion that an operator must fix first.
 pub fn exclusion(c: &Circumstances) -> Option<Exclusion> {
     if c.duplicate {
         return Some(Exclusion::Duplicate);
@@ -84,7 +76,7 @@ pub fn exclusion(c: &Circumstances) -> Option<Exclusion> {
     if !c.accepts {
         return Some(Exclusion::DoesNotAccept);
     }
-    if c.touched {
+    if c.was_offered {
         return None;
     }
     match c.roles {
@@ -116,7 +108,7 @@ pub struct Reach {
 
 /// Why an activation is refused: it reaches further than anybody has said.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TooFar {
+pub enum ReachExceeded {
     /// More agents than the limit.
     #[error(
         "this rollout reaches {members} agents, above the limit of {limit} for family {family}, which owns {owned}: to confirm, start it with --reach {members}"
@@ -158,7 +150,7 @@ pub enum TooFar {
 }
 
 /// May this activation go on, given what was said with `--reach`?
-pub fn check_reach(reach: &Reach, given: Option<u64>) -> Result<(), TooFar> {
+pub fn check_reach(reach: &Reach, given: Option<u64>) -> Result<(), ReachExceeded> {
     let Reach {
         family,
         owned,
@@ -168,7 +160,7 @@ pub fn check_reach(reach: &Reach, given: Option<u64>) -> Result<(), TooFar> {
     let (family, limit) = (family.clone(), reach_limit(*owned));
     match given {
         Some(given) if given == *members => Ok(()),
-        Some(given) => Err(TooFar::OtherNumber {
+        Some(given) => Err(ReachExceeded::OtherNumber {
             family,
             given,
             members: *members,
@@ -177,13 +169,13 @@ pub fn check_reach(reach: &Reach, given: Option<u64>) -> Result<(), TooFar> {
             let taken = takeovers
                 .iter()
                 .map(|(from, agents)| format!("{} from family {from}", plural(*agents, "agent")));
-            Err(TooFar::Takeover {
+            Err(ReachExceeded::Takeover {
                 family,
                 taken: taken.collect::<Vec<_>>().join(" and "),
                 members: *members,
             })
         }
-        None if *members > limit => Err(TooFar::Members {
+        None if *members > limit => Err(ReachExceeded::Members {
             family,
             owned: *owned,
             members: *members,
@@ -308,10 +300,10 @@ mod tests {
     }
 
     #[test]
-    fn relabelling_takes_nothing_back_from_who_was_offered_it() {
+    fn relabelling_does_not_exclude_a_member_that_was_offered_the_target() {
         let touched = Circumstances {
             roles: 0,
-            touched: true,
+            was_offered: true,
             ..able()
         };
         assert_eq!(exclusion(&touched), None);

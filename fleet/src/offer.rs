@@ -63,8 +63,8 @@ pub struct Situation<'a> {
     pub desired: Option<Digest>,
     /// May it be sent now? See [`crate::desired_state::Desired::offerable`].
     pub offerable: bool,
-    /// Is there room in the quota of its failure domain? True for what needs none: see [`crate::budget::needs_room`].
-    pub has_room: bool,
+    /// Is there room in the quota of its failure domain? True for what needs none: see [`crate::budget::needs_quota`].
+    pub has_quota: bool,
     /// Last authorised offer.
     pub last: Option<Offer>,
     /// Last reported hash and status.
@@ -104,7 +104,7 @@ pub enum Why {
     /// Its rollout stands still.
     StandsStill,
     /// As many agents of its failure domain are in flight or unhealthy as may be.
-    NoRoom,
+    NoQuota,
     /// It does not take remote configuration.
     DoesNotAccept,
     /// It is an opamp-bridge that cannot be sent this config.
@@ -171,9 +171,9 @@ pub fn decide(s: &Situation<'_>) -> Decision {
 
 impl Situation<'_> {
     fn offer(&self, hash: Digest) -> Decision {
-        match (self.offerable, self.has_room) {
+        match (self.offerable, self.has_quota) {
             (false, _) => Decision::Nothing(Why::StandsStill),
-            (true, false) => Decision::Nothing(Why::NoRoom),
+            (true, false) => Decision::Nothing(Why::NoQuota),
             (true, true) => Decision::Offer(hash),
         }
     }
@@ -295,7 +295,7 @@ impl Failure {
     }
 
     /// Does it harm whoever runs the config, so that nobody should keep it?
-    pub fn spreads(self) -> bool {
+    pub fn is_harmful(self) -> bool {
         matches!(self, Failure::Crashed | Failure::FlowLost)
     }
 }

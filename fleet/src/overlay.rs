@@ -26,6 +26,9 @@ pub struct Overlay {
     /// Globs. Empty in the version that removes the overlay.
     pub families: Vec<String>,
     pub exclude: Vec<String>,
+    /// Narrows `families` to those of these teams. Empty for all.
+    #[serde(default)]
+    pub owners: Vec<String>,
     /// Empty for all.
     pub roles: Vec<String>,
     pub approvals: u32,
@@ -56,9 +59,17 @@ impl Overlay {
         self.families.is_empty()
     }
 
-    pub fn selects(&self, family: &str) -> bool {
+    /// `owner` is the family's team.
+    pub fn selects(&self, family: &str, owner: &str) -> bool {
         let matches = |glob: &String| glob_matches(glob.as_bytes(), family.as_bytes());
-        self.families.iter().any(matches) && !self.exclude.iter().any(|name| name == family)
+        self.families.iter().any(matches)
+            && !self.exclude.iter().any(|name| name == family)
+            && (self.owners.is_empty() || self.owners.iter().any(|name| name == owner))
+    }
+
+    /// Whether it leaves some families out by their names alone. A team chooses the names of its families.
+    pub fn selects_by_name(&self) -> bool {
+        self.owners.is_empty() && self.families.iter().all(|glob| glob != "*")
     }
 
     pub fn selects_role(&self, role: &str) -> bool {
@@ -94,7 +105,7 @@ impl Overlay {
         let tests = self.tests.iter();
         let tests =
             tests.map(|it| Value::List(vec![Value::from(&*it.never_exports), list(&it.except)]));
-        let all = Value::List(vec![
+        let mut all = vec![
             list(&self.families),
             list(&self.exclude),
             list(&self.roles),
@@ -102,8 +113,9 @@ impl Overlay {
             Value::from(&*self.config),
             Value::List(insert.collect()),
             Value::List(tests.collect()),
-        ]);
-        Digest::of("muster.overlay.v1", &[&all.canonical_bytes()])
+        ];
+        all.extend((!self.owners.is_empty()).then(|| list(&self.owners)));
+        Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }
 

@@ -3,7 +3,7 @@
 mod seeded;
 
 use fleet::evidence::{Agent, Baseline, Progress, Report, Symptom, Wave, flow, resources};
-use fleet::rollout::Answer;
+use fleet::rollout::CheckResult;
 use fleet::usage::Usage;
 
 const MINUTE: u64 = 60_000;
@@ -84,11 +84,11 @@ fn canary(before: Usage, after: &[Usage]) -> Wave {
 }
 
 fn failure(report: &Report) -> Option<Symptom> {
-    matches!(report.answer, Answer::Fail(_)).then(|| report.examples[0].symptom)
+    matches!(report.answer, CheckResult::Fail(_)).then(|| report.examples[0].symptom)
 }
 
 fn waits(report: &Report) -> bool {
-    matches!(report.answer, Answer::Inconclusive(_))
+    matches!(report.answer, CheckResult::Inconclusive(_))
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn one_dead_exporter_fails_whatever_its_queue_and_the_other_exporters_do() {
     let report = flow(&canary(two_exporters, &[one_is_dead; 3]));
     assert_eq!(failure(&report), Some(Symptom::Stalled));
     let dead_before = flow(&canary(one_is_dead, &[one_is_dead; 4]));
-    assert_eq!(dead_before.answer, Answer::Pass);
+    assert_eq!(dead_before.answer, CheckResult::Pass);
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn idle_collectors_old_faults_and_one_exporter_less_pass() {
     ] {
         assert_eq!(
             flow(&canary(before, &[after; 4])).answer,
-            Answer::Pass,
+            CheckResult::Pass,
             "{before:?} {after:?}"
         );
     }
@@ -187,7 +187,7 @@ fn a_declared_filter_passes_unless_it_drops_much_more() {
         may_drop: 0.9,
         ..canary(WELL, &[Usage { sent, ..WELL }; 4])
     };
-    assert_eq!(flow(&declared(10.0)).answer, Answer::Pass);
+    assert_eq!(flow(&declared(10.0)).answer, CheckResult::Pass);
     assert_eq!(failure(&flow(&declared(1.0))), Some(Symptom::Dropping));
     assert!(
         failure(&flow(&Wave {
@@ -223,14 +223,14 @@ fn a_whole_wave_that_loses_its_input_fails_unless_the_control_group_does_too() {
         )
     };
     assert_eq!(failure(&flow(&silent(WELL))), Some(Symptom::NoInput));
-    assert_eq!(flow(&silent(IDLE)).answer, Answer::Pass);
+    assert_eq!(flow(&silent(IDLE)).answer, CheckResult::Pass);
     assert_eq!(
         flow(&Wave {
             may_drop: 1.0,
             ..silent(WELL)
         })
         .answer,
-        Answer::Pass
+        CheckResult::Pass
     );
 }
 
@@ -242,7 +242,7 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
         ..silent.clone()
     })));
     let report = flow(&silent);
-    assert_eq!(report.answer, Answer::Pass);
+    assert_eq!(report.answer, CheckResult::Pass);
     assert_eq!(
         report.summary,
         "1 agent sent too few metrics after the update"
@@ -257,7 +257,7 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
         now_ms: OFFERED,
         ..silent
     });
-    assert_eq!((off.answer, off.tally.no_samples), (Answer::Pass, 1));
+    assert_eq!((off.answer, off.tally.no_samples), (CheckResult::Pass, 1));
 }
 
 #[test]
@@ -268,7 +268,10 @@ fn a_member_without_a_baseline_is_compared_with_its_peers_if_there_are_any() {
     };
     assert!(failure(&flow(&wave(vec![new.clone()], vec![peer(&[WELL; 4])]))).is_some());
     let first = flow(&wave(vec![new], vec![]));
-    assert_eq!((first.answer, first.tally.no_baseline), (Answer::Pass, 1));
+    assert_eq!(
+        (first.answer, first.tally.no_baseline),
+        (CheckResult::Pass, 1)
+    );
 }
 
 #[test]
@@ -302,9 +305,12 @@ fn resource_growth_fails_unless_load_or_the_control_group_explains_it() {
         accepted: 250.0,
         ..busy
     };
-    assert_eq!(resources(&canary(WELL, &[loaded; 4])).answer, Answer::Pass);
+    assert_eq!(
+        resources(&canary(WELL, &[loaded; 4])).answer,
+        CheckResult::Pass
+    );
     let everywhere = wave(vec![member(WELL, &[busy; 4])], vec![peer(&[busy; 4])]);
-    assert_eq!(resources(&everywhere).answer, Answer::Pass);
+    assert_eq!(resources(&everywhere).answer, CheckResult::Pass);
 }
 
 #[test]

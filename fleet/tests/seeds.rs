@@ -1,9 +1,6 @@
-//! Which seeds a simulation runs. The choice never depends on the speed of the machine.
+//! Which seeds a simulation runs. The choice depends neither on the commit nor on the speed of the machine.
 //!
 //! `MUSTER_SIM_WORLDS=n` runs more than the default number, and `MUSTER_SIM_FROM=n` starts at another seed than 0.
-
-/// Seeds added from `MUSTER_SIM_COMMIT_SEED`, which scripts/test derives from the commit.
-const PER_COMMIT: u64 = 2;
 
 /// A number from the environment.
 pub fn number(name: &str) -> Option<u64> {
@@ -18,6 +15,5 @@ pub fn number(name: &str) -> Option<u64> {
 pub fn seeds(least: u64) -> impl Iterator<Item = u64> {
     let from = number("MUSTER_SIM_FROM").unwrap_or(0);
     let count = number("MUSTER_SIM_WORLDS").unwrap_or(0).max(least);
-    let of_commit = number("MUSTER_SIM_COMMIT_SEED").map_or(0..0, |seed| seed..seed + PER_COMMIT);
-    (from..from + count).chain(of_commit)
+    from..from + count
 }

@@ -14,6 +14,7 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
 use tonic_types::StatusExt;
 
+use crate::link::Operator;
 use crate::request::{self, API};
 
 const JSON: &str = "application/json";
@@ -74,7 +75,7 @@ async fn transcode<S>(mut services: S, request: Request<Body>) -> Result<Respons
 where
     S: GrpcService<tonic::body::Body, ResponseBody = Body>,
 {
-    let (parts, body) = request.into_parts();
+    let (mut parts, body) = request.into_parts();
     let (method, path) = request::method(parts.uri.path())
         .zip(parts.uri.path().parse().ok())
         .ok_or_else(|| {
@@ -83,7 +84,8 @@ where
                 parts.uri.path()
             ))
         })?;
-    let body = request::collect(&method, body, 0).await?;
+    let reservation = Operator::reservation(&mut parts.extensions);
+    let body = request::collect_for(&method, body, 0, &reservation).await?;
     if body.len() > UNAUTHORISED_BYTES_MAX {
         authorize(&mut services, parts.clone()).await?;
     }

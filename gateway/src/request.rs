@@ -1,7 +1,9 @@
 //! Size limits of operator requests, checked on the encoded bytes. A decoded message can be hundreds of times larger than
 //! its encoding, so nothing is decoded before it has passed here.
 
-use axum::body::Body;
+mod budget;
+
+use axum::body::{Body, BodyDataStream, HttpBody};
 use bytes::Bytes;
 use futures::StreamExt;
 use prost::encoding::{WireType, decode_key, decode_varint};
@@ -9,6 +11,7 @@ use prost_reflect::{Kind, MessageDescriptor, MethodDescriptor};
 use tonic::Status;
 
 use crate::json::DESCRIPTORS;
+pub use budget::Reservation;
 
 /// The path prefix of the public API.
 pub(crate) const API: &str = "/muster.v1.";
@@ -42,8 +45,12 @@ pub fn method(path: &str) -> Option<MethodDescriptor> {
 }
 
 /// Reads a gRPC request body, and returns its only message with the prefix.
-pub async fn read(method: &MethodDescriptor, body: Body) -> Result<Bytes, Status> {
-    let framed = collect(method, body, PREFIX_BYTES).await?;
+pub async fn read(
+    method: &MethodDescriptor,
+    body: Body,
+    reservation: &Reservation,
+) -> Result<Bytes, Status> {
+    let framed = collect_for(method, body, PREFIX_BYTES, reservation).await?;
     match framed.split_at_checked(PREFIX_BYTES) {
         Some((start, message)) if start == prefix(message) => {
             check_message(&method.input(), message, &mut 0, 0)?;
@@ -66,34 +73,86 @@ pub fn prefix(message: &[u8]) -> [u8; PREFIX_BYTES] {
 }
 
 /// Reads a body of at most the method's limit plus `framing` bytes.
-pub(crate) async fn collect(
+pub(crate) async fn collect_for(
     method: &MethodDescriptor,
     body: Body,
     framing: usize,
+    reservation: &Reservation,
 ) -> Result<Bytes, Status> {
     let limit = match method.input().name() {
         "ApplyRequest" | "DiffManifestsRequest" | "SetExpectationRequest" => UPLOAD_BYTES_MAX,
         _ => BYTES_MAX,
     };
-    let (mut chunks, mut bytes) = (body.into_data_stream(), Vec::new());
+    let body = collect(body, limit, framing, reservation).await?;
+    body.ok_or_else(|| {
+        Status::out_of_range(format!(
+            "the request is larger than the {} MiB that {} accepts: split it",
+            limit >> 20,
+            method.name()
+        ))
+    })
+}
+
+/// `None` if the body exceeds `limit` plus `framing` bytes.
+pub(crate) async fn collect(
+    body: Body,
+    limit: usize,
+    framing: usize,
+    reservation: &Reservation,
+) -> Result<Option<Bytes>, Status> {
+    let mut chunks = body.into_data_stream();
+    let collected = buffer(&mut chunks, limit, framing, reservation).await;
+    // Closing a connection with unread data resets it, and the client would not see why it was refused.
+    let mut left = UPLOAD_BYTES_MAX * 2;
+    while !matches!(collected, Ok(Some(_)))
+        && left > 0
+        && let Some(Ok(chunk)) = chunks.next().await
+    {
+        left = left.saturating_sub(chunk.len());
+    }
+    collected
+}
+
+/// Reserves memory before it allocates it.
+async fn buffer(
+    chunks: &mut BodyDataStream,
+    limit: usize,
+    framing: usize,
+    reservation: &Reservation,
+) -> Result<Option<Bytes>, Status> {
+    let content_length = HttpBody::size_hint(chunks).exact();
+    let content_length = content_length.and_then(|it| it.try_into().ok());
+    let mut bytes = Vec::new();
     while let Some(chunk) = chunks.next().await {
         let chunk = chunk.map_err(|error| {
             Status::invalid_argument(format!("cannot read the request: {error}"))
         })?;
-        if bytes.len() + chunk.len() > limit + framing {
-            return Err(Status::out_of_range(format!(
-                "the request is larger than the {} MiB that {} accepts: split it",
-                limit >> 20,
-                method.name()
-            )));
+        let needed = bytes.len() + chunk.len();
+        if needed > limit + framing {
+            return Ok(None);
         }
-        // Growing in steps would leave freed copies behind, while pages that are never written take no memory.
-        if bytes.len() + chunk.len() > 1 << 20 {
-            bytes.reserve_exact(limit + framing - bytes.len());
+        if needed > bytes.capacity() {
+            let start = if bytes.is_empty() { &chunk[..] } else { &bytes };
+            let declared = content_length.or(framed_length(start).filter(|_| framing > 0));
+            // Growing a large body in steps would leave freed copies behind.
+            let guess = match needed > budget::SMALL_BYTES_MAX {
+                true => usize::MAX,
+                false => needed.next_power_of_two(),
+            };
+            let capacity = declared.filter(|it| *it >= needed).unwrap_or(guess);
+            let capacity = capacity.min(limit + framing);
+            reservation.cover(capacity)?;
+            bytes.reserve_exact(capacity - bytes.len());
         }
         bytes.extend_from_slice(&chunk);
     }
-    Ok(bytes.into())
+    Ok(Some(bytes.into()))
+}
+
+/// The length of the gRPC message that starts with these bytes, with its prefix.
+fn framed_length(start: &[u8]) -> Option<usize> {
+    let length = u32::from_be_bytes(start.get(1..PREFIX_BYTES)?.try_into().ok()?);
+    PREFIX_BYTES.checked_add(length.try_into().ok()?)
 }
 
 /// Bounds what parsing this JSON text can allocate. The parser judges its syntax.

@@ -49,7 +49,7 @@ impl Collector {
         // It runs in another directory.
         let path = std::path::absolute(path)?;
         let mut command = command(&path);
-        let mut child = command.arg("--version").stdout(Stdio::piped()).spawn()?;
+        let mut child = spawn(command.arg("--version").stdout(Stdio::piped()))?;
         let file = path.clone();
         let sha256 = tokio::task::spawn_blocking(move || sha256(&file));
         let stdout = child.stdout.take().ok_or(io::ErrorKind::BrokenPipe)?;
@@ -87,9 +87,7 @@ impl Collector {
         std::fs::write(&file, config)?;
         let mut command = command(&self.path);
         command.arg("--config").arg(file.path());
-        let mut child = command.current_dir(&dir).stderr(Stdio::piped()).spawn()?;
-        #[cfg(target_os = "linux")]
-        limit(&child)?;
+        let mut child = spawn(command.current_dir(&dir).stderr(Stdio::piped()))?;
         let stderr = child.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?;
         let (mut stderr, mut log) = (BufReader::new(stderr).take(LOG_BYTES_MAX), vec![]);
         loop {
@@ -129,6 +127,14 @@ fn command(path: &Path) -> Command {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     command
+}
+
+/// Starts a collector with a memory limit. One pattern in a config can make it allocate gigabytes.
+pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
+    let child = command.spawn()?;
+    #[cfg(target_os = "linux")]
+    limit(&child)?;
+    Ok(child)
 }
 
 /// Limits data and not address space, of which Go reserves far more than it uses.

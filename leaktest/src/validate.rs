@@ -103,12 +103,24 @@ async fn run(binary: &Path, files: &Files, (whole, part): (&str, &str)) -> Verdi
         )),
         Ok(Err(why)) => Verdict::NotValidated(format!("{binary} does not start: {why}")),
         Ok(Ok((Some(0), ..))) => Verdict::Sound,
+        Ok(Ok((_, _, stderr))) if is_out_of_memory(&stderr) => Verdict::NotValidated(format!(
+            "{binary} needs more memory for it than it may use here"
+        )),
         Ok(Ok((Some(_), stdout, stderr))) => {
             let error = Some(stderr).filter(|it| !it.trim().is_empty());
             Verdict::Refused(one_line(&error.unwrap_or(stdout), files.dir.path()))
         }
         Ok(Ok((None, ..))) => Verdict::NotValidated(format!("{binary} was killed")),
     }
+}
+
+/// The Go runtime says so in its first lines. An error in a config starts with `Error:`.
+fn is_out_of_memory(stderr: &str) -> bool {
+    let is_fatal = stderr.starts_with("fatal error:") || stderr.starts_with("runtime");
+    is_fatal
+        && ["memory", "pthread_create"]
+            .iter()
+            .any(|it| stderr.contains(it))
 }
 
 fn command(binary: &Path) -> Command {
@@ -123,7 +135,7 @@ fn command(binary: &Path) -> Command {
 /// The exit code, which is `None` after a signal, then stdout and stderr.
 async fn output(command: &mut Command) -> std::io::Result<(Option<i32>, String, String)> {
     let piped = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = piped.stdin(Stdio::null()).spawn()?;
+    let mut child = crate::collector::spawn(piped.stdin(Stdio::null()))?;
     let (out, err) = (child.stdout.take(), child.stderr.take());
     let (out, err, status) = tokio::join!(head(out), head(err), child.wait());
     Ok((status?.code(), out, err))
@@ -306,6 +318,18 @@ mod tests {
         std::fs::write(&path, format!("#!/bin/sh\n{body}\n")).unwrap();
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o700)).unwrap();
         path
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_validation_has_a_memory_limit_and_exceeding_it_refuses_nothing() {
+        let (dir, config) = (tempfile::tempdir().unwrap(), config(&[("a", "{}")]));
+        let shows = script(dir.path(), "shows", "sleep 1; ulimit -d; exit 1");
+        let kib = Verdict::Refused((1 << 20).to_string());
+        assert_eq!(validate(&shows, &config).await, kib);
+        let body = "echo 'fatal error: runtime: out of memory' >&2; exit 2";
+        let verdict = validate(&script(dir.path(), "exceeds", body), &config).await;
+        assert!(matches!(verdict, Verdict::NotValidated(why) if why.contains("more memory")));
     }
 
     #[test]

@@ -15,6 +15,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use cli::{Cli, Command};
 
 /// With glibc's allocator, a tenth of a large fleet's CPU goes into allocation.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -1,7 +1,6 @@
 //! A simulated collector's own metrics: where its config sends them, and the task that does so.
 
 mod meter;
-mod otlp;
 
 use std::io::Write;
 use std::sync::Arc;

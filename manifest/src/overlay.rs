@@ -194,6 +194,7 @@ pub(super) fn read(
     let keys = [
         "families",
         "exclude",
+        "owners",
         "roles",
         "approvals",
         "config",
@@ -215,6 +216,7 @@ pub(super) fn read(
             false => vec!["*".to_owned()],
         },
         exclude: reader.words(spec, "spec", "exclude"),
+        owners: reader.words(spec, "spec", "owners"),
         roles: reader.words(spec, "spec", "roles"),
         approvals: approvals(spec, reader),
         tests: leak_tests::read(spec, reader),
@@ -373,6 +375,7 @@ pub(super) fn write(overlay: &Overlay) -> Map {
     let mut fields = map([("config", text(&overlay.config)), ("insert", insert)]);
     fields.extend(texts("families", &overlay.families));
     fields.extend(texts("exclude", &overlay.exclude));
+    fields.extend(texts("owners", &overlay.owners));
     fields.extend(texts("roles", &overlay.roles));
     let approvals = Value::Int(overlay.approvals.into());
     fields.extend((overlay.approvals > 0).then(|| ("approvals".to_owned(), approvals)));

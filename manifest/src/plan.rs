@@ -191,7 +191,7 @@ fn check(value: &Value, at: &str, reader: &mut Reader) -> Option<CheckSpec> {
             }
             Check::Webhook(text)
         }
-        "person" => Check::Person(text),
+        "person" => Check::Manual(text),
         _ => word(&text, at, reader)?,
     };
     Some(CheckSpec {

@@ -300,7 +300,7 @@ fn checks_that_ask_somebody_are_read() {
         (Check::Converged, false),
         (Check::PromQl("up == 1".to_owned()), false),
         (Check::Webhook("https://gate.example/ok".to_owned()), true),
-        (Check::Person("sre".to_owned()), false),
+        (Check::Manual("sre".to_owned()), false),
         (Check::Flow, true),
     ];
     let expected = expected.map(|(check, observe)| CheckSpec { check, observe });

@@ -329,7 +329,7 @@ fn gate_fields(gate: &Gate) -> Value {
 fn check(spec: &CheckSpec) -> Value {
     let CheckSpec { check, observe } = spec;
     let (key, asked) = match check {
-        Check::PromQl(asked) | Check::Webhook(asked) | Check::Person(asked) => {
+        Check::PromQl(asked) | Check::Webhook(asked) | Check::Manual(asked) => {
             (check.name(), asked.as_str())
         }
         Check::Unknown { kind, text } => (kind.as_str(), text.as_str()),

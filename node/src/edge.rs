@@ -180,7 +180,7 @@ impl Conversation {
             signs: Arc::downgrade(&self.signs),
         };
         self.node.gateways.add_stream(&gateway, queues);
-        self.node.gateway_is_here(&gateway, true);
+        self.node.set_gateway_reachable(&gateway, true);
         let ended = self.node.stopping();
         tokio::select! {
             () = self.listen(said) => {}
@@ -199,7 +199,7 @@ impl Conversation {
         // Its next stream may begin just now.
         loop {
             let here = node.gateways.has(&gateway);
-            node.gateway_is_here(&gateway, here);
+            node.set_gateway_reachable(&gateway, here);
             if here == node.gateways.has(&gateway) {
                 break;
             }
@@ -324,7 +324,7 @@ impl Conversation {
         if presences.turned_away {
             replicas
                 .iter()
-                .for_each(|partition| partition.turned_away());
+                .for_each(|partition| partition.record_gateway_overload());
         }
         let agents = presences.agents.iter().filter_map(|presence| {
             Some((
@@ -334,9 +334,9 @@ impl Conversation {
         });
         for (partition, batch) in replicas.split(agents) {
             if presences.introduction {
-                partition.introduced(&self.hello.gateway, &batch);
+                partition.record_sessions(&self.hello.gateway, &batch);
             } else {
-                let back = partition.heard(&self.hello.gateway, &batch);
+                let back = partition.record_presence(&self.hello.gateway, &batch);
                 self.signs.queue(&self.node, partition, back);
             }
         }
@@ -432,9 +432,9 @@ fn kind(error: &Error) -> refused::Kind {
 }
 
 impl Node {
-    fn gateway_is_here(&self, gateway: &str, here: bool) {
+    fn set_gateway_reachable(&self, gateway: &str, here: bool) {
         for partition in self.hosted() {
-            partition.gateway_is_here(gateway, here);
+            partition.set_gateway_reachable(gateway, here);
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use partition::Sign;
+use partition::LinkChange;
 use proto::cluster::GatewayDescription;
 use proto::edge::{Answered, Downward};
 use proto::uid::Uid;
@@ -36,7 +36,7 @@ pub(crate) struct Queues {
     pub(crate) signs: Weak<PresenceQueues>,
 }
 
-pub(crate) type Queue = mpsc::Sender<(Uid, Sign)>;
+pub(crate) type Queue = mpsc::Sender<(Uid, LinkChange)>;
 
 /// Agent connect and disconnect events that wait to be stored. Each partition has its own queue, so that one without a
 /// quorum does not delay the others.

@@ -10,7 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use control::Context;
-use control::controller::ask;
+use control::controller::external_checks;
+use futures::future::BoxFuture;
 use partition::client::Partitions;
 use partition::control::Control;
 use partition::runtime::Instant;
@@ -47,13 +48,13 @@ pub struct Config {
     pub keep_absent: Option<Duration>,
     pub group: GroupConfig,
     /// The Prometheus servers and webhooks that gates may call.
-    pub ask: ask::Config,
+    pub external_checks: external_checks::Config,
     /// Collector binaries with which configs are validated before they are stored.
     pub otelcol: Vec<otelcol::Binary>,
     /// Collector binaries of versions that the fleet may move to.
     pub otelcol_candidates: Vec<otelcol::Binary>,
     /// The hosts from which agents may be told to download packages.
-    pub package_hosts: Vec<ask::Host>,
+    pub package_hosts: Vec<external_checks::Host>,
     /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
     /// Git commit of this build, or empty. The binary passes it in, so that a new commit rebuilds no library.
@@ -68,7 +69,7 @@ impl Node {
             cluster: None,
             partition: partition::Config::default(),
             group: GroupConfig::default(),
-            ask: ask::Config::default(),
+            external_checks: external_checks::Config::default(),
             otelcol: vec![],
             otelcol_candidates: vec![],
             package_hosts: vec![],
@@ -80,7 +81,12 @@ impl Node {
 
     /// Starts the control group and this node's partition replicas. A single server waits until each has a leader and
     /// has loaded its state; a cluster node does not wait.
-    pub async fn start(config: Config) -> Result<Arc<Node>, StartError> {
+    pub fn start(config: Config) -> BoxFuture<'static, Result<Arc<Node>, StartError>> {
+        // Boxed, so that the caller's crate does not compile openraft's tasks again.
+        Box::pin(Self::start_groups(config))
+    }
+
+    async fn start_groups(config: Config) -> Result<Arc<Node>, StartError> {
         let store = config.store.clone();
         let settings = GroupSettings::of(&config);
         let control = Control::default();
@@ -104,7 +110,11 @@ impl Node {
             pusher: Arc::default(),
         });
         let partitions = Partitions::new(control, peers.clone());
-        let context = Context::new(partitions, Arc::new(control_ledger.clone()), config.ask);
+        let context = Context::new(
+            partitions,
+            Arc::new(control_ledger.clone()),
+            config.external_checks,
+        );
         let tester = otelcol::Tester::of(&config.otelcol, &config.otelcol_candidates);
         let context = context
             .with_tester(tester)

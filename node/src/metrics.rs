@@ -17,7 +17,7 @@ use governance::Governance;
 use latencies::Latencies;
 use partition::client::Query;
 use partition::client::agents::CountLinks;
-use partition::{Partition, Recorded, Room};
+use partition::{Partition, QuotaUsage, Recorded};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{
     DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeLabelSet, EncodeMetric,
@@ -88,8 +88,8 @@ struct OnePartition {
     evidence_age_ms: u64,
     recalls: (u64, u64),
     registrations_shed: u64,
-    full_asks_postponed: u64,
-    room: Option<Room>,
+    postponed_full_state_requests: u64,
+    quota_usage: Option<QuotaUsage>,
     usage_agents: usize,
     samples: Recorded,
 }
@@ -185,8 +185,8 @@ impl Metrics {
             streams: node.gateways.streams(),
             notices: node.notices_waiting(),
             controller,
-            asks: node.asker.under_way(),
-            answers: node.asker.answers(),
+            asks: node.check_runner.in_flight(),
+            answers: node.check_runner.answers(),
             validations: node.otelcol.under_way(),
         }
     }
@@ -245,8 +245,8 @@ impl OnePartition {
             evidence_age_ms: partition.evidence_age_ms(),
             recalls: partition.recalls(),
             registrations_shed: partition.registrations_shed(),
-            full_asks_postponed: partition.full_asks_postponed(),
-            room: partition.room(),
+            postponed_full_state_requests: partition.postponed_full_state_requests(),
+            quota_usage: partition.quota_usage(),
             usage_agents,
             samples,
         }
@@ -468,10 +468,10 @@ impl Seen {
 
     fn partitions(&self, print: &mut Printer<'_>) -> fmt::Result {
         let led = || self.partitions.iter().filter(|partition| partition.leads);
-        let room = |value: fn(&Room) -> u64| {
+        let quota_usage = |value: fn(&QuotaUsage) -> u64| {
             self.partitions.iter().filter_map(move |partition| {
-                let room = partition.room.as_ref()?;
-                Some((partition.label(), value(room)))
+                let quota_usage = partition.quota_usage.as_ref()?;
+                Some((partition.label(), value(quota_usage)))
             })
         };
         print.gauges(
@@ -506,22 +506,22 @@ impl Seen {
         print.gauges(
             "muster_partition_full_state_waiting_agents",
             "Agents queued for a full state request after a lost message, on the leader",
-            led().map(|p| (p.label(), p.full_asks_postponed)),
+            led().map(|p| (p.label(), p.postponed_full_state_requests)),
         )?;
         print.gauges(
             "muster_quota_agents",
             "Agents allowed in flight under a budget or wave limit",
-            room(|r| r.quota),
+            quota_usage(|r| r.quota),
         )?;
         print.gauges(
             "muster_quota_in_flight_agents",
             "Upper bound on agents in flight under a budget or wave limit",
-            room(|r| r.in_flight),
+            quota_usage(|r| r.in_flight),
         )?;
         print.gauges(
             "muster_quota_waiting_agents",
             "Agents with a pending update under a budget or wave limit",
-            room(|r| r.wanted),
+            quota_usage(|r| r.wanted),
         )
     }
 
@@ -588,12 +588,12 @@ impl Seen {
         print.counter(
             "muster_controller_looks",
             "Reconcile passes over all open rollouts, on the control leader",
-            counts.looks,
+            counts.passes,
         )?;
         print.counter(
             "muster_controller_look_seconds",
             "Total time spent in reconcile passes",
-            counts.looking.as_secs_f64(),
+            counts.pass_time.as_secs_f64(),
         )?;
         print.counters(
             "muster_controller_unread",

@@ -3,6 +3,7 @@
 mod cache;
 mod leak_tests;
 mod readiness;
+mod runs;
 mod samples;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +20,7 @@ use tokio::sync::{Mutex, Semaphore};
 pub use leak_tests::Tester;
 pub use leaktest::Verdict;
 pub use readiness::Check;
+pub use runs::limit_runs;
 
 /// Collectors at once: each takes a core and some 100 MiB for seconds.
 const RUNS_MAX: usize = 2;
@@ -103,7 +105,10 @@ impl Otelcol {
     }
 
     pub async fn validate(&self, binary: &Binary, config: &ConfigMap) -> Verdict {
-        let _turn = self.turns.acquire().await;
+        if let Err(why) = runs::charge() {
+            return Verdict::NotValidated(why);
+        }
+        let _turn = self.turn().await;
         leaktest::validate(&binary.path, config).await
     }
 }

@@ -329,7 +329,7 @@ impl Query for Info {
             load: partition.load(),
             offer_open_ms: partition.offer_open_ms(),
             lost_after_ms: partition.lost_after_ms(),
-            has_quotas: !partition.rooms().limits().is_empty(),
+            has_quotas: !partition.quotas().limits().is_empty(),
             term: partition.ledger.leadership().term,
             applied: partition.ledger.applied(),
         }

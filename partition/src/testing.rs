@@ -19,7 +19,7 @@ use crate::ledger::{
     Fatal, Leadership, Log, Mirror, ProposeError, ReadError, ReadMark, Scan, Snapshot, Stored,
     View, audit, version_of,
 };
-use crate::room::Lane;
+use crate::quota::QuotaKey;
 use crate::runtime::Instant;
 use crate::{Config, Count, Counted, Partition};
 
@@ -266,15 +266,20 @@ impl Transport for Standalone {
         ready(Err(Failure::NotLeader)).boxed()
     }
 
-    fn raise_floor(&self, _: usize, _: u64) -> BoxFuture<'_, Result<(), String>> {
+    fn raise_fencing_epoch(&self, _: usize, _: u64) -> BoxFuture<'_, Result<(), String>> {
         ready(Err("there is no other node".to_owned())).boxed()
     }
 
-    fn hold_rooms(&self, _: usize, _: Count) -> BoxFuture<'_, Result<Counted, Uncounted>> {
+    fn suspend_quotas(&self, _: usize, _: Count) -> BoxFuture<'_, Result<Counted, Uncounted>> {
         ready(Err(Uncounted::Unreachable)).boxed()
     }
 
-    fn open_rooms<'a>(&'a self, _: usize, _: u64, _: &'a BTreeMap<Lane, u64>) -> BoxFuture<'a, ()> {
+    fn grant_quotas<'a>(
+        &'a self,
+        _: usize,
+        _: u64,
+        _: &'a BTreeMap<QuotaKey, u64>,
+    ) -> BoxFuture<'a, ()> {
         ready(()).boxed()
     }
 }

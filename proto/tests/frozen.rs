@@ -186,6 +186,8 @@ fn delivery() -> store::Delivery {
         repeated_elsewhere: false,
         collector_version: String::new(),
         package: None,
+        previous_owner: None,
+        crashed_epoch: 0,
     }
 }
 
@@ -694,8 +696,11 @@ fn rollouts_are_frozen() {
         forgiven_spreading: vec![],
         way_back: 0,
         forgiven_drifted: vec![],
+        accepted_untested: false,
+        lost: vec![],
     };
     let rollout = store::Rollout {
+        replaced: vec![],
         parent: String::new(),
         overlay: None,
         id: text("r1"),

@@ -16,6 +16,7 @@ fn skipped_regions_overrides_and_stalled_exporters_are_frozen() {
             cause: "d".into(),
             by: "e".into(),
             reason: "f".into(),
+            role: String::new(),
         }],
         ..store::Rollout::default()
     };

@@ -30,6 +30,7 @@ fn versions_and_compositions_are_frozen() {
         overlay: Some(store::OverlaySpec {
             families: texts("e"),
             exclude: texts("f"),
+            owners: vec![],
             roles: texts("g"),
             config: "h".into(),
             insert: vec![store::Insertion {

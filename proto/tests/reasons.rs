@@ -65,6 +65,8 @@ fn waiting() -> Vec<Reason> {
         Untestable { agents: 1, status: Bucket::Returned };
         Refill { agents: 1 };
         LeftUntested { agents: 1 };
+        NoAgents;
+        LacksOverlay { name: "mask-emails", family: "payments" };
         Replacement;
         Remainder { agents: 2, failed: 0 };
         Remainder { agents: 2, failed: 1 };
@@ -172,7 +174,7 @@ fn gates() -> String {
     wave.gate.checks.push(CheckSpec::observe(Check::Flow));
     wave.gate
         .checks
-        .push(CheckSpec::gate(Check::Person("sre".into())));
+        .push(CheckSpec::gate(Check::Manual("sre".into())));
     format!("# Gates\n\n{canary}\n{}\n", describe_gate(&wave, false))
 }
 

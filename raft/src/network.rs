@@ -12,7 +12,7 @@ use futures::future::{Either, select};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -126,7 +126,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         let (said, leader) = (&self.network.acknowledged, request.vote);
         let before = request.prev_log_id;
         let append = Append {
@@ -136,9 +136,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let Tell::Append(appended) = self.call(Ask::Append(append)).await? else {
             return Err(mixed_up());
         };
-        let response = appended.try_into().map_err(malformed)?;
-        if let (AppendEntriesResponse::Success, Some(last)) = (&response, request.entries.last()) {
-            said.note(self.to, leader, last.log_id.index);
+        let response = appended.response(&request).map_err(malformed)?;
+        if let (Ok(Some(last)), false) = (&response, request.entries.is_empty()) {
+            said.note(self.to, leader, last.index);
         }
         Ok(response)
     }

@@ -428,7 +428,9 @@ mod tests {
         )
     }
 
-    fn entry_of(payload: EntryPayload<Proposal, u64, EmptyNode>) -> types::Entry {
+    fn entry_of(
+        payload: EntryPayload<Proposal, openraft::Membership<u64, EmptyNode>>,
+    ) -> types::Entry {
         types::Entry {
             log_id: types::log_id(3, 1, 1000),
             payload,

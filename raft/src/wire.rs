@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use prost::Message;
@@ -60,8 +60,13 @@ pub(crate) struct Ballot {
     pub vote: Option<Vote>,
     #[prost(message, optional, tag = "2")]
     pub last: Option<Position>,
+    /// Set together with `transfer_from`, for voters that run 0.2.0 or older.
     #[prost(bool, tag = "3")]
     pub transfer: bool,
+    /// The vote of the leader that handed over to this candidate. Older candidates do not send it, and win with the votes of
+    /// the nodes that the leader has told of the transfer.
+    #[prost(message, optional, tag = "4")]
+    pub transfer_from: Option<Vote>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -218,12 +223,13 @@ impl From<&VoteRequest<TypeConfig>> for Ballot {
         let VoteRequest {
             vote,
             last_log_id,
-            leadership_transfer,
+            leadership_transfer_from,
         } = request;
         Self {
             vote: Some(vote.into()),
             last: position(last_log_id),
-            transfer: *leadership_transfer,
+            transfer: leadership_transfer_from.is_some(),
+            transfer_from: leadership_transfer_from.as_ref().map(Into::into),
         }
     }
 }
@@ -235,12 +241,13 @@ impl TryFrom<Ballot> for VoteRequest<TypeConfig> {
         let Ballot {
             vote: by,
             last,
-            transfer,
+            transfer: _,
+            transfer_from: from,
         } = ballot;
         Ok(Self {
             vote: vote(&by)?,
             last_log_id: log_id(&last),
-            leadership_transfer: transfer,
+            leadership_transfer_from: from.is_some().then(|| vote(&from)).transpose()?,
         })
     }
 }
@@ -309,33 +316,37 @@ impl Reply {
     }
 }
 
-impl From<&AppendEntriesResponse<TypeConfig>> for Appended {
-    fn from(response: &AppendEntriesResponse<TypeConfig>) -> Self {
+impl From<&AppendResult<TypeConfig>> for Appended {
+    fn from(response: &AppendResult<TypeConfig>) -> Self {
         let (result, last, vote) = match response {
-            AppendEntriesResponse::Success => (1, None, None),
-            AppendEntriesResponse::PartialSuccess(last) => (2, position(last), None),
-            AppendEntriesResponse::Conflict => (3, None, None),
-            AppendEntriesResponse::HigherVote(vote) => (4, None, Some(vote.into())),
+            // A follower accepts a request whole or not at all.
+            Ok(_) => (1, None, None),
+            Err(AppendError::Conflict { log_id: _, hint: _ }) => (3, None, None),
+            Err(AppendError::HigherVote(vote)) => (4, None, Some(vote.into())),
         };
         Self { result, last, vote }
     }
 }
 
-impl TryFrom<Appended> for AppendEntriesResponse<TypeConfig> {
-    type Error = Fatal;
-
-    fn try_from(appended: Appended) -> Result<Self, Fatal> {
-        let Appended {
+impl Appended {
+    /// The result of `request`. The reply does not repeat the log IDs that the request holds.
+    pub(crate) fn response(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, Fatal> {
+        let Self {
             result,
             last,
             vote: by,
-        } = appended;
-        match result {
-            1 => Ok(Self::Success),
-            2 => Ok(Self::PartialSuccess(log_id(&last))),
-            3 => Ok(Self::Conflict),
-            4 => Ok(Self::HigherVote(vote(&by)?)),
-            other => Err(Fatal::new(format!("unknown append result {other}"))),
+        } = self;
+        let last_sent = request.entries.last().map(|entry| entry.log_id);
+        match (result, request.prev_log_id) {
+            (1, previous) => Ok(Ok(last_sent.or(previous))),
+            (2, _) => Ok(Ok(log_id(&last))),
+            (3, Some(log_id)) => Ok(Err(AppendError::Conflict { log_id, hint: None })),
+            (3, None) => Err(Fatal::new("conflict at the start of the log")),
+            (4, _) => Ok(Err(AppendError::HigherVote(vote(&by)?))),
+            (other, _) => Err(Fatal::new(format!("unknown append result {other}"))),
         }
     }
 }
@@ -467,6 +478,7 @@ mod tests {
             vote: Some(vote()),
             last: at(7),
             transfer: true,
+            transfer_from: None,
         };
         let said = [
             10, 8, 8, 1, 16, 5, 24, 2, 32, 1, 18, 6, 8, 1, 16, 2, 24, 7, 24, 1,

@@ -95,7 +95,7 @@ async fn leadership_is_not_sent_where_it_would_be_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_handover_to_a_voter_that_dies_ends_with_another_leader() {
+async fn a_handover_to_a_voter_that_dies_ends_with_a_new_election() {
     let cluster = Cluster::of(1..=3).await;
     let old = cluster.leader(1..=3).await;
     let (dies, other) = (old % 3 + 1, (old + 1) % 3 + 1);
@@ -103,8 +103,14 @@ async fn a_handover_to_a_voter_that_dies_ends_with_another_leader() {
     cluster.caught_up(old, other).await;
     // It was heard of a moment ago, so the attempt is made.
     cluster.wires.cut(dies);
-    let new = cluster.group(old).transfer_leader(NodeId(dies)).await;
-    assert_eq!(new.unwrap(), NodeId(other));
+    let term = cluster.group(old).status().leadership.term;
+    let leader = match cluster.group(old).transfer_leader(NodeId(dies)).await {
+        Err(TransferError::Timeout) => NodeId(old),
+        other => other.unwrap(),
+    };
+    let now = cluster.group(old).status().leadership;
+    assert!(now.term > term && leader != NodeId(dies), "{now:?}");
+    assert_eq!(now.leader, Some(leader));
     cluster.propose([old, other], entry("after", 1)).await;
     assert!(cluster.has(other, "before"));
 }

@@ -256,8 +256,8 @@ async fn sleep_us(us: u64) {
 
 #[cfg(test)]
 mod tests {
+    use crate::runtime::SimRuntime;
     use openraft::async_runtime::AsyncRuntime;
-    use openraft_rt_sim::SimRuntime;
 
     use super::*;
 

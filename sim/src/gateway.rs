@@ -17,7 +17,7 @@ use proto::uid::Uid;
 use crate::cluster::{Cluster, PARTITIONS};
 use crate::families::uid;
 use crate::invariants::Fact;
-use crate::line::{Said, Told};
+use crate::line::{StoredOverride, Told};
 use crate::message::{CAPABILITIES, Message};
 use crate::network::{CALL_MS, Network, Place};
 use crate::server::Server;
@@ -395,7 +395,7 @@ async fn hold_line(gateway: Arc<Gateway>, node: u64) {
 }
 
 impl Gateway {
-    fn say(&self, node: u64) -> (u64, Said) {
+    fn say(&self, node: u64) -> (u64, StoredOverride) {
         let mut memory = self.memory();
         let memory = &mut *memory;
         let line = memory.lines.entry(node).or_default();
@@ -415,7 +415,7 @@ impl Gateway {
         } else {
             std::mem::take(&mut line.spoke)
         };
-        let said = Said {
+        let said = StoredOverride {
             stream: line.number,
             introduces,
             presences,

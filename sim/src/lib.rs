@@ -7,6 +7,7 @@
 pub mod chance;
 pub mod fault;
 pub mod invariants;
+pub mod runtime;
 pub mod time;
 pub mod trouble;
 pub mod world;

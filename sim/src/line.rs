@@ -15,7 +15,7 @@ const GONE_MS: u64 = 10_000;
 
 /// What a gateway says.
 #[derive(Clone, Debug)]
-pub struct Said {
+pub struct StoredOverride {
     /// Number of the stream.
     pub stream: u64,
     /// It begins with this, which has all conversations.
@@ -59,7 +59,7 @@ impl Lines {
 
     /// A gateway has said something over this stream: whether it has just begun. None: it began with another process, and
     /// is broken.
-    pub fn hear(&self, gateway: &str, said: &Said) -> Option<bool> {
+    pub fn hear(&self, gateway: &str, said: &StoredOverride) -> Option<bool> {
         let (stream, mut lines) = (said.stream, self.lock());
         let line = lines.entry(gateway.to_owned()).or_insert(Line {
             stream: 0,

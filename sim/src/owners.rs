@@ -106,7 +106,7 @@ async fn carry_out(
                     format!("agent/{}", uid(agent)),
                     event.to_string(),
                 )],
-                said: (),
+                output: (),
             }
         }))
     };
@@ -140,7 +140,7 @@ impl Deed {
             Deed::Accept => false,
         };
         let (decided, text) = resolve(uid(agent), record, keep, snapshot, columns).ok()?;
-        let word = Override::Said {
+        let word = Override::StoredOverride {
             of: decided.granted.as_ref().map(|to| to.family.clone()),
             epoch: snapshot.epoch.0,
         };

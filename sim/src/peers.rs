@@ -7,7 +7,7 @@ use futures::future::{Either, select};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
@@ -95,14 +95,11 @@ impl RaftNetworkV2<TypeConfig> for Client {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RpcError> {
+    ) -> Result<AppendResult<TypeConfig>, RpcError> {
         self.call(|process, group| async move {
             let vote = request.vote;
             let answer = group.raft.append_entries(request).await?;
-            if matches!(
-                answer,
-                AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_)
-            ) {
+            if answer.is_ok() {
                 process.promised(&group, vote);
             }
             Ok::<_, openraft::errors::RaftError<TypeConfig>>(answer)
@@ -146,7 +143,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn full_snapshot(
         &mut self,
         vote: Vote,
-        snapshot: Snapshot<LeaderId, u64, EmptyNode, Arc<Ledger>>,
+        snapshot: Snapshot<LeaderId, openraft::Membership<u64, openraft::EmptyNode>, Arc<Ledger>>,
         cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

@@ -23,7 +23,7 @@ use crate::families::number;
 use crate::fault::Fault;
 use crate::gateway::partition_of;
 use crate::invariants::Fact;
-use crate::line::{Change, Lines, Said, Told};
+use crate::line::{Change, Lines, StoredOverride, Told};
 use crate::log::SimLog;
 use crate::time::wall_ms;
 use crate::transport::SimTransport;
@@ -148,7 +148,7 @@ impl Server {
         for change in self.lines.look() {
             for partition in self.partitions.values() {
                 match &change {
-                    Change::Away(gateway) => partition.gateway_is_here(gateway, false),
+                    Change::Away(gateway) => partition.set_gateway_reachable(gateway, false),
                     Change::Gone(gateway) => partition.gateway_gone(gateway),
                 }
             }
@@ -174,7 +174,7 @@ impl Server {
     }
 
     /// What a gateway says over its stream, and what it is told.
-    pub fn hear(&self, gateway: &str, said: &Said) -> Option<Told> {
+    pub fn hear(&self, gateway: &str, said: &StoredOverride) -> Option<Told> {
         let begins = self.lines.hear(gateway, said)?;
         for (group, partition) in &self.partitions {
             let is_its = |presence: &&Presence| {
@@ -183,19 +183,22 @@ impl Server {
             };
             let batch: Vec<Presence> = said.presences.iter().filter(is_its).cloned().collect();
             if begins {
-                partition.gateway_is_here(gateway, true);
+                partition.set_gateway_reachable(gateway, true);
                 if partition.leads() {
                     partition.notify_pending(&partition.snapshot());
                 }
             }
             if said.introduces {
-                partition.introduced(gateway, &batch);
+                partition.record_sessions(gateway, &batch);
                 continue;
             }
-            let (signs, partition) = (partition.heard(gateway, &batch), partition.clone());
+            let (signs, partition) = (
+                partition.record_presence(gateway, &batch),
+                partition.clone(),
+            );
             if !signs.is_empty() && self.process.watch.fault() != Some(Fault::BackUnnoted) {
                 self.process
-                    .spawn(async move { partition.note(signs).await });
+                    .spawn(async move { partition.store_link_changes(signs).await });
             }
         }
         let route = |group| Route {

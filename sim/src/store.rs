@@ -316,7 +316,9 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
     async fn get_current_snapshot(
         &mut self,
-    ) -> io::Result<Option<Snapshot<LeaderId, u64, openraft::EmptyNode, Arc<Ledger>>>> {
+    ) -> io::Result<
+        Option<Snapshot<LeaderId, openraft::Membership<u64, openraft::EmptyNode>, Arc<Ledger>>>,
+    > {
         let kept = self.disk.read(self.group, |image| image.snapshot.clone())?;
         Ok(kept.map(|(meta, snapshot)| Snapshot { meta, snapshot }))
     }
@@ -331,7 +333,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(
         &mut self,
-    ) -> io::Result<Snapshot<LeaderId, u64, openraft::EmptyNode, Arc<Ledger>>> {
+    ) -> io::Result<Snapshot<LeaderId, openraft::Membership<u64, openraft::EmptyNode>, Arc<Ledger>>>
+    {
         let (meta, snapshot) = (self.meta.clone(), Arc::clone(&self.ledger));
         let record = Record::Snapshot(meta.clone(), Arc::clone(&snapshot));
         let at = self.disk.write(self.group, record)?;

@@ -3,10 +3,10 @@
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
+use crate::runtime::{SimInstant, SimRuntime};
 use futures::future::BoxFuture;
 use openraft::async_runtime::AsyncRuntime;
 use openraft::async_runtime::Instant;
-use openraft_rt_sim::{SimInstant, SimRuntime};
 
 use crate::chance::Chance;
 
@@ -15,7 +15,7 @@ pub fn now_ms() -> u64 {
 }
 
 pub fn now() -> Duration {
-    SimInstant::now().elapsed_since_start()
+    SimInstant::now().0
 }
 
 pub async fn sleep_ms(ms: u64) {

@@ -10,7 +10,7 @@ use partition::client::{
 };
 use partition::control::Documents;
 use partition::ledger::table;
-use partition::room::Lane;
+use partition::quota::QuotaKey;
 use partition::{Count, Counted, Partition};
 use prost::Message;
 use proto::store;
@@ -225,24 +225,28 @@ impl Transport for SimTransport {
         })
     }
 
-    fn raise_floor(&self, partition: usize, epoch: u64) -> BoxFuture<'_, Result<(), String>> {
+    fn raise_fencing_epoch(
+        &self,
+        partition: usize,
+        epoch: u64,
+    ) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let raised = self.at_leader(FENCE_MS, partition, move |server, replica| async move {
                 within_ms(CONFIRM_MS, reach_epoch(&server, epoch)).await?;
-                replica.raise_floor(epoch).await.ok()
+                replica.raise_fencing_epoch(epoch).await.ok()
             });
             raised.await.ok_or_else(|| "no leader answered".to_owned())
         })
     }
 
-    fn hold_rooms(
+    fn suspend_quotas(
         &self,
         partition: usize,
         count: Count,
     ) -> BoxFuture<'_, Result<Counted, Uncounted>> {
         Box::pin(async move {
             let held = self.at_leader(QUOTA_MS, partition, move |_, replica| async move {
-                Some(replica.hold_rooms(count))
+                Some(replica.suspend_quotas(count))
             });
             match held.await {
                 Some(counted) => counted.map_err(|_| Uncounted::Older),
@@ -253,23 +257,23 @@ impl Transport for SimTransport {
                         .or_else(|| self.route(group)?.partition(group));
                     Ok(replica
                         .ok_or(Uncounted::Unreachable)?
-                        .seen_here(&BTreeMap::new()))
+                        .count_on_replica(&BTreeMap::new()))
                 }
                 None => Err(Uncounted::Unreachable),
             }
         })
     }
 
-    fn open_rooms<'a>(
+    fn grant_quotas<'a>(
         &'a self,
         partition: usize,
         count: u64,
-        quotas: &'a BTreeMap<Lane, u64>,
+        quotas: &'a BTreeMap<QuotaKey, u64>,
     ) -> BoxFuture<'a, ()> {
         let quotas = quotas.clone();
         Box::pin(async move {
             let opened = self.at_leader(QUOTA_MS, partition, move |_, replica| async move {
-                replica.open_rooms(count, &quotas);
+                replica.grant_quotas(count, &quotas);
                 Some(())
             });
             opened.await;

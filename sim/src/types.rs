@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
+use crate::runtime::SimRuntime;
 use openraft::alias;
-use openraft_rt_sim::SimRuntime;
 
 use crate::ledger::Change;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::runtime::SimRuntime;
 use openraft::async_runtime::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 
 use crate::agent::Agent;
 use crate::chance::Chance;
@@ -254,7 +254,6 @@ pub fn run(plan: Plan) -> Report {
     };
     let cluster = Cluster::new(watch.clone(), &nodes);
     runtime.block_on(live(plan, Arc::clone(&cluster)));
-    drop(runtime);
     cluster.forget();
     let book = watch.book();
     Report {

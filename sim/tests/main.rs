@@ -1,6 +1,7 @@
 //! Simulations, in one binary so that they are linked once.
 
 mod faults;
+mod governance;
 mod incidents;
 mod scenarios;
 #[path = "../../fleet/tests/seeds.rs"]

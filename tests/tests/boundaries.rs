@@ -1,9 +1,12 @@
 //! A team's boundary, a freeze, an approval and a pin cannot be circumvented.
 
 mod approvers;
+mod authority;
+mod evidence;
 mod labels;
 mod moves;
 mod pins;
+mod secrets;
 mod starts;
 
 use std::net::SocketAddr;
@@ -50,6 +53,8 @@ struct Host {
     /// The hash of its config.
     runs: Vec<u8>,
     offers: usize,
+    /// The error with which it rejects every offer instead.
+    rejects: Option<String>,
 }
 
 impl Host {
@@ -60,13 +65,14 @@ impl Host {
             opamp,
             runs: vec![],
             offers: 0,
+            rejects: None,
         }
     }
 
     async fn check_in(&mut self) {
         let mut http = Http::connect_with_token(self.opamp, &self.token).await;
         let mut message = self.script.full();
-        if !self.runs.is_empty() {
+        if !self.runs.is_empty() && self.rejects.is_none() {
             let applied = config_status(&self.runs, RemoteConfigStatuses::Applied, "");
             message.remote_config_status = Some(applied);
         }
@@ -76,6 +82,12 @@ impl Host {
             holds(reply.status == 200, reply.status).map(|()| reply.message())
         });
         if let Some((hash, _)) = offer(&reply.await) {
+            if let Some(error) = &self.rejects {
+                let failed = self
+                    .script
+                    .status(&hash, RemoteConfigStatuses::Failed, error);
+                return drop(http.ask(&failed).await);
+            }
             let applied = self.script.status(&hash, RemoteConfigStatuses::Applied, "");
             http.ask(&applied).await;
             self.runs = hash;
@@ -104,14 +116,24 @@ impl Host {
 
 /// Has the hosts check in until the family's rollout is complete.
 async fn complete(cli: &Cli, family: &str, hosts: &mut [Host]) {
-    eventually(SOON, "the rollout to complete", async || {
+    rollout_until(cli, family, hosts, |it| it["state"] == "completed").await;
+}
+
+/// Has the hosts check in until the family's rollout is as wanted, and returns it.
+async fn rollout_until(
+    cli: &Cli,
+    family: &str,
+    hosts: &mut [Host],
+    is: impl Fn(&Value) -> bool,
+) -> Value {
+    eventually(SOON, "the rollout to change", async || {
         for host in &mut *hosts {
             host.check_in().await;
         }
         let seen = json(cli, &format!("rollout get {family}"));
-        holds(seen["state"] == "completed", seen)
+        holds(is(&seen), &seen).map(|()| seen)
     })
-    .await;
+    .await
 }
 
 /// A family whose config contains `marker`. A name that is a team's makes it that team's family.

@@ -356,6 +356,7 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
     let scene = Scene::of(4).await;
     scene.apply(&edge("one", "  approvals: 1\n"));
     let id = scene.start("quick").await;
+    let created = tokio::time::Instant::now();
     scene.state(&id, "awaiting approval").await;
     // It reports no effective config, so its diff is a new one. Without heartbeats it is present while its socket is open.
     let capabilities = raw::managed_without(proto::opamp::AgentCapabilities::ReportsHeartbeat);
@@ -364,7 +365,8 @@ async fn a_start_that_waited_is_held_against_its_preview_once_more() {
         .capable(capabilities);
     let mut socket = raw::Ws::connect(scene.server.opamp).await;
     socket.ask(&other.full()).await;
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    // A start is checked again only once it has waited for 5 s.
+    tokio::time::sleep_until(created + Duration::from_secs(5)).await;
     scene
         .cli
         .as_user("bob")

@@ -389,3 +389,76 @@ fn host_lists_are_bounded_while_they_are_read() {
         "more than 100,000 hosts",
     );
 }
+
+#[test]
+fn a_viewers_concurrent_uploads_do_not_exhaust_a_small_server_or_block_an_admin() {
+    const REQUESTS: usize = 48;
+    let server = Server::start(&["--require-tokens"]);
+    let admin = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+    let admin = server.cli().with_token(admin.trim());
+    let create = "tokens create pr --kind operator --role viewer --team web";
+    let token = admin.ok(&create.split(' ').collect::<Vec<_>>());
+    let (pid, limit) = (server.pid().to_string(), 1_228 * MIB);
+    let limited = Command::new("prlimit")
+        .args(["--pid", &pid, &format!("--data={limit}")])
+        .status();
+    assert!(limited.unwrap().success());
+
+    // Eight manifests of comments, which together have just under the largest allowed size.
+    let request = proto::api::DiffManifestsRequest {
+        manifests: vec![manifest(fill("# a comment\n", 4 * MIB - 1024)); 8],
+        ..Default::default()
+    };
+    let body = server.write("body", "");
+    std::fs::write(&body, framed(&request.encode_to_vec())).unwrap();
+    let upload = |_| {
+        Command::new("curl")
+            .args([
+                "--silent",
+                "--include",
+                "--noproxy",
+                "*",
+                "--max-time",
+                "120",
+            ])
+            .args(["--request", "POST", "--upload-file"])
+            .arg(&body)
+            .args([
+                "--header",
+                "content-type: application/grpc-web+proto",
+                "--header",
+                "expect:",
+            ])
+            .args([
+                "--header",
+                &format!("authorization: Bearer {}", token.trim()),
+            ])
+            .arg(format!(
+                "{}/muster.v1.AuthoringService/DiffManifests",
+                server.api_url()
+            ))
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap()
+    };
+    let uploads: Vec<_> = (0..REQUESTS).map(upload).collect();
+    let small = family("small", 1, &[role("agent", "a = b", &config("small"))]);
+    admin.apply(&server.write("small.yaml", &small));
+    let answers = uploads
+        .into_iter()
+        .map(|it| it.wait_with_output().unwrap().stdout);
+    let answers: Vec<_> = answers
+        .map(|it| String::from_utf8_lossy(&it).replace("%20", " "))
+        .collect();
+    let refused = answers
+        .iter()
+        .filter(|it| it.contains("grpc-status: 8"))
+        .count();
+    println!(
+        "{refused} of {REQUESTS} refused, peak {} MiB",
+        peak(&server) / MIB
+    );
+    assert!((1..REQUESTS).contains(&refused), "{:.500}", answers[0]);
+    assert!(peak(&server) < 512 * MIB);
+    admin.ok(&["families", "get", "small"]);
+}

@@ -217,12 +217,16 @@ async fn reads_name_lost_partitions_and_nothing_starts_without_them() {
 /// The idle control leader does not poll, so it learns of the label and of the successor from summaries alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_successor_inherits_while_the_cluster_is_idle() {
-    let (_cluster, crowd) = start().await;
+    let (cluster, crowd) = start().await;
     // Odd agents use WebSocket, and say goodbye.
     let predecessor = crowd.fleet.agent(1);
     let uid = predecessor.uid().to_string();
     crowd.cli.ok(&["agents", "label", &uid, "team=db"]);
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    let leader = node(crowd.api.cluster().await.unwrap().groups[0].leader);
+    eventually(SOON, "the leader's index", async || {
+        holds(cluster.log(&leader).contains("watching for successors"), ())
+    })
+    .await;
     predecessor.stop().await;
     let successor = crowd.fleet.agent(crowd.fleet.spawn_pod("agent", Some(1)));
     eventually(SOON, "the inherited label", async || {

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use node::Node;
 use node::ledger::Replica;
-use partition::body::{Remembered, address};
+use partition::body::{BodyCache, address};
 use partition::ledger::{entry, put, table};
 use prost::Message;
 use proto::opamp::{AvailableComponents, ComponentDetails};
@@ -62,7 +62,7 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
 
 /// Stores this many agents.
 async fn fill(node: &Node, agents: usize) {
-    let bodies = Remembered::default();
+    let bodies = BodyCache::default();
     let mut bytes: Vec<Vec<u8>> = (0..OWN_CONFIGS)
         .map(|i| own_config(i).into_bytes())
         .collect();

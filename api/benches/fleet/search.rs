@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use api::Api;
-use partition::body::{Remembered, effective_file};
+use partition::body::{BodyCache, effective_file};
 use partition::ledger::{Mirror, entry, put_any, table};
 use prost::Message;
 use proto::api::agent_service_server::AgentService;
@@ -20,7 +20,15 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     let node = world::start(dir.path()).await;
     let (api, partitions) = (Api::new(node.clone()), node.hosted());
     let files: Vec<_> = (0..CONFIGS)
-        .map(|number| effective_file("", config(number).as_bytes(), &[], &Remembered::default()))
+        .map(|number| {
+            effective_file(
+                "",
+                config(number).as_bytes(),
+                &[],
+                &BodyCache::default(),
+                &Default::default(),
+            )
+        })
         .collect();
     let record = |i: usize| store::Agent {
         effective: Some(store::EffectiveConfig {

@@ -20,7 +20,7 @@ use prost::Message;
 use proto::edge::Presence;
 use proto::store;
 use state::inventory::{IndexMirror, chunk};
-use state::partition::room::Limits;
+use state::partition::quota::Limits;
 
 use super::world::{self, FAMILY};
 use super::{figure, ms};
@@ -91,9 +91,9 @@ async fn measure(agents: usize, rounds: usize, stage: Stage) -> serde_json::Valu
         // All findings rest on it. No agent has anything of these rollouts.
         let back: BTreeSet<String> = [format!("ro-bench-{round}")].into();
         for partition in node.hosted() {
-            let limits = partition.rooms().limits();
+            let limits = partition.quotas().limits();
             let back = BTreeSet::clone(&back);
-            partition.rooms().follow(Limits { back, ..limits });
+            partition.quotas().set_limits(Limits { back, ..limits });
         }
     };
     let counts_anew = timed(rounds, back, count);
@@ -222,8 +222,8 @@ pub async fn fill(node: &Node, agents: usize, stage: Stage) -> Vec<IndexMirror> 
             mirror.put(table::MEMBERS, &key, 1, &list.encode_to_vec());
         }
         mirror.publish();
-        let back = node.hosted()[at].heard("bench", &heard[at]);
-        node.hosted()[at].note(back).await;
+        let back = node.hosted()[at].record_presence("bench", &heard[at]);
+        node.hosted()[at].store_link_changes(back).await;
     }
     mirrors
 }

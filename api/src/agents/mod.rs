@@ -1,16 +1,12 @@
 //! The agent service: queries about the fleet, and operator actions on agents.
 
-mod actions;
 mod bridge;
 mod counts;
 mod detail;
 mod drift;
 mod filter;
 mod find;
-mod forget;
 mod groups;
-mod guards;
-mod owner;
 mod page;
 mod replay;
 mod search;
@@ -18,9 +14,8 @@ mod show;
 mod summary;
 mod top;
 
-use actions::{Change, Order};
+use control::ops::{agents, ownership};
 use fleet::governance::actor::Act;
-use guards::Guards;
 use partition::chain;
 use partition::client::agents::GetRecord;
 use proto::api::agent_service_server::AgentService;
@@ -28,6 +23,7 @@ use proto::api::{self, ChangedAgents};
 use tonic::{Request, Response, Status};
 
 use super::errors::no_agent;
+use super::operations::status;
 use super::watch::Watch;
 use super::{Api, check_text_length, heavy, secrets, teams};
 
@@ -143,9 +139,12 @@ impl AgentService for Api {
         &self,
         request: Request<api::LabelAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        self.require(&request, Act::ManageAgents)?;
-        let caller = self.caller(&request)?;
-        Ok(Response::new(self.label(request.get_ref(), &caller).await?))
+        let operator = self.operator(&request, Act::ManageAgents)?;
+        let request = request.get_ref();
+        agents::check_labels(request).map_err(status)?;
+        let selected = self.resolve_targets(&request.uids, &request.selector)?;
+        let changed = agents::label(&self.node, &selected, request, &operator, teams::team_of);
+        changed.await.map(Response::new).map_err(status)
     }
 
     async fn restart_agents(
@@ -153,21 +152,21 @@ impl AgentService for Api {
         request: Request<api::RestartAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.require(&request, Act::ManageAgents)?;
-        self.restart(request.get_ref(), &actor)
-            .await
-            .map(Response::new)
+        let request = request.get_ref();
+        let selected = self.resolve_targets(&request.uids, &request.selector)?;
+        let changed = agents::restart(&self.node, &selected, &actor, &request.idempotency_key);
+        Ok(Response::new(changed.await))
     }
 
     async fn forget_agent(
         &self,
         request: Request<api::ForgetAgentRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.require(&request, Act::ManageAgents)?;
-        let guards = Guards::new(self, &self.caller(&request)?);
-        let request = request.into_inner();
-        let uid = self.find(&request.uid)?;
-        self.forget(uid, None, (&actor, &guards), &request.idempotency_key)
-            .await?;
+        let operator = self.operator(&request, Act::ManageAgents)?;
+        let request = request.get_ref();
+        let agent = self.find(&request.uid)?;
+        let forgotten = agents::forget(&self.node, agent, &operator, &request.idempotency_key);
+        forgotten.await.map_err(status)?;
         Ok(Response::new(ChangedAgents {
             changed: 1,
             ..ChangedAgents::default()
@@ -178,10 +177,17 @@ impl AgentService for Api {
         &self,
         request: Request<api::ForgetAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.require(&request, Act::ManageAgents)?;
-        let guards = Guards::new(self, &self.caller(&request)?);
-        let changed = self.forget_matching(request.get_ref(), (&actor, &guards));
-        changed.await.map(Response::new)
+        let operator = self.operator(&request, Act::ManageAgents)?;
+        let request = request.get_ref();
+        if request.selector.trim().is_empty() && request.state.is_empty() {
+            return Err(Status::invalid_argument(
+                "no agents selected: give a selector, a state such as `absent`, or both",
+            ));
+        }
+        let selected =
+            self.matching_versions(self.filter(&request.selector, "", &request.state)?)?;
+        let changed = agents::forget_all(&self.node, selected, &operator, &request.idempotency_key);
+        Ok(Response::new(changed.await))
     }
 
     async fn retry_agents(
@@ -189,20 +195,24 @@ impl AgentService for Api {
         request: Request<api::RetryAgentsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.require(&request, Act::ManageAgents)?;
-        Ok(Response::new(self.retry(request.get_ref(), &actor).await?))
+        let request = request.get_ref();
+        let selected = self.resolve_targets(&request.uids, &request.selector)?;
+        let changed = agents::retry(&self.node, &selected, &actor, &request.idempotency_key);
+        Ok(Response::new(changed.await))
     }
 
     async fn resolve_owner(
         &self,
         request: Request<api::ResolveOwnerRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
-        let actor = self.require(&request, Act::ManageAgents)?;
-        let guards = Guards::new(self, &self.caller(&request)?);
-        let request = request.into_inner();
+        let operator = self.operator(&request, Act::ManageAgents)?;
+        let request = request.get_ref();
         check_text_length("reason", &request.reason)?;
-        Ok(Response::new(
-            self.resolve(&request, &actor, &guards).await?,
-        ))
+        let unreadable = ownership::sync(&self.node).await.map_err(status)?;
+        let selected = self.resolve_targets(&request.uids, &request.selector)?;
+        let selected = (selected.as_slice(), unreadable);
+        let changed = agents::resolve(&self.node, selected, request, &operator, teams::team_of);
+        changed.await.map(Response::new).map_err(status)
     }
 
     async fn stop_collectors(
@@ -210,8 +220,11 @@ impl AgentService for Api {
         request: Request<api::StopCollectorsRequest>,
     ) -> Result<Response<ChangedAgents>, Status> {
         let actor = self.require(&request, Act::StopCollectors)?;
-        let changed = self.stop_or_start(request.get_ref(), &actor);
-        changed.await.map(Response::new)
+        let request = request.get_ref();
+        agents::check_stop(request).map_err(status)?;
+        let selected = self.resolve_targets(&request.uids, &request.selector)?;
+        let changed = agents::stop_or_start(&self.node, &selected, request, &actor);
+        Ok(Response::new(changed.await))
     }
 
     async fn agents_at(

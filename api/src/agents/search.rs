@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-use fleet::search::{AGENT_SPECIFIC, Search, Topology};
+use fleet::search::{Search, Topology};
 use partition::Partition;
 use partition::client::Query;
-use partition::client::agents::{GetRecord, merged_effective};
+use partition::client::agents::{GetRecord, searchable_config};
 use proto::api;
 use proto::uid::Uid;
 use state::catalog::Selection;
@@ -91,14 +91,9 @@ fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Arc<T
     }
     let (_, agent) = GetRecord(example).run(partition).ok()??;
     // The agent may have reported another config since the catalog was read.
-    let mut config = agent
-        .effective
-        .clone()
-        .filter(|_| *effective_key(&agent) == **key)?;
-    for file in &mut config.files {
-        file.substitutions.fill(AGENT_SPECIFIC.to_owned());
-    }
-    let topology = Topology::of(&merged_effective(partition, &config)?).map(Arc::new);
+    let config = agent.effective.as_ref();
+    let config = config.filter(|_| *effective_key(&agent) == **key)?;
+    let topology = Topology::of(&searchable_config(partition, &agent)?).map(Arc::new);
     let bytes = config
         .files
         .iter()

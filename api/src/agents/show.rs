@@ -7,7 +7,8 @@ use fleet::selector::Facts;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
-    Beside, Partition, assignment_of, desired_of, doubt_condition, excluded_condition, state_of,
+    Partition, StateContext, assignment_of, desired_of, doubt_condition, excluded_condition,
+    state_of,
 };
 use proto::api;
 use proto::opamp::AgentCapabilities;
@@ -19,7 +20,7 @@ use state::inventory::Row;
 use crate::Api;
 
 /// The caller adds the time since a connected agent was last seen, which only the partition leader knows.
-fn view(row: &Row, desired: &Desired, beside: Beside) -> api::Agent {
+fn view(row: &Row, desired: &Desired, beside: StateContext) -> api::Agent {
     let fact = |key: &str| row.get(key).unwrap_or("").to_owned();
     let delivery = row.delivery.as_deref();
     let state = state_of(row, desired, beside);
@@ -124,7 +125,7 @@ impl Query for Describe {
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
-        let beside = Beside::of(
+        let beside = StateContext::of(
             &columns,
             &snapshot,
             uid,

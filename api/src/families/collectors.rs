@@ -46,7 +46,7 @@ impl Trial<'_> {
 
 impl Api {
     /// The findings that an apply gets from outside [`control::ops`]: literal secrets, then the collectors' verdicts.
-    pub(super) async fn lint(&self, families: Vec<FamilySpec>) -> Findings {
+    pub(super) async fn lint(&self, families: Vec<FamilySpec>, permit: &heavy::Permit) -> Findings {
         let secrets = families
             .iter()
             .map(|it| (it.name.clone(), secrets::warnings(it)));
@@ -62,7 +62,11 @@ impl Api {
                 .await;
             (key, verdict)
         });
-        let verdicts = futures::future::join_all(runs).await.into_iter().collect();
+        let verdicts = match trials.is_empty() {
+            true => vec![],
+            false => permit.released(futures::future::join_all(runs)).await,
+        };
+        let verdicts = verdicts.into_iter().collect();
         add_verdicts(&mut findings, &trials, &verdicts);
         findings
     }

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use control::ops::{NotFound, lookup};
-use control::{checks, masks, typed};
+use control::{checks, typed};
 use fleet::diff::{Change, Kind, masked_effects};
 use fleet::family::delivery_hash;
 use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
+use partition::control::masks;
 use partition::control::variables::{self, Merged};
 use partition::control::{Documents, config_map};
 use partition::merged_config;
@@ -25,7 +26,7 @@ type Bodies = [store::Role; 2];
 pub(crate) fn revision_diff(
     documents: &Documents,
     request: &api::DiffRevisionsRequest,
-    hides_secrets: bool,
+    hidden: crate::secrets::Hidden,
 ) -> Result<api::DiffRevisionsResponse, NotFound> {
     let name = &request.family;
     let family = lookup::family(documents, name)?;
@@ -39,9 +40,7 @@ pub(crate) fn revision_diff(
     let before = (from != 0).then(|| lookup::revision(documents, name, from));
     let before = before.transpose()?;
     let (mut old, mut new) = (before.map(roles_of).unwrap_or_default(), roles_of(after));
-    if hides_secrets {
-        crate::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()).flatten());
-    }
+    crate::secrets::hide_in_roles(old.values_mut().chain(new.values_mut()).flatten(), hidden);
     let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
     let time = DIFF_TIME / u32::try_from(names.len().max(1)).unwrap_or(u32::MAX);
     let roles: Vec<RoleDiff> = names

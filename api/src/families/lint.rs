@@ -9,13 +9,18 @@ use crate::{Api, heavy, secrets};
 
 impl Api {
     /// As [`Api::lint`]. A collector runs its factories on the sender's config, so a viewer starts none.
-    pub(crate) async fn check(&self, families: Vec<FamilySpec>, role: Role) -> Findings {
+    pub(crate) async fn check(
+        &self,
+        families: Vec<FamilySpec>,
+        role: Role,
+        permit: &heavy::Permit,
+    ) -> Findings {
         let why = match (self.node.otelcol.is_empty(), role.may(Act::Edit)) {
             (true, _) => "the server has no collector binary",
             (false, false) => "the server runs a collector only for editors",
             (false, true) => {
                 let unvalidated = heavy::run(|| self.unvalidated(&families));
-                let mut findings = self.lint(families).await;
+                let mut findings = self.lint(families, permit).await;
                 for (family, why) in unvalidated {
                     findings.entry(family).or_default().push(note(&why));
                 }

@@ -47,8 +47,8 @@ impl Api {
         request: &api::ApplyRequest,
         operator: &Operator,
     ) -> Result<Vec<Outcome>, Status> {
-        let _permit = heavy::APPLIES.acquire().await;
-        let lint = |families| self.check(families, operator.role());
+        let permit = heavy::APPLIES.acquire(&operator.0).await;
+        let lint = |families| self.check(families, operator.role(), &permit);
         let applied = ops::apply(&self.node, request, operator, lint).await;
         applied.map_err(status)
     }
@@ -60,8 +60,8 @@ impl FamilyService for Api {
         let operator = self.applier(&request)?;
         let request = request.get_ref();
         if request.dry_run && request.activate {
-            let _permit = heavy::APPLIES.acquire().await;
-            let lint = |families| self.check(families, operator.role());
+            let permit = heavy::APPLIES.acquire(&operator.0).await;
+            let lint = |families| self.check(families, operator.role(), &permit);
             return reply(rehearsal::dry_run(&self.node, request, &operator, lint).await);
         }
         let mut results = self.store_manifests(request, &operator).await?;
@@ -101,7 +101,8 @@ impl FamilyService for Api {
         request: Request<api::ValidateRevisionRequest>,
     ) -> Reply<api::RevisionSummary> {
         let actor = self.require(&request, Act::Edit)?;
-        let lint = |families| self.lint(families);
+        let permit = heavy::APPLIES.acquire(&self.caller(&request)?).await;
+        let lint = |families| self.lint(families, &permit);
         let checked = validation::revalidate(&self.node, request.get_ref(), &actor, lint).await;
         Ok(Response::new(summary(&checked.map_err(status)?)))
     }
@@ -170,10 +171,12 @@ impl FamilyService for Api {
             let hide = move |detail: &mut _| {
                 secrets::hide_in_family(
                     detail,
-                    &control::masks::of_family(&documents, &name, number),
+                    &partition::control::masks::of_family(&documents, &name, number),
                 );
             };
             detail = secrets::redacted(detail, hide).await?;
+        } else if Api::hidden(&request) == secrets::Hidden::Overlays {
+            detail = secrets::redacted(detail, secrets::hide_overlays_in_family).await?;
         }
         Ok(Response::new(detail))
     }
@@ -183,11 +186,11 @@ impl FamilyService for Api {
         request: Request<api::DiffRevisionsRequest>,
     ) -> Reply<api::DiffRevisionsResponse> {
         self.require(&request, Act::Read)?;
-        let _permit = heavy::DIFFS.acquire().await;
+        let _permit = heavy::DIFFS.acquire(&self.caller(&request)?).await;
         // A copy, so that the control group is not locked while the diff runs.
         let documents = self.node.control.read().clone();
-        let hides_secrets = Api::hides_secrets(&request);
-        let diff = heavy::run(|| revision_diff(&documents, request.get_ref(), hides_secrets));
+        let hidden = Api::hidden(&request);
+        let diff = heavy::run(|| revision_diff(&documents, request.get_ref(), hidden));
         diff.map(Response::new).map_err(status)
     }
 
@@ -232,7 +235,7 @@ impl FamilyService for Api {
 
     async fn get_budget(&self, request: Request<api::GetBudgetRequest>) -> Reply<api::Budget> {
         self.require(&request, Act::Read)?;
-        let loads = self.node.waiting.rooms().loads.clone();
+        let loads = self.node.waiting.quotas().loads.clone();
         let budget = show::budget(&self.node.control.read(), loads);
         Ok(Response::new(budget))
     }

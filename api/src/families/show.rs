@@ -8,7 +8,6 @@ use control::ops::lookup;
 use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, history, typed};
-use fleet::desired_state::OwnerChange;
 use fleet::family::delivery_hash;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
@@ -25,7 +24,7 @@ use partition::control::{
 use partition::is_failing;
 use proto::api;
 use proto::store::{self, RevisionState};
-use state::partition::quotas::Load;
+use state::partition::allocation::Load;
 
 use crate::Api;
 
@@ -138,10 +137,7 @@ fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
     let rollout = lookup::rollout(documents, &stored.name)
         .ok()
         .filter(|it| lookup::is_open(it));
-    let owner_change = match required {
-        0 => settings.owner_change,
-        _ => OwnerChange::Ask,
-    };
+    let owner_change = settings.owner_change.effective(required);
     api::Family {
         name: stored.name.clone(),
         owner: stored.owner.clone(),

@@ -78,6 +78,7 @@ fn the_first_revision_after_a_deletion_is_compared_with_nothing() {
         family: "web".to_owned(),
         ..Default::default()
     };
-    let diff = diff::revision_diff(&documents(), &request, false).unwrap();
+    let diff =
+        diff::revision_diff(&documents(), &request, crate::secrets::Hidden::Nothing).unwrap();
     assert_eq!((diff.from, diff.to), (0, 2));
 }

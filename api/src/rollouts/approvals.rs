@@ -1,6 +1,6 @@
 //! What a rollout shows about its review: the preview, the author and the approvals.
 
-use control::approvals::approval_request;
+use control::approvals::{approval_request, demanded_now};
 use control::preview;
 use partition::control::{Documents, plan_spec};
 use proto::{api, store};
@@ -22,7 +22,8 @@ pub(super) fn add(documents: &Documents, stored: &store::Rollout, shown: &mut ap
         return;
     }
     let plan = plan_spec(plan);
-    let wanted = approval_request(documents, revision, &plan, stored.approvals, stored.back);
+    let at_least = demanded_now(documents, stored);
+    let wanted = approval_request(documents, revision, &plan, at_least, stored.back);
     let given = revision.given.iter();
     let valid = given.filter(|it| wanted.covers(&partition::control::approval(it)));
     shown.approvals = valid.map(approval).collect();
@@ -30,6 +31,6 @@ pub(super) fn add(documents: &Documents, stored: &store::Rollout, shown: &mut ap
     // A rollout that began had what it needed then, whatever later revisions demand.
     if stored.prepared && stored.debt.is_none() {
         let given = u32::try_from(shown.approvals.len()).unwrap_or(u32::MAX);
-        shown.approvals_needed = wanted.needed.min(given);
+        shown.approvals_needed = wanted.needed.min(given).max(at_least);
     }
 }

@@ -124,7 +124,7 @@ fn family_view(
         (Status::Skipped, _) => (FamilyStatus::Skipped, family.skip_reason.clone()),
         (Status::Busy, _) => (
             FamilyStatus::Busy,
-            progress.waits_for(&family.family).unwrap_or_default(),
+            progress.waits_for(family).unwrap_or_default(),
         ),
         (Status::Failed, _) if !family.error.is_empty() => {
             (FamilyStatus::Stopped, family.error.clone())

@@ -88,13 +88,13 @@ fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> 
     let verdict = (wave < role.open_waves).then(|| rollout.judge(role, wave, observed));
     let is_current = wave + 1 == role.open_waves && !role.done;
     let is_covered = rollout
-        .roll_back
+        .rollback
         .as_ref()
         .is_some_and(|back| back.scope.has(&role.name, wave as usize));
     let (state, wave_state) = match (&verdict, rollout.state) {
         (None, _) => ("waiting", WaveState::Waiting),
         (_, State::RollingBack) if is_covered => ("going back", WaveState::RollingBack),
-        _ if is_covered && rollout.is_halted_on_its_way_back() => {
+        _ if is_covered && rollout.is_rollback_halted() => {
             ("halted on its way back", WaveState::RollbackHalted)
         }
         _ if is_covered => ("returned", WaveState::Returned),
@@ -104,7 +104,7 @@ fn wave_view(rollout: &Rollout, role: &Role, wave: u32, observed: &Observed) -> 
         _ => ("stopped", WaveState::Stopped),
     };
     let checks = match role.judged().contains(&wave) && !rollout.state.is_final() {
-        true => rollout.answers(role, wave, observed),
+        true => rollout.check_verdicts(role, wave, observed),
         false => vec![],
     };
     api::WaveRollout {

@@ -43,6 +43,17 @@ fn changes_packages(family: &str) -> Status {
     ))
 }
 
+fn check_overlay_secrets(documents: &Documents, family: &str, owner: &str) -> Checked {
+    match control::overlays::revisions::secret_by_name(documents, family, owner) {
+        None => Ok(()),
+        Some(overlay) => Err(outside(format!(
+            "overlay {overlay} has secrets, and would select family {family} by its name alone: choose another name, or \
+             ask an operator whose role is not limited to a team to roll the family out or to list `{owner}` in the \
+             overlay's spec.owners"
+        ))),
+    }
+}
+
 /// Whether a revision selects only agents of the family's team. True for 0 and for a missing revision, which select
 /// none.
 fn is_confined_revision(documents: &Documents, family: &store::Family, number: u64) -> bool {
@@ -98,7 +109,12 @@ pub(crate) fn check_revision(
         Some(_) if packages::differ_from_stable(documents, name, number) => {
             Err(changes_packages(name))
         }
-        _ => Ok(()),
+        Some(_) => check_overlay_secrets(
+            documents,
+            name,
+            &team_of(documents, name).unwrap_or_default(),
+        ),
+        None => Ok(()),
     }
 }
 
@@ -207,6 +223,7 @@ pub(crate) fn check_apply(
         if packages::differ_in_manifest(documents, family) {
             return Err(changes_packages(name));
         }
+        check_overlay_secrets(documents, name, owner)?;
     }
     Ok(())
 }

@@ -4,13 +4,13 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use control::controller::ask::{self, Credentials, HeadersFile};
+use control::controller::external_checks::{self, Credentials, HeadersFile};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct Gates {
     /// Prometheus server for PromQL gate checks, e.g. http://prometheus:9090
     #[arg(long, env = "MUSTER_PROMETHEUS", hide_env_values = true, value_name = "URL", value_parser = PrometheusUrl)]
-    prometheus: Option<ask::Prometheus>,
+    prometheus: Option<external_checks::Prometheus>,
 
     /// File of `Name: value` lines to send to Prometheus, such as Authorization or X-Scope-OrgID
     #[arg(long, value_name = "FILE")]
@@ -34,7 +34,7 @@ pub struct Gates {
 
     /// Comma-separated allowlist of hosts (HOST or HOST:PORT) for webhook gate checks and notifications
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
-    webhook_hosts: Vec<ask::Host>,
+    webhook_hosts: Vec<external_checks::Host>,
 
     /// File of `Name: value` lines to send to webhooks on HOST, or to all webhook gate checks (repeatable)
     #[arg(long, value_name = "[HOST=]FILE")]
@@ -54,13 +54,13 @@ pub struct Gates {
 }
 
 impl Gates {
-    pub fn config(&self) -> ask::Config {
+    pub fn config(&self) -> external_checks::Config {
         let options = self.clone();
         let identity = |(certificate, key)| tls::Files { certificate, key };
         let headers = options
             .prometheus_headers_file
             .map(|path| HeadersFile { host: None, path });
-        ask::Config {
+        external_checks::Config {
             prometheus: options.prometheus,
             prometheus_credentials: Credentials {
                 headers: headers.into_iter().collect(),
@@ -100,7 +100,7 @@ impl Gates {
 struct PrometheusUrl;
 
 impl clap::builder::TypedValueParser for PrometheusUrl {
-    type Value = ask::Prometheus;
+    type Value = external_checks::Prometheus;
 
     fn parse_ref(
         &self,

@@ -76,7 +76,7 @@ impl Link for Embedded {
             .into_iter()
             .filter_map(|presence| Some((Uid::from_wire(&presence.instance_uid).ok()?, presence)));
         for (partition, batch) in self.replicas.split(agents) {
-            let back = partition.heard(GATEWAY_NAME, &batch);
+            let back = partition.record_presence(GATEWAY_NAME, &batch);
             self.signs.queue(&self.node, partition, back);
         }
     }
@@ -88,7 +88,7 @@ impl Link for Embedded {
 
     async fn turned_away(&self) {
         for partition in self.replicas.iter() {
-            partition.turned_away();
+            partition.record_gateway_overload();
         }
     }
 

@@ -7,7 +7,7 @@ use axum::body::Body;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
-use gateway::request::{self, PREFIX_BYTES, prefix};
+use gateway::request::{self, PREFIX_BYTES, Reservation, prefix};
 use node::Node;
 use tonic::{Code, Status};
 
@@ -31,12 +31,12 @@ pub async fn audit_denials(
 /// Chooses the caller's role for this call, keeps a team's role to its team, and checks the request's size.
 pub async fn authorize(State(node): State<Arc<Node>>, request: Request, next: Next) -> Response {
     match authorized(node, request).await {
-        Ok(request) => next.run(request).await,
+        Ok((request, _reservation)) => node::otelcol::limit_runs(next.run(request)).await,
         Err(status) => status.into_http(),
     }
 }
 
-async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status> {
+async fn authorized(node: Arc<Node>, request: Request) -> Result<(Request, Reservation), Status> {
     let (caller, method) = caller_and_method(&request);
     let caller = caller.ok_or_else(api::unauthenticated)?;
     let Some(descriptor) = request::method(request.uri().path()) else {
@@ -52,17 +52,19 @@ async fn authorized(node: Arc<Node>, request: Request) -> Result<Request, Status
         false => Some(api.authorize(&caller, &method, &[])?),
     };
     let (mut parts, body) = request.into_parts();
-    let framed = request::read(&descriptor, body).await?;
+    let reservation = Reservation::of(&mut parts.extensions, &caller.name);
+    let framed = request::read(&descriptor, body, &reservation).await?;
     let message = &framed[PREFIX_BYTES..];
     let authorized = decided.map_or_else(|| api.authorize(&caller, &method, message), Ok)?;
-    api.check_apply_limits(&method, message).await?;
+    api.check_apply_limits(&authorized.actor, &method, message)
+        .await?;
     let mut body = Body::from(framed);
     if let Some(message) = authorized.message {
         parts.headers.remove(axum::http::header::CONTENT_LENGTH);
         body = Body::from([&prefix(&message)[..], &message].concat());
     }
     parts.extensions.insert(authorized.actor);
-    Ok(Request::from_parts(parts, body))
+    Ok((Request::from_parts(parts, body), reservation))
 }
 
 /// Refuses a request whose idempotency key belongs to another one.

@@ -94,7 +94,7 @@ pub struct Fleet {
 
     /// Comma-separated allowlist of hosts (HOST or HOST:PORT) from which agents may download collector packages
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
-    pub package_hosts: Vec<control::controller::ask::Host>,
+    pub package_hosts: Vec<control::controller::external_checks::Host>,
 }
 
 /// The timers that nodes and gateways share.
@@ -275,7 +275,7 @@ impl State {
             },
             keep_absent: fleet.keep_absent,
             group: self.group(),
-            ask: fleet.gates.config(),
+            external_checks: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),
             otelcol_candidates: fleet.otelcol_candidate.clone(),
             package_hosts: fleet.package_hosts.clone(),

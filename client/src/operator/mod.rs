@@ -211,7 +211,17 @@ fn supervisor_config(args: &supervisor::SupervisorArgs, out: Output) -> Result<(
 }
 
 /// `read_data_dir` is `None` in a client-only build.
-pub async fn run(
+///
+/// The future is boxed because rustc compiles an `async fn` in the crate that polls it, at that crate's optimisation level.
+pub fn run(
+    command: Operator,
+    connection: &Connection,
+    read_data_dir: Option<backup::ReadDataDir>,
+) -> futures::future::LocalBoxFuture<'_, Result<(), Failure>> {
+    Box::pin(dispatch(command, connection, read_data_dir))
+}
+
+async fn dispatch(
     command: Operator,
     connection: &Connection,
     read_data_dir: Option<backup::ReadDataDir>,

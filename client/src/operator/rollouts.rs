@@ -3,6 +3,7 @@
 use clap::{Args, Subcommand};
 use proto::api;
 
+use crate::compat::rollout_state;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Overlays, Rollouts, idempotency_key};
 use crate::operator::list_watch::{self, WatchOption};
@@ -78,9 +79,9 @@ pub enum Command {
     Halt(VerbArgs),
     /// Roll back an open rollout; its agents get the config they would have without it
     #[command(
-        after_help = "After a rollout has completed, `muster rollout back FAMILY` takes the family back to its previous\nrevision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout watch pii-redaction             # follow the rollback"
+        after_help = "After a rollout has completed, `muster rollout back FAMILY` takes the family back to its previous\nrevision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout rollback pii-redaction --wait   # exits with 7 if an agent still runs the revision"
     )]
-    Rollback(ProceedArgs),
+    Rollback(RollbackArgs),
     /// Leave families out of an overlay's open rollout, as named exceptions
     #[command(
         after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/mask-emails legacy --reason 'frozen until the audit ends'"
@@ -178,6 +179,17 @@ pub struct ProceedArgs {
     without_region: Vec<String>,
 }
 
+#[derive(Args)]
+pub struct RollbackArgs {
+    #[command(flatten)]
+    order: ProceedArgs,
+    /// Follow the rollback until it ends; exit with 7 unless every agent has left the revision
+    #[arg(long)]
+    wait: bool,
+    #[command(flatten)]
+    until: Until,
+}
+
 impl From<VerbArgs> for ProceedArgs {
     fn from(verb: VerbArgs) -> Self {
         ProceedArgs {
@@ -220,7 +232,17 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Pause(args) => verb(Verb::Pause, args.into(), client, out).await,
         Command::Resume(args) => verb(Verb::Resume, args, client, out).await,
         Command::Halt(args) => verb(Verb::Halt, args.into(), client, out).await,
-        Command::Rollback(args) => verb(Verb::Rollback, args, client, out).await,
+        Command::Rollback(args) if args.wait => {
+            // A retried job gets the result of the first one.
+            let mut rollout = read(client, &args.order.verb.rollout).await?;
+            if rollout_state(&rollout) != api::RolloutState::RolledBack {
+                rollout = order(Verb::Rollback, args.order, client).await?;
+            }
+            watch::rollback(rollout, args.until, client, out).await
+        }
+        Command::Rollback(RollbackArgs { order: args, .. }) => {
+            verb(Verb::Rollback, args, client, out).await
+        }
         Command::Skip(args) => skip(args, client, out).await,
         Command::Pass(args) => decide_check(args, true, client, out).await,
         Command::Fail(args) => decide_check(args, false, client, out).await,
@@ -262,6 +284,10 @@ async fn list(
 }
 
 async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    show(&order(verb, args, client).await?, client, out).await
+}
+
+async fn order(verb: Verb, args: ProceedArgs, client: &Client) -> Result<api::Rollout, Failure> {
     let (without_regions, args) = (args.without_region, args.verb);
     let id = read(client, &args.rollout).await?.id;
     let request = api::RolloutVerb {
@@ -283,7 +309,7 @@ async fn verb(verb: Verb, args: ProceedArgs, client: &Client, out: Output) -> Re
         Verb::Halt => rollouts.halt_rollout(request).await,
         Verb::Rollback => rollouts.rollback_rollout(request).await,
     };
-    show(&client.call(&action, rpc, &request).await?, client, out).await
+    client.call(&action, rpc, &request).await
 }
 
 async fn skip(args: SkipArgs, client: &Client, out: Output) -> Result<(), Failure> {

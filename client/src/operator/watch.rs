@@ -19,7 +19,7 @@ use crate::operator::rollout::{self, Until};
 use crate::output::{Output, notice, now_ms};
 use crate::render::beside::commands::controlled_by;
 use crate::render::text::{clean, timestamp};
-use crate::render::{Style, frame, progress, rollout as render};
+use crate::render::{Style, beside, frame, progress, rollout as render};
 
 /// A watch ends when its stream has failed for this long without a message in between.
 const GONE_MAX: Duration = Duration::from_secs(60);
@@ -33,6 +33,47 @@ pub async fn run(
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
+    let last = to_end(watched, until, client, out).await?;
+    verdict(&last)?;
+    check_returned(&last, client, out).await
+}
+
+/// As [`run`], for a rollout that is meant to end rolled back.
+pub async fn rollback(
+    watched: Rollout,
+    until: Until,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    let last = to_end(watched, until, client, out).await?;
+    if !matches!(
+        rollout_state(&last),
+        RolloutState::RolledBack | RolloutState::Aborted
+    ) {
+        verdict(&last)?;
+    }
+    // A rollback that had already ended was not watched, and only a watch or a read counts the agents.
+    check_returned(&rollout::read(client, &last.id).await?, client, out).await
+}
+
+/// Fails if agents may still run the revision that a rollout has taken back.
+async fn check_returned(last: &Rollout, client: &Client, out: Output) -> Result<(), Failure> {
+    if last.remaining.is_none() {
+        return Ok(());
+    }
+    let mut style = out.style();
+    names::lookup_into(&mut style.names, render::examples(last), client).await;
+    let message = beside::remaining(last, &style).unwrap_or_default();
+    let hint = "see why with `muster agents get AGENT`";
+    Err(Failure::new(Code::NotCompleted, message).hint(hint))
+}
+
+async fn to_end(
+    watched: Rollout,
+    until: Until,
+    client: &Client,
+    out: Output,
+) -> Result<Rollout, Failure> {
     let id = watched.id.clone();
     let mut screen = Screen::new(out);
     let timeout = until.timeout.filter(|_| !is_over(&watched, until.follow));
@@ -46,7 +87,7 @@ pub async fn run(
     if matches!(screen, Screen::Live(..)) {
         rollout::show(&last, client, out).await?;
     }
-    verdict(&last)
+    Ok(last)
 }
 
 async fn follow(

@@ -44,6 +44,8 @@ pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
 /// The lines below the counts.
 pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
+    lines.extend(remaining(rollout, style).map(|it| style.paint(Tone::Bad, &it).to_string()));
+    lines.extend(past_failures(rollout));
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
         let family = clean(&rollout.family);
@@ -79,6 +81,46 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
         lines.extend(rollout.schedule.iter().map(|line| clean(line)));
     }
     lines
+}
+
+/// `2 agents may still run r3: web-1, web-7`
+pub fn remaining(rollout: &Rollout, style: &Style) -> Option<String> {
+    let remaining = rollout.remaining.as_ref()?;
+    let names = remaining.examples.iter().map(|uid| style.names.of(uid));
+    let mut names: Vec<String> = names.map(|name| name.to_string()).collect();
+    names.extend((remaining.agents > names.len() as u64).then(|| "…".to_owned()));
+    let bad = match rollout_state(rollout) {
+        RolloutState::Completed => revision(rollout.from),
+        _ => revision(rollout.to),
+    };
+    let or_earlier = match rollout.supersedes.is_empty() {
+        true => "",
+        false => " or a revision that the rollout replaced",
+    };
+    let agents = plural(remaining.agents, "agent");
+    Some(format!(
+        "{agents} may still run {bad}{or_earlier}: {}",
+        names.join(", ")
+    ))
+}
+
+/// A failure that no operator has accepted is left out, because it is the rollout's cause.
+fn past_failures(rollout: &Rollout) -> impl Iterator<Item = String> {
+    let failures = rollout.recorded_failures.iter();
+    failures.filter(|it| !it.accepted_by.is_empty()).map(|it| {
+        let place = match it.rollout == rollout.id {
+            true => "earlier".to_owned(),
+            false => format!("in rollout {}", it.rollout),
+        };
+        let reason = match it.reason.as_str() {
+            "" => String::new(),
+            reason => format!(" ({reason})"),
+        };
+        clean(&format!(
+            "failed {place}: {}; accepted by {}{reason}",
+            it.cause, it.accepted_by
+        ))
+    })
 }
 
 /// `p50 12 s, p99 31 s, last agent 40 s on web-7`; `None` until an agent has converged.

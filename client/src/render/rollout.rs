@@ -101,6 +101,7 @@ pub fn examples(rollout: &Rollout) -> impl Iterator<Item = &str> {
     errors
         .chain(last.filter(|uid| !uid.is_empty()))
         .chain(failed.map(|example| example.uid.as_str()))
+        .chain((rollout.remaining.iter()).flat_map(|it| it.examples.iter().map(String::as_str)))
 }
 
 /// `halted. agent wave 1: 1 agent rejected the new config`

@@ -69,6 +69,10 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `${agents(r.agents)} shut down, and no other in this wave can test the new config. Connect a replacement, or pick other agents`,
   [Kind.LEFT_UNTESTED]: (r) =>
     `${agents(r.agents)} shut down soon after the update. Connect a replacement, or halt and resume to accept the loss`,
+  [Kind.NO_AGENTS]: () =>
+    'All agents of the role shut down before the update. Waiting for the next one, or halt and resume to accept the config untested',
+  [Kind.LACKS_OVERLAY]: (r) =>
+    `The revision lacks overlay ${r.name}, which family ${r.family} has, so it cannot take that family’s agents`,
   [Kind.REPLACEMENT]: () => 'Some agents may have been replaced. Waiting for them or their replacements to check in',
   [Kind.REMAINDER]: (r) =>
     `All waves passed. Waiting for the last ${agents(r.agents)} to update${r.failed > 0n ? ` (${count(r.failed)} more failed)` : ''}`,

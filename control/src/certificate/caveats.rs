@@ -1,74 +1,75 @@
 //! What a completed rollout did not verify, and what operators overrode.
 
+use fleet::bucket::Bucket;
 use fleet::wording::plural;
 use formats::certificate::document::Caveat;
 use proto::api;
-use proto::store::{self, RolloutState};
+use proto::store;
 
-use crate::{Context, regions};
+use crate::controller::observe;
+use crate::{Context, failures, regions};
 
 pub(super) const NOT_VERIFIED: &str = "not verified";
 const NOT_ENFORCED: &str = "not enforced";
 const OVERRIDDEN: &str = "overridden";
 const MISSING_REGION: &str = "missing region";
 
-/// How far back a chain of replaced rollouts is followed.
-const REPLACED_MAX: usize = 100;
-
 /// `cx` leaves out the regions that the certificate has no lines for.
 pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let mut caveats = missing_regions(cx, rollout);
-    caveats.extend(overrides(rollout));
-    caveats.extend(checks(cx, rollout, |_| true));
-    caveats.extend(inherited(cx, rollout));
+    caveats.extend(failures(cx, rollout));
+    for rollout in first_completed(cx, rollout).iter().chain([rollout]) {
+        caveats.extend(checks(cx, rollout));
+        caveats.extend(untested(cx, rollout));
+    }
     caveats.extend(approvals(cx, rollout));
     caveats
 }
 
-fn overrides(rollout: &store::Rollout) -> impl Iterator<Item = Caveat> {
-    rollout.overrides.iter().map(|accepted| Caveat {
-        by: accepted.by.clone(),
-        detail: accepted.reason.clone(),
-        kind: OVERRIDDEN.to_owned(),
-        subject: accepted.cause.clone(),
-    })
-}
-
-/// The caveats of the rollouts that this one replaced, for roles whose config is still the same. Members that got it from
-/// them count as unchanged, so no gate judges them again.
-fn inherited(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
-    let mut caveats = Vec::new();
-    let mut id = rollout.supersedes.clone();
-    for _ in 0..REPLACED_MAX {
-        let replaced = cx.control.read().rollouts.get(&id).cloned();
-        let Some(replaced) = replaced.filter(|it| it.value.state() == RolloutState::Superseded)
-        else {
-            break;
-        };
-        let replaced = &*replaced.value;
-        let same = same_roles(cx, rollout, replaced);
-        if !same.is_empty() {
-            let checks = checks(cx, replaced, |role| same.iter().any(|it| it == role));
-            caveats.extend(overrides(replaced).chain(checks).map(|caveat| Caveat {
-                subject: format!("{} (replaced rollout {id})", caveat.subject),
-                ..caveat
-            }));
-        }
-        id.clone_from(&replaced.supersedes);
-    }
-    caveats
-}
-
-/// The roles of the replaced rollout whose config one of the rollout's own roles has.
-fn same_roles(cx: &Context, rollout: &store::Rollout, replaced: &store::Rollout) -> Vec<String> {
+/// The rollout that made the revision stable, if this one only repeats it. Repeating it proves no more than that did.
+fn first_completed(cx: &Context, rollout: &store::Rollout) -> Option<store::Rollout> {
     let documents = cx.control.read();
-    let roles = |number| {
-        let revision = documents.revision(&rollout.family, number);
-        revision.into_iter().flat_map(|it| &it.value.roles)
+    let earlier = failures::earlier_attempts(&documents, rollout).into_iter();
+    let completed = earlier.filter(|(it, _)| it.state() == store::RolloutState::Completed);
+    completed.map(|(it, _)| it.clone()).next_back()
+}
+
+fn failures(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let caveat = |failure: api::RecordedFailure| Caveat {
+        by: failure.accepted_by,
+        detail: failure.reason,
+        kind: OVERRIDDEN.to_owned(),
+        subject: match failure.rollout == rollout.id {
+            true => failure.cause,
+            false => format!("{} (earlier rollout {})", failure.cause, failure.rollout),
+        },
     };
-    roles(replaced.to)
-        .filter(|old| roles(rollout.to).any(|new| new.config == old.config))
-        .map(|old| old.name.clone())
+    let failures = failures::of(&cx.control.read(), rollout);
+    failures.into_iter().map(caveat).collect()
+}
+
+/// The roles whose config has changed although no member runs it.
+fn untested(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
+    let (family, to, from) = (&rollout.family, rollout.to, rollout.from);
+    let unchanged = failures::same_roles(&cx.control.read(), family, to, from);
+    let observed = rollout.back.then(|| observe(cx, rollout));
+    let is_untested = |role: &&store::RoleProgress| {
+        // Members that left after their soak have tested it, but a return does not wait for one.
+        let had_none = role.wave_ends.is_empty() || rollout.back;
+        let mut waves = observed.iter().flat_map(|it| it.waves(&role.role));
+        had_none && !unchanged.contains(&role.role) && waves.all(|it| it.of(Bucket::Converged) == 0)
+    };
+    let caveat = |role: &store::RoleProgress| Caveat {
+        by: String::new(),
+        detail: "no agent was updated, so none has tested its config".to_owned(),
+        kind: NOT_VERIFIED.to_owned(),
+        subject: format!("role {}", role.role),
+    };
+    rollout
+        .roles
+        .iter()
+        .filter(is_untested)
+        .map(caveat)
         .collect()
 }
 
@@ -122,12 +123,12 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     caveats
 }
 
-/// The checks of the included roles that did not pass on evidence.
-fn checks(cx: &Context, stored: &store::Rollout, includes: impl Fn(&str) -> bool) -> Vec<Caveat> {
+/// The checks that did not pass on evidence.
+fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
     let rollout = cx.control.read().domain(stored);
     let evidence = cx.evidence.shown(stored);
     let mut caveats = Vec::new();
-    for role in rollout.roles.iter().filter(|role| includes(&role.name)) {
+    for role in &rollout.roles {
         for wave in 0..role.open_waves {
             let measured = evidence.get(&(role.name.clone(), wave));
             for spec in rollout.wave(role, wave).gate.checks {
@@ -159,8 +160,6 @@ fn judge(observe: bool, measured: Option<&api::CheckEvidence>) -> Option<(&'stat
         _ if measured.accepted => OVERRIDDEN,
         api::Outcome::Pass if measured.passed > 0 => return None,
         api::Outcome::Fail if observe => NOT_ENFORCED,
-        // An operator got past it by replacing the rollout.
-        api::Outcome::Fail => OVERRIDDEN,
         _ => NOT_VERIFIED,
     };
     Some((kind, detail.to_owned()))

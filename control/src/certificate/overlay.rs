@@ -92,7 +92,7 @@ fn families(
             planned.get(&*head.name),
         );
         let has = version_in(stable, &spec.name);
-        let wanted = if spec.selects(&head.name) {
+        let wanted = if spec.selects(&head.name, &head.owner) {
             rollout.to
         } else {
             0

@@ -206,7 +206,10 @@ fn decide(
 }
 
 /// Members and newcomers by role name, each with the index of its partition.
-fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<(usize, ChurnAgent)>>> {
+fn gather(
+    cx: &Context,
+    stored: &store::Rollout,
+) -> Option<BTreeMap<String, Vec<(usize, ChurnAgent)>>> {
     let (family, revision, precedence) = {
         let documents = cx.control.read();
         let revision = &documents.revision(&stored.family, stored.to)?.value;
@@ -240,7 +243,8 @@ fn gather(cx: &Context, stored: &store::Rollout) -> Option<BTreeMap<String, Vec<
         .filter_map(|found| Some(found.taken_from.as_ref()?.family.clone()))
         .collect();
     owners.insert(stored.family.clone());
-    let mut by_role: Vec<Vec<(usize, ChurnAgent)>> = revision.roles.iter().map(|_| vec![]).collect();
+    let mut by_role: Vec<Vec<(usize, ChurnAgent)>> =
+        revision.roles.iter().map(|_| vec![]).collect();
     let layout = cx.layout();
     for (partition, mut found) in found {
         let region = layout.region_of(partition);

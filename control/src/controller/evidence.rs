@@ -52,6 +52,8 @@ struct Setup {
     roles: Vec<String>,
     had_telemetry: bool,
     telemetry: Option<Box<Telemetry>>,
+    /// The rollouts that this one has superseded, oldest first.
+    replaced: Vec<Arc<store::Rollout>>,
 }
 
 impl Setup {
@@ -73,6 +75,9 @@ impl Setup {
                 .collect(),
             had_telemetry: telemetry(stored.from).is_some(),
             telemetry: telemetry(stored.to),
+            replaced: (stored.replaced.iter().rev())
+                .filter_map(|it| Some(documents.rollouts.get(&it.id)?.value.clone()))
+                .collect(),
         };
         let mut checks = rollout.plan.waves.iter().flat_map(|wave| &wave.gate.checks);
         (setup.is_configured() || checks.any(|spec| spec.check.uses_own_metrics())).then_some(setup)
@@ -108,8 +113,27 @@ impl Setup {
             waves,
             limit,
             now_ms: now_ms(),
+            regressed: self.regressed().collect(),
         };
         query.merge(cx.gather(&query))
+    }
+
+    /// The superseded rollouts whose configs make no baseline, because they failed a check.
+    fn regressed(&self) -> impl Iterator<Item = String> {
+        let failed = self.replaced.iter();
+        let failed = failed.filter(|it| regressed_roles(it).next().is_some());
+        failed.map(|it| it.id.clone())
+    }
+
+    /// Gives members the baselines from before a superseded rollout updated them, unless its wave passed or was accepted.
+    fn inherit_baselines(&self, members: &mut [SampledAgent]) {
+        let samples = self.replaced.iter().flat_map(|it| &it.samples);
+        let unproven = samples.filter(|it| !it.flow_accepted && !it.resources_accepted);
+        let earlier: Vec<_> = unproven.flat_map(|it| &it.members).collect();
+        for member in members {
+            let found = earlier.iter().find(|it| it.uid == member.uid);
+            member.baseline = found.map_or(member.baseline, |it| it.baseline);
+        }
     }
 }
 
@@ -133,7 +157,7 @@ pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
             }
             let choose = |waves, limit| setup.choose(cx, stored, &role.name, waves, limit);
             let later = choose(role.open_waves..u32::MAX, CONTROL_MAX);
-            let sample = store::WaveSample {
+            let mut sample = store::WaveSample {
                 role: role.name.clone(),
                 wave,
                 members: choose(wave..wave + 1, MEMBERS_MAX),
@@ -144,13 +168,17 @@ pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
                 },
                 ..store::WaveSample::default()
             };
+            setup.inherit_baselines(&mut sample.members);
+            if setup.regressed().next().is_some() {
+                sample.control.retain(|agent| agent.baseline.is_some());
+            }
             stored.samples.push(sample);
         }
     }
 }
 
 /// Empties the samples of all other waves. Their evidence stays.
-pub fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
+fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
     let samples = stored.samples.iter_mut();
     for sample in samples.filter(|sample| !except.contains(&key(sample))) {
         (sample.members, sample.control) = (vec![], vec![]);
@@ -159,14 +187,26 @@ pub fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
 
 /// Accepts the failures that are on record, as an operator does by resuming.
 pub(super) fn accept_failures(stored: &mut store::Rollout) {
-    let has_failed = |check: Option<api::CheckEvidence>| {
-        check.is_some_and(|check| check.outcome() == api::Outcome::Fail)
-    };
     for sample in &mut stored.samples {
         let shown = recorded(sample).unwrap_or_default();
         sample.flow_accepted |= has_failed(shown.flow);
         sample.resources_accepted |= has_failed(shown.resources);
     }
+}
+
+fn has_failed(check: Option<api::CheckEvidence>) -> bool {
+    check.is_some_and(|check| check.outcome() == api::Outcome::Fail)
+}
+
+/// The roles in which a comparison with the agents' own baselines has failed, and no operator has accepted that.
+pub(crate) fn regressed_roles(stored: &store::Rollout) -> impl Iterator<Item = &str> {
+    let has_regressed = |sample: &&store::WaveSample| {
+        let shown = recorded(sample).unwrap_or_default();
+        !sample.flow_accepted && has_failed(shown.flow)
+            || !sample.resources_accepted && has_failed(shown.resources)
+    };
+    let samples = stored.samples.iter().filter(has_regressed);
+    samples.map(|sample| sample.role.as_str())
 }
 
 /// The findings that this evidence amounts to.

@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use fleet::reasons::Cause;
-use fleet::rollout::{Answer, Check, Finding, Observed, Rollout, State, Verdict};
+use fleet::rollout::{Check, CheckResult, Finding, Observed, Rollout, State, Verdict};
 use proto::api::ReasonKind;
 use proto::store;
 use tokio::sync::Semaphore;
@@ -68,7 +68,7 @@ struct Inner {
     permits: Semaphore,
     checks: Mutex<BTreeMap<Key, CheckState>>,
     /// The last answer of each check of an open rollout. Only for display.
-    last: Mutex<BTreeMap<Key, Answer>>,
+    last: Mutex<BTreeMap<Key, CheckResult>>,
 }
 
 /// One check of one wave.
@@ -85,7 +85,7 @@ struct CheckState {
     /// When the latest request started.
     started: Option<Instant>,
     /// The latest result, and when its request started.
-    answer: Option<(Answer, Instant)>,
+    answer: Option<(CheckResult, Instant)>,
     /// Whether the check has already started over because the wave's members converged.
     converged: bool,
 }
@@ -168,7 +168,8 @@ impl CheckRunner {
     pub fn findings(&self, stored: &store::Rollout) -> BTreeMap<(String, u32), Vec<Finding>> {
         let mut findings: BTreeMap<(String, u32), Vec<Finding>> = BTreeMap::new();
         for (key, state) in self.checks().iter() {
-            let Some((answer, started)) = state.answer.as_ref().filter(|_| key.rollout == stored.id)
+            let Some((answer, started)) =
+                state.answer.as_ref().filter(|_| key.rollout == stored.id)
             else {
                 continue;
             };
@@ -218,9 +219,9 @@ impl CheckRunner {
         for state in self.checks().values() {
             let answer = match &state.answer {
                 None => "none",
-                Some((Answer::Pass, _)) => "pass",
-                Some((Answer::Fail(_), _)) => "fail",
-                Some((Answer::Inconclusive(_), _)) => "inconclusive",
+                Some((CheckResult::Pass, _)) => "pass",
+                Some((CheckResult::Fail(_), _)) => "fail",
+                Some((CheckResult::Inconclusive(_), _)) => "inconclusive",
             };
             *answers.entry(answer).or_default() += 1;
         }
@@ -244,7 +245,7 @@ impl CheckRunner {
         }
     }
 
-    fn last(&self) -> MutexGuard<'_, BTreeMap<Key, Answer>> {
+    fn last(&self) -> MutexGuard<'_, BTreeMap<Key, CheckResult>> {
         self.0.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -254,16 +255,17 @@ impl CheckRunner {
 }
 
 impl Inner {
-    async fn send_with_timeout(&self, request: &CheckRequest, permits: &Semaphore) -> Answer {
+    async fn send_with_timeout(&self, request: &CheckRequest, permits: &Semaphore) -> CheckResult {
         let answer = tokio::time::timeout(TIMEOUT, async {
             let _permit = permits.acquire().await;
             self.send(request).await
         });
-        let late = || Answer::Inconclusive(format!("no response within {} s", TIMEOUT.as_secs()));
+        let late =
+            || CheckResult::Inconclusive(format!("no response within {} s", TIMEOUT.as_secs()));
         shortened(answer.await.unwrap_or_else(|_| late()))
     }
 
-    async fn send(&self, request: &CheckRequest) -> Answer {
+    async fn send(&self, request: &CheckRequest) -> CheckResult {
         let result = match request {
             CheckRequest::Expression(expression) => {
                 let prometheus = self.config.prometheus.as_ref();
@@ -273,7 +275,7 @@ impl Inner {
                 webhook::check(&self.webhooks, &self.config.webhook_hosts, url, body).await
             }
         };
-        result.unwrap_or_else(Answer::Inconclusive)
+        result.unwrap_or_else(CheckResult::Inconclusive)
     }
 }
 
@@ -316,16 +318,16 @@ fn active_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
 }
 
 /// The answer that stopped a rollout. After a restart or failover only the stored cause has it.
-fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<Answer> {
+fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<CheckResult> {
     let (name, wave) = (key.check.to_string(), u64::from(key.wave) + 1);
     let cause = stored.reasons().into_iter().next()?;
     let is_this_check = (&cause.role, cause.wave, &cause.name) == (&key.role, wave, &name);
     if cause.kind() == ReasonKind::CheckFailed && is_this_check {
-        return Some(Answer::Fail(cause.detail));
+        return Some(CheckResult::Fail(cause.detail));
     }
     // Older releases stored only this text.
     let prefix = format!("{} wave {wave}: check {name} failed: ", key.role);
-    Some(Answer::Fail(
+    Some(CheckResult::Fail(
         cause.message.strip_prefix(&prefix)?.to_owned(),
     ))
 }
@@ -350,7 +352,7 @@ fn judged_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
 
 fn has_converged(key: &Key, rollout: &Rollout, observed: &Observed) -> bool {
     let role = rollout.roles.iter().find(|role| role.name == key.role);
-    let answers = role.map(|role| rollout.answers(role, key.wave, observed));
+    let answers = role.map(|role| rollout.check_verdicts(role, key.wave, observed));
     let mut answers = answers.into_iter().flatten();
     answers.any(|(spec, verdict)| spec.check == Check::Converged && verdict == Verdict::Pass)
 }
@@ -365,13 +367,13 @@ fn approval_finding(approval: &store::PersonAnswer) -> Finding {
         }),
     };
     Finding {
-        check: Check::Person(approval.who.clone()),
+        check: Check::Manual(approval.who.clone()),
         verdict,
         age_ms: 0,
     }
 }
 
-fn shortened(answer: Answer) -> Answer {
+fn shortened(answer: CheckResult) -> CheckResult {
     let short = |why: String| {
         let at = why.floor_char_boundary(REASON_BYTES_MAX);
         match at < why.len() {
@@ -380,9 +382,9 @@ fn shortened(answer: Answer) -> Answer {
         }
     };
     match answer {
-        Answer::Pass => Answer::Pass,
-        Answer::Fail(why) => Answer::Fail(short(why)),
-        Answer::Inconclusive(why) => Answer::Inconclusive(short(why)),
+        CheckResult::Pass => CheckResult::Pass,
+        CheckResult::Fail(why) => CheckResult::Fail(short(why)),
+        CheckResult::Inconclusive(why) => CheckResult::Inconclusive(short(why)),
     }
 }
 

@@ -21,7 +21,7 @@ use state::inheritance::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{run_blocking, moves};
+use super::{moves, run_blocking};
 use crate::Context;
 use partition::client::agents::GetRow;
 use partition::client::{Located, PartitionClient, Query};
@@ -123,6 +123,7 @@ fn scan(cx: &Context, replies: &mut Replies) -> Vec<(Located, Located)> {
     // Summaries do not cover when an agent was last seen, which matters only to its possible successors.
     let has_newcomers =
         !with_newcomers.is_empty() || leads && cx.live_clients().iter().any(may_have_newcomers);
+    let was_empty = replies.values().all(Vec::is_empty);
     refresh(cx, replies, &wanted, has_newcomers);
 
     let (predecessors, mut summaries) = (Arc::new(index(cx, replies)), Vec::new());
@@ -144,6 +145,9 @@ fn scan(cx: &Context, replies: &mut Replies) -> Vec<(Located, Located)> {
         }));
     }
     cx.push_summaries(summaries);
+    if was_empty && !predecessors.is_empty() {
+        tracing::info!("watching for successors of agents with pins, labels or refusals");
+    }
     match leads && has_newcomers && !predecessors.is_empty() {
         true => pair(cx, &predecessors, replies),
         false => vec![],
@@ -205,11 +209,7 @@ fn returned(cx: &Context, replies: &Replies) -> Vec<Located> {
     found
 }
 
-fn pair(
-    cx: &Context,
-    predecessors: &Predecessors,
-    replies: &Replies,
-) -> Vec<(Located, Located)> {
+fn pair(cx: &Context, predecessors: &Predecessors, replies: &Replies) -> Vec<(Located, Located)> {
     let mut unclaimed = BTreeMap::new();
     for (at, rows) in replies {
         unclaimed.extend(rows.iter().map(|(row, _)| (row.uid, *at)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use fleet::rollout::{Clock, Forgiven, Plan, Rollout};
+use fleet::rollout::{AcceptedFailures, Clock, Plan, Rollout};
 use proto::store;
 
 use super::churn::Churn;
@@ -30,7 +30,7 @@ pub struct Memory {
     attempted: Option<Progress>,
     soaked_ms: BTreeMap<String, u64>,
     clocks: BTreeMap<String, Clock>,
-    forgiven: BTreeMap<String, Vec<Forgiven>>,
+    forgiven: BTreeMap<String, Vec<AcceptedFailures>>,
     inconclusive_ms: u64,
 }
 
@@ -96,7 +96,7 @@ impl Memory {
                 role.soaked_ms = *soaked_ms;
             }
             if let Some(forgiven) = self.forgiven.get(&role.name) {
-                role.forgiven.clone_from(forgiven);
+                role.accepted.clone_from(forgiven);
             }
         }
         rollout.inconclusive_ms = self.inconclusive_ms;
@@ -106,7 +106,7 @@ impl Memory {
     pub fn record_plan(&mut self, plan: &Plan) {
         self.soaked_ms.extend(plan.soaked_ms.clone());
         self.clocks.extend(plan.clocks.clone());
-        self.forgiven.extend(plan.forgiven.clone());
+        self.forgiven.extend(plan.accepted.clone());
         self.inconclusive_ms = plan.inconclusive_ms;
     }
 
@@ -133,11 +133,15 @@ impl Memory {
                 now.soaked_ms != before.soaked_ms || forgiven(now) != forgiven(before)
             });
         // When an accepted failure recovers, store that at once, or after a failover it would excuse the next failure.
-        let forgives_less = updated.roles.iter().zip(&stored.roles).any(|(now, before)| {
-            let (now, before) = (forgiven(now), forgiven(before));
-            let mut kinds = now.into_iter().zip(before);
-            kinds.any(|(now, before)| now.iter().zip(before).any(|(now, before)| now < before))
-        });
+        let forgives_less = updated
+            .roles
+            .iter()
+            .zip(&stored.roles)
+            .any(|(now, before)| {
+                let (now, before) = (forgiven(now), forgiven(before));
+                let mut kinds = now.into_iter().zip(before);
+                kinds.any(|(now, before)| now.iter().zip(before).any(|(now, before)| now < before))
+            });
         let interval = match (forgives_less, affects_gates) {
             (true, _) => Duration::ZERO,
             (false, true) => SAVE_INTERVAL,
@@ -208,10 +212,10 @@ mod tests {
         }
     }
 
-    fn failed(failures: u64) -> Forgiven {
-        Forgiven {
+    fn failed(failures: u64) -> AcceptedFailures {
+        AcceptedFailures {
             failures,
-            ..Forgiven::default()
+            ..AcceptedFailures::default()
         }
     }
 
@@ -221,7 +225,11 @@ mod tests {
         let now = Instant::now();
         let mut memory = Memory::of(&stored, 1, now);
         let checkpoint_after = |memory: &Memory, ago| memory.checkpoint(&stored, now + ago);
-        assert_eq!(checkpoint_after(&memory, CLOCKS_SAVE_INTERVAL), None, "nothing was counted");
+        assert_eq!(
+            checkpoint_after(&memory, CLOCKS_SAVE_INTERVAL),
+            None,
+            "nothing was counted"
+        );
         // The soak time does not advance, as when evidence is missing.
         memory.inconclusive_ms = 840_000;
         let clock = Clock {
@@ -230,7 +238,11 @@ mod tests {
             outcomes: 3,
         };
         memory.clocks.insert("agent".into(), clock);
-        assert_eq!(checkpoint_after(&memory, SAVE_INTERVAL / 2), None, "it is not time yet");
+        assert_eq!(
+            checkpoint_after(&memory, SAVE_INTERVAL / 2),
+            None,
+            "it is not time yet"
+        );
         memory.forgiven.insert("agent".into(), vec![failed(1)]);
         let updated = checkpoint_after(&memory, SAVE_INTERVAL).expect("it is kept");
         let next = Memory::of(&updated, 2, now);
@@ -240,7 +252,10 @@ mod tests {
             (3_000_000, 500)
         );
         assert_eq!(updated.roles[0].forgiven, [1]);
-        assert_eq!(memory.checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL), None);
+        assert_eq!(
+            memory.checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL),
+            None
+        );
         // The recovery of an accepted failure is stored at once.
         memory.forgiven.insert("agent".into(), vec![failed(0)]);
         assert!(memory.checkpoint(&updated, now).is_some());
@@ -251,7 +266,11 @@ mod tests {
             .clocks
             .insert("agent".into(), Clock { open_ms, ..clock });
         assert_eq!(memory.checkpoint(&updated, now + SAVE_INTERVAL), None);
-        assert!(memory.checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL).is_some());
+        assert!(
+            memory
+                .checkpoint(&updated, now + CLOCKS_SAVE_INTERVAL)
+                .is_some()
+        );
     }
 
     #[test]

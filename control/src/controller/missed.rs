@@ -14,7 +14,7 @@ use partition::client::{Located, Query, Unreadable, track};
 use partition::control::role;
 use partition::ledger::now_ms;
 use partition::{Partition, chain, merge};
-use state::inventory::Said;
+use state::inventory::StoredOverride;
 
 /// Concurrent record updates, so that they share their fsyncs.
 const CONCURRENCY: usize = 256;
@@ -188,10 +188,10 @@ fn write_override(
     epoch: u64,
     detail: &str,
 ) -> store::Transition {
-    let ownership = Said {
+    let ownership = StoredOverride {
         granted: Some(to.clone()),
         epoch,
-        ..Said::default()
+        ..StoredOverride::default()
     };
     ownership.write(agent);
     merge::transition(now_ms(), "owner resolved", "", "", detail)
@@ -209,7 +209,8 @@ pub async fn catch_up(cx: &Context) {
         }
     }
     for rollout in last.values() {
-        if rollout.state() != store::RolloutState::Completed {
+        // The child of an overlay's rollout changes no agent's family or role.
+        if rollout.state() != store::RolloutState::Completed || !rollout.parent.is_empty() {
             continue;
         }
         move_offline_members(cx, rollout).await;

@@ -33,12 +33,12 @@ pub use verbs::{Verb, VerbError};
 
 use crate::approvals::still_missing;
 use crate::overlays::{progress, reconcile};
-use crate::{Context, regions};
+use crate::{Context, authority, regions};
 use memory::Memory;
 use partition::client::track;
 use partition::control::{Doc, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
-use partition::room::Limits;
+use partition::quota::Limits;
 use partition::runtime::Instant;
 use partition::{chain, millis};
 use state::layout::Region;
@@ -228,8 +228,7 @@ impl Controller {
         let waiting = awaited.into_iter().chain(next.waiting.iter().cloned());
         cx.waiting.write(id, waiting.collect());
         cx.waiting.write_churn(id, observed.churn.clone());
-        self.commit(cx, version, stored, next, observed, now)
-            .await
+        self.commit(cx, version, stored, next, observed, now).await
     }
 
     /// Commits a plan's steps, or only the rollout's progress if it has none.
@@ -329,7 +328,8 @@ async fn collect_evidence(
         observed.evidence_age_ms = None;
     }
     let documents = cx.control.read();
-    observed.freeze = documents.freeze(&stored.family, &stored.takes_from, rollout, now_ms());
+    let wave = authority::Change::of_wave(&documents, stored);
+    observed.unauthorised = authority::missing(&documents, &wave).pop();
     Some((observed, incomplete))
 }
 

@@ -17,8 +17,8 @@ use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inheritance::{carry_over, has_moved, rank};
 
-use super::run_blocking;
 use super::inheritance::{CONCURRENCY, PAUSE, PAUSE_FACTOR};
+use super::run_blocking;
 use crate::Context;
 
 /// The longest pause between two scans. It is shorter than the time for which a moved agent's first offer waits.
@@ -134,7 +134,12 @@ async fn merge_records(cx: &Context, uid: Uid, partitions: [usize; 2]) -> Result
     let (from, to, object) = (cx.client(from), cx.client(to), format!("agent/{uid}"));
 
     let detail = format!("orders, labels and refusals of its record in region {left}");
-    let acts = vec![act("controller", "agent.inherit", object.clone(), detail.clone())];
+    let acts = vec![act(
+        "controller",
+        "agent.inherit",
+        object.clone(),
+        detail.clone(),
+    )];
     let inherits = |agent: &mut store::Agent| {
         let before = agent.clone();
         carry_over(agent, &old);

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::bucket::{Bucket, Counts};
 use fleet::desired_state::Epoch;
 use fleet::offer::Failure;
-use fleet::rollout::{EVIDENCE_AGE_MS_MAX, Observed, Signs};
+use fleet::rollout::{EVIDENCE_AGE_MS_MAX, HealthCounts, Observed};
+use partition::client::agents::GetRow;
 use proto::store;
-use state::partition::stand::verdicts::Pace;
+use proto::uid::Uid;
+use state::partition::status::cache::Pace;
 
 use crate::{Context, regions};
 use partition::MemberCounts;
@@ -21,7 +23,7 @@ const RECOUNT_MAX: usize = 125_000;
 
 /// Counts the members by role name and wave.
 pub fn observe(cx: &Context, stored: &store::Rollout) -> Observed {
-    count(cx, stored, Pace::whole(), Epoch(0)).0
+    count(cx, stored, Pace::unlimited(), Epoch(0)).0
 }
 
 /// As [`observe`], with the work of a large rollout spread over several passes; a partition has no evidence before its last
@@ -34,7 +36,26 @@ pub fn observe_paced(
     stored_in: Epoch,
 ) -> (Observed, BTreeSet<String>) {
     let pace = Pace::of(partition::runtime::batch(RECOUNT_MAX));
-    count(cx, stored, pace, stored_in)
+    let (mut observed, incomplete) = count(cx, stored, pace, stored_in);
+    observed.lost = still_lost(cx, stored);
+    (observed, incomplete)
+}
+
+/// See [`Observed::lost`]. It is counted only until every role has finished.
+fn still_lost(cx: &Context, stored: &store::Rollout) -> BTreeMap<String, u64> {
+    let layout = cx.layout();
+    let count = |role: &store::RoleProgress| {
+        let uids = role.lost.iter().flat_map(|uid| Uid::from_wire(uid));
+        let lookups = |uid| layout.candidates(uid).map(move |at| (at, GetRow(uid)));
+        let rows = cx.scatter(&uids.flat_map(lookups).collect::<Vec<_>>());
+        let rows = rows.into_iter().flatten().flatten();
+        let lost = rows.filter(|row| row.link == store::Link::Lost).count();
+        (role.role.clone(), lost as u64)
+    };
+    let is_needed = stored.roles.iter().any(|role| !role.done);
+    let roles = stored.roles.iter();
+    let roles = roles.filter(|role| is_needed && !role.lost.is_empty());
+    roles.map(count).collect()
 }
 
 /// One partition's reply.
@@ -52,7 +73,12 @@ impl Part {
 }
 
 /// The reply of each partition, or `None` if it does not respond.
-fn query_partitions(cx: &Context, stored: &store::Rollout, pace: Pace, stored_in: Epoch) -> Vec<Option<Part>> {
+fn query_partitions(
+    cx: &Context,
+    stored: &store::Rollout,
+    pace: Pace,
+    stored_in: Epoch,
+) -> Vec<Option<Part>> {
     let (sent, query) = (Instant::now(), Observe(stored.clone(), pace.into()));
     let (replies, missed) = track(|| cx.gather_each(&query));
     let took_ms = partition::millis(sent.elapsed());
@@ -147,8 +173,8 @@ fn without_members(stored: &store::Rollout) -> Observed {
             .roles
             .insert(name.clone(), vec![Counts::default(); waves]);
         observed
-            .signs
-            .insert(name.clone(), vec![Signs::default(); waves]);
+            .health
+            .insert(name.clone(), vec![HealthCounts::default(); waves]);
     }
     observed
 }
@@ -160,24 +186,24 @@ fn add(observed: &mut Observed, names: &[String], part: &Part) {
     }
     observed.offer_open_ms = observed.offer_open_ms.max(part.info.offer_open_ms);
     observed.load = observed.load.max(part.info.load);
-    for (&(role, wave), (counts, signs)) in &part.counts.waves {
+    for (&(role, wave), (counts, health)) in &part.counts.waves {
         let Some(name) = names.get(role as usize) else {
             continue;
         };
         slot(observed.roles.entry(name.clone()).or_default(), wave).merge(counts);
-        slot(observed.signs.entry(name.clone()).or_default(), wave).merge(signs);
+        slot(observed.health.entry(name.clone()).or_default(), wave).merge(health);
         let turnover = observed.turnover.entry((name.clone(), wave)).or_default();
         turnover.merge(part.counts.turnover[&(role, wave)]);
     }
 }
 
 fn add_visible(
-    visible: &mut BTreeMap<(String, u32), (Counts, Signs)>,
+    visible: &mut BTreeMap<(String, u32), (Counts, HealthCounts)>,
     names: &[String],
     part: &Part,
     is_region_complete: bool,
 ) {
-    for (&(role, wave), (counts, signs)) in &part.counts.waves {
+    for (&(role, wave), (counts, health)) in &part.counts.waves {
         let Some(name) = names.get(role as usize) else {
             continue;
         };
@@ -192,7 +218,7 @@ fn add_visible(
         }
         let sum = visible.entry((name.clone(), wave)).or_default();
         sum.0.merge(&counts);
-        sum.1.merge(signs);
+        sum.1.merge(health);
     }
 }
 

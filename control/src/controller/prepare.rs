@@ -1,254 +1,231 @@
-//! Makes a planned rollout's lists: every partition names its members, waves are assigned over all of them, every
-//! partition stores its list, and only then does the program name the rollout. Idempotent at each step.
+//! Opens a planned rollout: builds its member lists, stores them in every partition, and only then adds the rollout to
+//! the desired state. Each step is idempotent, so the next pass repeats one that was interrupted.
+
+mod lists;
+mod succession;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::components;
-use fleet::desired_state::{Epoch, RevisionNumber};
-use fleet::governance::supersede;
+use fleet::desired_state::Epoch;
 use fleet::reasons::{Cause, Waiting};
-use fleet::roles::renamed;
-use fleet::rollout::{Rollout, State};
-use fleet::selector::Facts;
-use proto::api;
-use proto::store::{self, Member};
-use proto::uid::Uid;
-
-use super::steps::{ended_counts, set_state};
-use super::verbs::{abort, is_halted_in_rollback};
-use super::{aside, observe, window};
-use crate::Context;
-use crate::preview::{self, Assignment};
+use fleet::rollout::State;
 use partition::client::{Query, Unreadable};
-use partition::control::{
-    Doc, Documents, failures_since, first_epoch, outlines, plan_spec, revision_key,
-    revision_settings, rollout_state, stored_rollout_state,
-};
+use partition::control::{Doc, Documents, plan_spec, revision_key};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
-use partition::{Candidate, Partition};
+use partition::{Partition, chain};
+use proto::api;
+use proto::store::{self, Member, RolloutState};
+use proto::uid::Uid;
 use state::inventory::Columns;
 
-/// A start is bound to a preview that was made just before it. After this long, it is held against the fleet once more:
-/// after a crash in between, or when it has waited for approvals.
+pub use succession::{rollback_target, supersede_with};
+
+use super::steps::{ended_counts, set_state};
+use super::verbs::abort;
+use super::{observe, run_blocking, window};
+use crate::ops::lookup;
+use crate::{Context, preview};
+use lists::Lists;
+
+/// A start is bound to a preview that was made just before it. After this long, as after a wait for approvals, the preview
+/// is compared with the fleet again.
 const BOUND_MS: u64 = 5_000;
+
+/// Why a rollout did not open in this pass.
+enum NotOpened {
+    /// It can never open.
+    Abort(String),
+    /// A partition cannot be read, so its members would be missing.
+    Unreadable,
+    /// The next pass tries again.
+    Later,
+    Store(ProposeError),
+}
+
+impl From<Unreadable> for NotOpened {
+    fn from(_: Unreadable) -> Self {
+        NotOpened::Unreadable
+    }
+}
+
+impl From<ProposeError> for NotOpened {
+    fn from(error: ProposeError) -> Self {
+        NotOpened::Store(error)
+    }
+}
+
+/// The documents that a rollout opens with.
+struct Target {
+    family: Doc<store::Family>,
+    revision: Arc<store::Revision>,
+}
 
 pub(super) async fn prepare(
     cx: &Context,
     version: u64,
-    mut stored: store::Rollout,
+    stored: store::Rollout,
 ) -> Result<(), ProposeError> {
-    let found = {
-        let documents = cx.control.read();
-        let family = documents.families.get(&stored.family).cloned();
-        let revision = documents.revision(&stored.family, stored.to);
-        family.zip(revision.map(|r| r.value.clone()))
-    };
-    let Some((family, revision)) = found else {
-        let why = "its family or its revision is gone";
-        return abort(cx, version, stored, "controller", why, "").await;
-    };
-    let rejected = cx.control.read().original(&revision).rejected.clone();
-    if !rejected.is_empty() {
-        let why = format!("revision {} was rejected {rejected}", stored.to);
-        return abort(cx, version, stored, "controller", &why, "").await;
-    }
-    match is_unbound(cx, &stored).await {
-        Ok(None) => {}
-        Ok(Some(why)) => return abort(cx, version, stored, "controller", &why, "").await,
-        Err(_) => return wait_for_partitions(cx, &stored.id),
-    }
-    if replaces_a_rollback(cx, &stored) {
-        return Ok(()); // what it replaces is rolling back: afterwards
-    }
-    if !can_read_all(cx, &stored.id).await {
-        return Ok(()); // its members would be missing from the list
-    }
-    // Whatever a person has said of whose an agent is since the rollout was started is younger than its lists, however
-    // long they take, or approvals: nobody can tell when exactly they are made.
-    let opening = Epoch::new(cx.control.read().incarnation(), version);
-    let overrides = match cx.current(|| overrides(cx)) {
-        Ok(overrides) => overrides,
-        Err(_) => return wait_for_partitions(cx, &stored.id),
-    };
-    let families = cx.control.read().families.clone();
-    let drawn = aside({
-        let (cx, stored) = (cx.clone(), stored.clone());
-        let (family, revision) = (family.value.clone(), revision.clone());
-        move || cx.current(|| draw(&cx, &stored, &family, &revision))
-    });
-    let drawn = match drawn.await {
-        Some(Ok(Ok(drawn))) => drawn,
-        Some(Err(_)) => return wait_for_partitions(cx, &stored.id),
-        Some(Ok(Err(NotDrawn::Unfit(why)))) => {
-            return abort(cx, version, stored, "controller", &why, "").await;
+    match open(cx, version, stored.clone()).await {
+        Ok(()) | Err(NotOpened::Later) => Ok(()),
+        Err(NotOpened::Abort(why)) => abort(cx, version, stored, "controller", &why, "").await,
+        Err(NotOpened::Unreadable) => {
+            let waiting = vec![Waiting::StatusUnavailable.into()];
+            cx.waiting.write(&stored.id, waiting);
+            Ok(())
         }
-        Some(Ok(Err(NotDrawn::Unreadable(error)))) => {
-            tracing::warn!(rollout = stored.id, error = %partition::chain(&error), "could not read the inventory; retrying");
-            return Ok(());
-        }
-        None => return Ok(()), // the node stops
-    };
-    let as_drawn = previous_owners(&drawn.lists, &stored.family, &families);
-    enter(&mut stored, &revision, &drawn);
-    // All at once: one after the other they take so long over slow links that some lead has moved, and it begins anew.
-    let mut storing = Vec::new();
-    for (at, members) in drawn.lists.into_iter().enumerate() {
-        if !cx.client(at).is_left_out() {
-            storing.push(cx.client(at).store_members(&stored.id, members));
-        }
+        Err(NotOpened::Store(error)) => Err(error),
     }
-    for outcome in futures::future::join_all(storing).await {
-        outcome?;
-    }
-    // Once more, now that they are complete: who owes an agent a way back was told by what a person had said of it.
-    if !can_read_all(cx, &stored.id).await
-        || cx
-            .current(|| any_taken_back(cx, &overrides))
-            .unwrap_or(true)
+}
+
+async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<(), NotOpened> {
+    let target = load(&cx.control.read(), &stored)?;
+    check_preview(cx, &stored).await?;
+    // A rollback finishes before its rollout is superseded.
+    if superseded(&cx.control.read(), &stored)
+        .is_some_and(|it| it.value.state() == RolloutState::RollingBack)
     {
-        return Ok(()); // they are drawn again
+        return Err(NotOpened::Later);
     }
-    stored.prepared = true;
-    stored.started_ms = now_ms();
-    let agents = stored.roles.iter().map(|role| role.members).sum();
-    set_state(&mut stored, State::Running, Cause::Started { agents });
-    // What it replaces may have been completed while this one waited for its approvals.
-    stored.from = cx.control.read().last_stable(&family.value);
-    let figures = {
-        let (cx, replaced) = (cx.clone(), stored.supersedes.clone());
-        aside(move || cx.complete(|| final_counts(&cx, &replaced))).await
-    };
-    let Some(Ok(figures)) = figures else {
-        return Ok(()); // the node stops, or the next pass tries again
-    };
-    let (writes, mut acts) = {
+    sync_partitions(cx).await?;
+    // Operators cannot tell when the lists are built, so any override since the start takes priority over them.
+    stored.opening_epoch = Epoch::new(cx.control.read().incarnation(), version).0;
+    let overridden: Vec<_> = cx.current(|| cx.gather(&Overridden).collect())?;
+    let families = cx.control.read().families.clone();
+    let lists = build_lists(cx, &stored, &target).await?;
+    lists.write_to(&mut stored, &target.revision);
+    let fences = previous_owners(&lists.members, &stored.family, &families);
+    store_lists(cx, &stored.id, lists.members).await?;
+    sync_partitions(cx).await?;
+    if has_lost_override(cx, &overridden) {
+        return Err(NotOpened::Later);
+    }
+    let replaced = with_final_counts(cx, &stored).await?;
+    let mut change = {
         let documents = cx.control.read();
-        stored.opening_epoch = opening.0;
-        let next = store::Family {
-            rollout: stored.id.clone(),
-            target: stored.to,
-            ..store::Family::clone(&family.value)
-        };
-        // What it replaces has gone on until now, and its lists go with this: where its members stand is kept.
-        let replaced = documents.rollouts.get(&stored.supersedes);
-        let replaced = replaced.filter(|r| !rollout_state(r.value.state()).is_final());
-        stored.first_epoch = replaced.map_or(opening, |r| first_epoch(&r.value)).0;
-        let since = replaced.map(|r| failures_since(&r.value));
-        let last = documents.rollouts.get(&family.value.rollout);
-        let led = last.and_then(|last| led_to(&last.value, stored.to));
-        stored.way_back = led.map_or(0, |led| led.0);
-        let kept = last.map(|last| kept(&documents, &last.value, &revision));
-        let kept = kept.unwrap_or_default();
-        for role in &mut stored.roles {
-            role.way_back = kept.get(&role.role).map_or(0, |kept| kept.0);
-        }
-        // What has failed by the program before this one is a refusal.
-        stored.failures_since = supersede::since(documents.epoch().next(), since).0;
-        let mut writes = vec![
-            put(table::ROLLOUT, stored.id.as_str(), version, &stored),
-            put(table::FAMILY, stored.family.as_str(), family.version, &next),
-        ];
-        let Some(validated) = validated(&documents, &stored, drawn.versions) else {
-            return Ok(()); // the next look finds why not
-        };
-        writes.push(validated);
-        writes.extend(as_drawn);
-        let replaced = replaced
-            .zip(figures)
-            .map(|(found, (ended_counts, window))| {
-                let open = Doc {
-                    version: found.version,
-                    value: Arc::new(store::Rollout {
-                        ended_counts,
-                        window: Some(window),
-                        ..store::Rollout::clone(&found.value)
-                    }),
-                };
-                supersede_with(&open, State::Superseded, &stored, &stored.actor)
-            });
-        let (replaced, act): (Vec<_>, Vec<_>) = replaced.into_iter().unzip();
-        writes.extend(replaced);
-        (writes, act)
+        let mut change = opening(
+            &documents,
+            (version, &mut stored),
+            &target,
+            replaced.as_ref(),
+        );
+        let validated = validated(&documents, &stored, lists.versions);
+        change.writes.push(validated.ok_or(NotOpened::Later)?);
+        change
     };
-    let replaces = !acts.is_empty();
-    acts.push(act(
-        "controller",
-        "rollout.open",
-        format!("rollout/{}", stored.id),
-        stored.cause.clone(),
-    ));
-    let change = entry(writes, acts);
+    change.writes.extend(fences);
     cx.control_ledger.propose(change).await?;
-    if replaces {
+    if replaced.is_some() {
         cx.fence().await?;
     }
-    drop_old_lists(cx, &stored).await
+    Ok(drop_old_lists(cx, &stored).await?)
 }
 
-/// Ends an open rollout in favour of another one.
-pub fn supersede_with(
-    open: &Doc<store::Rollout>,
-    next: State,
-    by: &store::Rollout,
-    actor: &str,
-) -> (store::Write, store::Act) {
-    let mut old = store::Rollout {
-        state: stored_rollout_state(next).into(),
-        ended_ms: now_ms(),
-        ..store::Rollout::clone(&open.value)
+fn load(documents: &Documents, stored: &store::Rollout) -> Result<Target, NotOpened> {
+    let family = documents.families.get(&stored.family);
+    let Some((family, revision)) = family.zip(documents.revision(&stored.family, stored.to)) else {
+        let why = "its family or its revision is gone";
+        return Err(NotOpened::Abort(why.to_owned()));
     };
-    let cause = Cause::Superseded {
-        name: by.id.clone(),
-        revision: by.to,
-        actor: actor.to_owned(),
-    };
-    old.set_reasons([cause.into()]);
-    super::evidence::drop_baselines(&mut old, &[]);
-    let object = format!("rollout/{}", old.id);
-    let act = act(actor, "rollout.supersede", object, old.cause.clone());
-    (
-        put(table::ROLLOUT, old.id.as_str(), open.version, &old),
-        act,
-    )
+    match documents.original(&revision.value).rejected.as_str() {
+        "" => Ok(Target {
+            family: family.clone(),
+            revision: revision.value.clone(),
+        }),
+        rejected => Err(NotOpened::Abort(format!(
+            "revision {} was rejected {rejected}",
+            stored.to
+        ))),
+    }
 }
 
-/// See [`supersede::way_back`].
-pub fn led_to(last: &store::Rollout, to: u64) -> Option<RevisionNumber> {
-    let state = match is_halted_in_rollback(last) {
-        true => State::RolledBack, // as good as
-        false => rollout_state(last.state()),
-    };
-    let last = supersede::Last {
-        state,
-        back: last.back,
-        to: RevisionNumber(last.to),
-        way_back: RevisionNumber::stored(last.way_back),
-    };
-    supersede::way_back(&last, RevisionNumber(to))
+/// The rollout that this one supersedes, unless it has ended in the meantime.
+fn superseded<'d>(
+    documents: &'d Documents,
+    stored: &store::Rollout,
+) -> Option<&'d Doc<store::Rollout>> {
+    let found = documents.rollouts.get(&stored.supersedes);
+    found.filter(|it| lookup::is_open(&it.value))
 }
 
-/// See [`supersede::kept`].
-fn kept(
-    documents: &Documents,
-    last: &store::Rollout,
-    next: &store::Revision,
-) -> BTreeMap<String, RevisionNumber> {
-    let (family, to) = (last.family.clone(), last.to);
-    let Some(brought) = documents.revisions.get(&(family, to)) else {
-        return BTreeMap::new(); // a family of this name that was deleted has left it
+/// Aborts the rollout if the fleet is no longer what its preview showed.
+async fn check_preview(cx: &Context, stored: &store::Rollout) -> Result<(), NotOpened> {
+    // The child of an overlay's rollout has no preview of its own.
+    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || !stored.parent.is_empty() {
+        return Ok(());
+    }
+    let gone = || NotOpened::Abort(format!("its preview {} is gone", stored.preview));
+    let before = preview::kept(&cx.control.read(), &stored.preview).ok_or_else(gone)?;
+    let request = api::PreviewRequest {
+        family: stored.family.clone(),
+        revision: stored.to,
+        back: stored.back,
+        ..api::PreviewRequest::default()
     };
-    let before = last.roles.iter();
-    let before = before.filter_map(|r| Some((r.role.clone(), RevisionNumber::stored(r.way_back)?)));
-    let rollout = documents.domain(last);
-    let ends = (RevisionNumber::stored(last.from), RevisionNumber(last.to));
-    let names = renamed(&outlines(&brought.value), &outlines(next));
-    supersede::kept(&rollout, ends, &before.collect(), &names)
+    let (shared, plan) = (cx.clone(), stored.plan.clone().unwrap_or_default());
+    let made = run_blocking(move || preview::make_with(&shared, &request, plan_spec(&plan)));
+    let now = match made.await.ok_or(NotOpened::Later)? {
+        Ok(now) => now,
+        Err(preview::Error::Unreadable(_)) => return Err(NotOpened::Unreadable),
+        Err(error) => return Err(NotOpened::Abort(chain(&error))),
+    };
+    if !now.against.is_empty() && !stored.back {
+        return Err(NotOpened::Abort(format!(
+            "revision {} is against the rules for agents that it has now: {}",
+            stored.to,
+            now.against.join("; ")
+        )));
+    }
+    match preview::differences(&before, &now.kept).join("; ") {
+        differences if differences.is_empty() => Ok(()),
+        differences => Err(NotOpened::Abort(format!(
+            "the fleet is not what preview {} showed: {differences}",
+            before.id
+        ))),
+    }
 }
 
-/// The families from which agents are taken, as they were when the lists were drawn. They are stored as they are, so that
-/// neither this nor a deactivation that has not seen the lists goes through after the other: a family that is deactivated
-/// has nothing to give back.
+async fn sync_partitions(cx: &Context) -> Result<(), NotOpened> {
+    match cx.sync_all().await.is_empty() {
+        true => Ok(()),
+        false => Err(NotOpened::Unreadable),
+    }
+}
+
+async fn build_lists(
+    cx: &Context,
+    stored: &store::Rollout,
+    target: &Target,
+) -> Result<Lists, NotOpened> {
+    let built = run_blocking({
+        let (cx, stored) = (cx.clone(), stored.clone());
+        let (family, revision) = (target.family.value.clone(), target.revision.clone());
+        move || cx.current(|| lists::build(&cx, &stored, &family, &revision))
+    });
+    let built = built.await.ok_or(NotOpened::Later)??;
+    built.map_err(|error| match error {
+        lists::Error::Unfit(why) => NotOpened::Abort(why),
+        lists::Error::Unreadable(error) => {
+            tracing::warn!(rollout = stored.id, error = %chain(&error), "could not read the inventory; retrying");
+            NotOpened::Later
+        }
+    })
+}
+
+/// Concurrently: over slow links, storing them in turn takes so long that some leader changes meanwhile.
+async fn store_lists(cx: &Context, id: &str, lists: Vec<Vec<Member>>) -> Result<(), ProposeError> {
+    let mut storing = Vec::new();
+    for (at, members) in lists.into_iter().enumerate() {
+        if !cx.client(at).is_left_out() {
+            storing.push(cx.client(at).store_members(id, members));
+        }
+    }
+    let stored = futures::future::join_all(storing).await;
+    stored.into_iter().collect()
+}
+
+/// Rewrites the families that lose agents, as they were before the lists were built. That conflicts with a deactivation
+/// which has not seen the lists, and would leave a rollback with nothing to return to.
 fn previous_owners(
     lists: &[Vec<Member>],
     own: &str,
@@ -257,32 +234,79 @@ fn previous_owners(
     let taken = lists.iter().flatten().filter_map(|m| m.taken_from.as_ref());
     let previous_owners: BTreeSet<&str> = taken.map(|owner| owner.family.as_str()).collect();
     let foreign = previous_owners.into_iter().filter(|name| *name != own);
-    let as_it_is = |name: &str| {
+    let rewrite = |name: &str| {
         let family = families.get(name)?;
         Some(put(table::FAMILY, name, family.version, &*family.value))
     };
-    foreign.filter_map(as_it_is).collect()
+    foreign.filter_map(rewrite).collect()
 }
 
-fn wait_for_partitions(cx: &Context, rollout: &str) -> Result<(), ProposeError> {
-    cx.waiting
-        .write(rollout, vec![Waiting::StatusUnavailable.into()]);
-    Ok(())
+/// Whether an override was removed while the lists were built. They then lack that agent's previous owner. A new override
+/// does no harm, because it takes priority over any list.
+fn has_lost_override(cx: &Context, before: &[BTreeSet<Uid>]) -> bool {
+    let has_lost = || {
+        let mut both = before.iter().zip(cx.gather(&Overridden));
+        both.any(|(before, now)| !before.is_subset(&now))
+    };
+    cx.current(has_lost).unwrap_or(true)
 }
 
-/// Syncs every partition. If one cannot be read, the rollout waits for it.
-async fn can_read_all(cx: &Context, rollout: &str) -> bool {
-    let unreadable = cx.sync_all().await;
-    if !unreadable.is_empty() {
-        cx.waiting
-            .write(rollout, vec![Waiting::StatusUnavailable.into()]);
+/// The rollout that this one supersedes, with the counts that it keeps once its lists are dropped.
+async fn with_final_counts(
+    cx: &Context,
+    stored: &store::Rollout,
+) -> Result<Option<Doc<store::Rollout>>, NotOpened> {
+    let Some(open) = superseded(&cx.control.read(), stored).cloned() else {
+        return Ok(None);
+    };
+    let (shared, old) = (cx.clone(), open.value);
+    let count = move |cx: &Context| (ended_counts(&observe(cx, &old)), window::of(cx, &old));
+    let counted = run_blocking(move || shared.complete(|| count(&shared))).await;
+    let (ended_counts, window) = counted.ok_or(NotOpened::Later)??;
+    // It has been running while its members were counted.
+    let documents = cx.control.read();
+    Ok(superseded(&documents, stored).map(|open| Doc {
+        version: open.version,
+        value: Arc::new(store::Rollout {
+            ended_counts,
+            window: Some(window),
+            ..store::Rollout::clone(&open.value)
+        }),
+    }))
+}
+
+/// The entry that starts the rollout and ends the one that it has `replaced`.
+fn opening(
+    documents: &Documents,
+    (version, stored): (u64, &mut store::Rollout),
+    Target { family, revision }: &Target,
+    replaced: Option<&Doc<store::Rollout>>,
+) -> store::Entry {
+    (stored.prepared, stored.started_ms) = (true, now_ms());
+    let agents = stored.roles.iter().map(|role| role.members).sum();
+    set_state(stored, State::Running, Cause::Started { agents });
+    // Another rollout may have completed while this one waited for its approvals.
+    stored.from = documents.last_stable(&family.value);
+    let open = replaced.map(|it| &*it.value);
+    succession::inherit(documents, stored, (&family.value, revision), open);
+    let next = store::Family {
+        rollout: stored.id.clone(),
+        target: stored.to,
+        ..store::Family::clone(&family.value)
+    };
+    let mut writes = vec![
+        put(table::ROLLOUT, stored.id.as_str(), version, stored),
+        put(table::FAMILY, stored.family.as_str(), family.version, &next),
+    ];
+    let mut events = Vec::new();
+    if let Some(replaced) = replaced {
+        let (write, event) = supersede_with(replaced, State::Superseded, stored, &stored.actor);
+        writes.push(write);
+        events.push(event);
     }
-    unreadable.is_empty()
-}
-
-/// Agents of which a person has said whose they are, and has not taken it back; by partition.
-fn overrides(cx: &Context) -> Vec<BTreeSet<Uid>> {
-    cx.gather(&Overridden).collect()
+    let (object, cause) = (format!("rollout/{}", stored.id), stored.cause.clone());
+    events.push(act("controller", "rollout.open", object, cause));
+    entry(writes, events)
 }
 
 /// Agents with an ownership override.
@@ -303,168 +327,7 @@ fn overridden(columns: &Columns) -> BTreeSet<Uid> {
     columns.watched.overridden.clone()
 }
 
-/// Has anything been taken back of what had been said? A list that was drawn before that lacks the way back that the agent
-/// is owed again. What is said anew needs no other list: it goes before any.
-fn any_taken_back(cx: &Context, before: &[BTreeSet<Uid>]) -> bool {
-    let now = overrides(cx);
-    before
-        .iter()
-        .zip(&now)
-        .any(|(then, now)| !then.is_subset(now))
-}
-
-/// A rollout's lists, before they are stored.
-struct Drawn {
-    /// By partition, in uid order.
-    lists: Vec<Vec<Member>>,
-    /// What it is with them.
-    rollout: Rollout,
-    /// Versions of the collectors that the config was held against.
-    versions: BTreeSet<String>,
-}
-
-/// Why no lists were drawn.
-enum NotDrawn {
-    /// A body cannot be read.
-    Unreadable(partition::ledger::Fatal),
-    /// The fleet is not what it was when the start was checked. Nothing was offered: a person looks again.
-    Unfit(String),
-}
-
-/// Who is a member, and in which wave. Looks at every agent.
-fn draw(
-    cx: &Context,
-    stored: &store::Rollout,
-    family: &store::Family,
-    revision: &store::Revision,
-) -> Result<Drawn, NotDrawn> {
-    let precedence = cx.control.read().precedence(revision);
-    let found = preview::candidates(cx, &stored.family, precedence, revision);
-    let (mut candidates, _) = found.map_err(NotDrawn::Unreadable)?;
-    // Only a team's own rollout, with its preview and approvals, takes agents from another family.
-    let is_taken = |it: &Candidate| {
-        it.taken_from
-            .as_ref()
-            .is_some_and(|(from, _)| *from != stored.family)
-    };
-    // Pinned agents are exceptions in the overlay's certificate. As members, a family of them would halt every family.
-    if !stored.parent.is_empty() {
-        candidates
-            .iter_mut()
-            .for_each(|of| of.retain(|it| !is_taken(it) && !it.pinned));
-    }
-    let missing = revision_settings(family, revision).missing;
-    if missing == components::Policy::Block
-        && !stored.back
-        && let Some(lacking) = preview::lacking(cx, &candidates)
-    {
-        return Err(NotDrawn::Unfit(lacking));
-    }
-    // What has ended while this one waited for its approvals is not continued.
-    let replaced = cx.control.read().rollouts.get(&stored.supersedes).cloned();
-    let is_open = replaced.is_some_and(|r| !rollout_state(r.value.state()).is_final());
-    if stored.continues && is_open {
-        preview::put_ahead(cx, &stored.supersedes, &mut candidates);
-    }
-    let plan = stored
-        .plan
-        .as_ref()
-        .map_or_else(fleet::rollout::default_plan, plan_spec);
-    let assignment =
-        preview::assign(cx, &candidates, revision, &plan, stored.back).map_err(|error| {
-            let why = format!("the fleet has changed: {}", partition::chain(&error));
-            NotDrawn::Unfit(why)
-        })?;
-    let versions = versions(cx, &candidates);
-    let list = |of: Vec<Candidate>| of.iter().filter_map(|c| member(c, &assignment)).collect();
-    let lists: Vec<Vec<Member>> = candidates.into_iter().map(list).collect();
-    Ok(Drawn {
-        lists,
-        rollout: assignment.rollout,
-        versions,
-    })
-}
-
-/// Is the rollout that this one replaces on its way back?
-fn replaces_a_rollback(cx: &Context, stored: &store::Rollout) -> bool {
-    let documents = cx.control.read();
-    let replaced = documents.rollouts.get(&stored.supersedes);
-    replaced.is_some_and(|r| rollout_state(r.value.state()) == State::RollingBack)
-}
-
-/// What is different from the preview that the start was bound to; none: nothing, or it was bound just now.
-async fn is_unbound(cx: &Context, stored: &store::Rollout) -> Result<Option<String>, Unreadable> {
-    // The child of an overlay's rollout has no preview of its own.
-    if now_ms().saturating_sub(stored.created_ms) < BOUND_MS || !stored.parent.is_empty() {
-        return Ok(None);
-    }
-    let before = preview::kept(&cx.control.read(), &stored.preview);
-    let Some(before) = before else {
-        return Ok(Some(format!("its preview {} is gone", stored.preview)));
-    };
-    let asked = api::PreviewRequest {
-        family: stored.family.clone(),
-        revision: stored.to,
-        back: stored.back,
-        ..api::PreviewRequest::default()
-    };
-    let shared = cx.clone();
-    let plan = stored.plan.clone().unwrap_or_default();
-    let made =
-        partition::runtime::unblock(move || preview::make_with(&shared, &asked, plan_spec(&plan)));
-    Ok(match made.await {
-        Ok(Err(preview::Error::Unreadable(unreadable))) => return Err(unreadable),
-        Ok(Ok(now)) if !now.against.is_empty() && !stored.back => Some(format!(
-            "revision {} is against the rules for agents that it has now: {}",
-            stored.to,
-            now.against.join("; ")
-        )),
-        Ok(Ok(now)) => {
-            let differences = preview::differences(&before, &now.kept);
-            (!differences.is_empty()).then(|| {
-                format!(
-                    "the fleet is not what preview {} showed: {}",
-                    before.id,
-                    differences.join("; ")
-                )
-            })
-        }
-        Ok(Err(error)) => Some(partition::chain(&error)),
-        // The task was stopped with the node: whoever comes next looks again.
-        Err(_) => None,
-    })
-}
-
-/// Gives each role its waves and its number of members.
-fn enter(stored: &mut store::Rollout, revision: &store::Revision, drawn: &Drawn) {
-    stored.absent = drawn.lists.iter().flatten().filter(|m| m.absent).count() as u64;
-    let present = |list: &Vec<Member>| list.iter().filter(|m| !m.absent).count() as u64;
-    stored.members_by_partition = drawn.lists.iter().map(present).collect();
-    // The child of an overlay's rollout had no preview to put its roles in order.
-    let position = |name: &str| drawn.rollout.roles.iter().position(|it| it.name == name);
-    stored.roles.sort_by_key(|it| position(&it.role));
-    for role in &mut stored.roles {
-        let index = revision.roles.iter().position(|r| r.name == role.role);
-        let members = drawn.lists.iter().flatten().filter(|m| !m.absent);
-        role.members = members.filter(|m| Some(m.role as usize) == index).count() as u64;
-        let planned = drawn.rollout.roles.iter().find(|r| r.name == role.role);
-        if let Some(planned) = planned {
-            role.wave_ends.clone_from(&planned.wave_ends);
-            role.wave_specs.clone_from(&planned.wave_specs);
-            role.continue_at = planned.continue_at;
-        }
-    }
-}
-
-/// Where the members of the replaced rollout stand, and how long they took.
-fn final_counts(cx: &Context, replaced: &str) -> Option<(Vec<store::WaveCounts>, store::Window)> {
-    let old = cx.control.read().rollouts.get(replaced).cloned()?;
-    let counts = ended_counts(&observe(cx, &old.value));
-    Some((counts, window::of(cx, &old.value)))
-}
-
-/// The revision with the versions of the collectors that it was checked against. None: it was rejected meanwhile, or is
-/// gone.
+/// Adds the collector versions that the revision was checked against. `None` if it was rejected or deleted meanwhile.
 fn validated(
     documents: &Documents,
     stored: &store::Rollout,
@@ -487,46 +350,7 @@ fn validated(
     })
 }
 
-/// Versions of those members whose build was held against the config.
-fn versions(cx: &Context, candidates: &[Vec<Candidate>]) -> BTreeSet<String> {
-    let query = |candidates: &Vec<Candidate>| {
-        Versions(
-            candidates
-                .iter()
-                .filter(|c| c.role.is_some())
-                .map(|c| c.uid)
-                .collect(),
-        )
-    };
-    let queries: Vec<_> = candidates.iter().map(query).enumerate().collect();
-    cx.scatter(&queries)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .collect()
-}
-
-/// The distinct versions of those of these agents that name their build.
-#[derive(serde::Serialize, serde::Deserialize)]
-struct Versions(Vec<Uid>);
-
-partition::client::register!(Versions, "versions");
-
-impl Query for Versions {
-    type Reply = BTreeSet<String>;
-
-    fn run(&self, partition: &Partition) -> Self::Reply {
-        let columns = partition.index().read();
-        let rows = self.0.iter().filter_map(|uid| columns.rows.get(uid));
-        let versions: BTreeSet<&str> = rows
-            .filter(|row| row.build.is_some())
-            .filter_map(|row| row.get("service.version"))
-            .collect();
-        versions.into_iter().map(str::to_owned).collect()
-    }
-}
-
-/// The family's earlier lists have told where their members stand until now; the new one decides for them.
+/// Drops the lists of the family's earlier rollouts, which the new one replaces.
 async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), ProposeError> {
     let old: Vec<String> = {
         let documents = cx.control.read();
@@ -545,31 +369,6 @@ async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), Pro
         .collect()
 }
 
-/// Members that do not change count with the last wave: they are nobody's canary.
-fn member(candidate: &Candidate, assignment: &Assignment) -> Option<Member> {
-    let index = candidate.role.or(candidate.absent_from)?;
-    let role = assignment.roles.get(index as usize);
-    let waves = role.map_or(0, |role| role.ends.len());
-    let last = u32::try_from(waves.saturating_sub(1)).unwrap_or(0);
-    Some(Member {
-        uid: candidate.uid.as_bytes().to_vec(),
-        role: index,
-        absent: candidate.absent_from.is_some(),
-        succession: None,
-        wave: assignment
-            .placed
-            .get(&candidate.uid)
-            .copied()
-            .unwrap_or(last),
-        unchanged: candidate.unchanged,
-        unreachable: !candidate.reachable,
-        taken_from: candidate
-            .taken_from
-            .clone()
-            .map(|(family, role)| store::Owner { family, role }),
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use prost::Message;
@@ -579,7 +378,7 @@ mod tests {
     use state::inventory::Index;
 
     #[test]
-    fn lists_are_drawn_again_when_a_word_was_taken_back_meanwhile_and_not_when_one_was_said() {
+    fn a_removed_override_invalidates_the_lists_and_a_new_one_does_not() {
         let said = |agents: &[(u8, u64)]| {
             let index = Index::default();
             let mut mirror = index.mirror();
@@ -595,7 +394,7 @@ mod tests {
         };
         let before = said(&[(1, 7), (2, 0), (3, 9)]);
         let more = said(&[(1, 7), (2, 11), (3, 12)]);
-        assert!(before.is_subset(&more), "two words more");
+        assert!(before.is_subset(&more), "two more overrides");
         let taken_back = said(&[(1, 0), (2, 11), (3, 9)]);
         assert!(!before.is_subset(&taken_back));
     }

@@ -1,13 +1,13 @@
 //! Divides the limits on updating agents among the partitions: collects their counts and sends them their quotas.
-//! [`state::partition::quotas`] calculates the division.
+//! [`state::partition::allocation`] calculates the division.
 
 use std::collections::BTreeMap;
 
 use proto::store;
+use state::partition::allocation::{Allocations, Rules, loads, quotas};
 use state::partition::millis;
 use state::partition::occupancy::Occupancy;
-use state::partition::quotas::{Given, Rules, loads, quotas};
-use state::partition::room::Lane;
+use state::partition::quota::QuotaKey;
 
 use super::status::QuotaStatus;
 use crate::Context;
@@ -19,7 +19,7 @@ use partition::{Counted, Partition};
 /// The quotas that this controller has granted. Times are relative to `began`.
 pub struct Divider {
     began: Instant,
-    granted: Given,
+    granted: Allocations,
     /// By partition, what its leader counted last. It stands in for a partition of which no replica responds.
     last: BTreeMap<usize, LastCount>,
 }
@@ -27,14 +27,14 @@ pub struct Divider {
 #[derive(Clone, Default)]
 struct LastCount {
     domains: BTreeMap<String, fleet::budget::Domain>,
-    bounds: BTreeMap<Lane, u64>,
+    bounds: BTreeMap<QuotaKey, u64>,
 }
 
 impl Divider {
     pub fn new() -> Self {
         Divider {
             began: Instant::now(),
-            granted: Given::nothing(0),
+            granted: Allocations::new(0),
             last: BTreeMap::new(),
         }
     }
@@ -62,7 +62,7 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
     let rules = rules(cx);
     // No limited offer is made from here until the new quotas arrive.
     let count = divider.granted.count();
-    let counting = (0..cx.clients().len()).map(|at| cx.hold_rooms(at, count));
+    let counting = (0..cx.clients().len()).map(|at| cx.suspend_quotas(at, count));
     let counted = futures::future::join_all(counting).await;
     // A newer controller has counted every partition, or is about to.
     if counted.iter().any(|c| matches!(c, Err(Uncounted::Older))) {
@@ -71,7 +71,8 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
         return;
     }
     let offer_open_ms = infos.iter().map(|it| it.offer_open_ms).max().unwrap_or(0);
-    let Some(unreachable) = record_counts(cx, divider, &counted, (unread, read), offer_open_ms) else {
+    let Some(unreachable) = record_counts(cx, divider, &counted, (unread, read), offer_open_ms)
+    else {
         *cx.waiting.quotas() = QuotaStatus::default();
         return;
     };
@@ -99,7 +100,7 @@ pub async fn divide(cx: &Context, divider: &mut Divider, unread: &[String], read
     let grants = answered.iter().enumerate().zip(&quotas);
     let grants = grants.filter_map(|((at, answered), quotas)| {
         let count = (*answered)?;
-        Some(cx.open_rooms(at, count, quotas))
+        Some(cx.grant_quotas(at, count, quotas))
     });
     futures::future::join_all(grants).await;
 }
@@ -127,7 +128,9 @@ fn record_counts(
         } else {
             0
         };
-        let granted = divider.granted.to(at, offers_live_ms, divider.ms(read));
+        let granted = divider
+            .granted
+            .outstanding(at, offers_live_ms, divider.ms(read));
         let quotas = granted.or_else(|| is_region_down(cx, at, unread).then(BTreeMap::new))?;
         unreachable.push((at, StoredOffers(quotas)));
     }
@@ -158,7 +161,8 @@ async fn estimate(
         return Some(vec![]);
     }
     let cx = cx.clone();
-    let (stored, unreachable) = super::run_blocking(move || (cx.scatter(&unreachable), unreachable)).await?;
+    let (stored, unreachable) =
+        super::run_blocking(move || (cx.scatter(&unreachable), unreachable)).await?;
     let estimate = |(stored, (at, quotas)): (Option<Counted>, (usize, StoredOffers))| {
         stored.unwrap_or_else(|| {
             let LastCount { domains, bounds } = divider.last.get(&at).cloned().unwrap_or_default();
@@ -174,7 +178,7 @@ async fn estimate(
 
 /// The offers that are stored for a partition whose leader does not respond, bounded by the quotas it was given.
 #[derive(serde::Serialize, serde::Deserialize)]
-struct StoredOffers(BTreeMap<Lane, u64>);
+struct StoredOffers(BTreeMap<QuotaKey, u64>);
 
 partition::client::register!(StoredOffers, "stored_offers");
 
@@ -189,13 +193,13 @@ impl Query for StoredOffers {
 /// The number of waiting members that the new quotas do not cover, by rollout and role.
 fn blocked(
     occupied: &[Occupancy],
-    bounds: &[BTreeMap<Lane, u64>],
-    quotas: &[BTreeMap<Lane, u64>],
+    bounds: &[BTreeMap<QuotaKey, u64>],
+    quotas: &[BTreeMap<QuotaKey, u64>],
 ) -> BTreeMap<(String, String), u64> {
     let mut blocked = BTreeMap::new();
     for ((occupied, bounds), quotas) in occupied.iter().zip(bounds).zip(quotas) {
         for (key, (due, _)) in &occupied.waiting {
-            let of = |by_key: &BTreeMap<Lane, u64>| by_key.get(key).copied().unwrap_or(0);
+            let of = |by_key: &BTreeMap<QuotaKey, u64>| by_key.get(key).copied().unwrap_or(0);
             let missing = due.saturating_sub(of(quotas).saturating_sub(of(bounds)));
             if missing > 0 && !key.rollout.is_empty() {
                 let role = (key.rollout.clone(), key.role.clone());

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::reasons::{Located, Waiting};
-use state::partition::quotas::Load;
+use state::partition::allocation::Load;
 
 use super::tally;
 

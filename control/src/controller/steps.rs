@@ -4,13 +4,13 @@ use fleet::bucket::{Bucket, Counts};
 use fleet::desired_state::Scope;
 use fleet::offer::Failure;
 use fleet::reasons::{Cause, Located};
-use fleet::rollout::{Observed, Return, State, Step};
+use fleet::rollout::{Observed, RollbackCounts, State, Step};
 use fleet::wording::plural;
 use proto::api::Reason;
 use proto::store::{self, RevisionState};
 
 use super::{evidence, window};
-use crate::Context;
+use crate::{Context, failures};
 use partition::client::rollouts::Failed;
 use partition::control::{
     Documents, revision_key, revision_settings, rollout_state, settings_to_store,
@@ -134,14 +134,18 @@ fn perform(
             role,
             wave,
             cause,
-            roll_back,
+            rollback,
         } => {
             stored.stopped_by = cause.failure().map_or("", Failure::name).to_owned();
-            let next = roll_back
+            let next = rollback
                 .as_ref()
                 .map_or(State::Halted, |_| State::RollingBack);
             set_state(stored, next, Located::wave(role, *wave, cause));
-            if let Some(scope) = roll_back {
+            failures::record(stored, role, stored.cause.clone());
+            if let Some(scope) = rollback {
+                // Undoing the only open wave ends the rollout, which must also undo those that it has superseded.
+                let undoes_all = open_waves(stored) <= 1 && !stored.replaced.is_empty();
+                let scope = if undoes_all { &Scope::All } else { scope };
                 stored.roll_back = Some(stored_scope(scope));
             }
             ("rollout.stop", stored.cause.clone())
@@ -152,13 +156,11 @@ fn perform(
             stored.set_reasons(blocker.into_iter().chain(stored.reasons()));
             ("rollout.pause", stored.cause.clone())
         }
-        Step::OpenRollBack { role } => {
-            if let Some(back) = &mut stored.roll_back {
-                back.open_roles.push(role.clone());
-            }
+        Step::OpenRollback { role } => {
+            open_rollback(stored, role);
             ("rollback.open", role.clone())
         }
-        Step::FinishRollBack(result) => {
+        Step::FinishRollback(result) => {
             let next = finish_rollback(stored, result);
             let detail = format!("{}: {}", next.name(), stored.cause);
             ("rollback.finish", detail)
@@ -175,7 +177,10 @@ fn complete(stored: &mut store::Rollout, observed: &Observed) -> String {
         revision,
     };
     set_state(stored, State::Completed, cause);
-    format!("revision {revision} is stable")
+    match counts.of(Bucket::Converged) {
+        0 => format!("revision {revision} is stable; no agent was updated"),
+        _ => format!("revision {revision} is stable"),
+    }
 }
 
 /// Returns the number of agents in the opened waves. After `--supersede continue`, earlier waves may open too.
@@ -186,11 +191,28 @@ fn open_wave(progress: &mut store::RoleProgress, wave: u32) -> u64 {
     end(wave) - first.checked_sub(1).map_or(0, end)
 }
 
+fn open_waves(stored: &store::Rollout) -> u32 {
+    stored.roles.iter().map(|role| role.open_waves).sum()
+}
+
+fn open_rollback(stored: &mut store::Rollout, role: &str) {
+    let Some(back) = &mut stored.roll_back else {
+        return;
+    };
+    back.open_roles.push(role.to_owned());
+    // The roles that depended on a superseded revision of this one have been rolled back, so it follows them.
+    let is_replaced = |revision| back.all && stored.replaced.iter().any(|it| it.to == revision);
+    for progress in stored.roles.iter_mut().filter(|it| it.role == role) {
+        if is_replaced(progress.way_back) {
+            progress.way_back = 0;
+        }
+    }
+}
+
 /// The rollout only halts if other waves still run the revision. It keeps the cause of the rollback.
-fn finish_rollback(stored: &mut store::Rollout, result: &Return) -> State {
-    let open: u32 = stored.roles.iter().map(|r| r.open_waves).sum();
+fn finish_rollback(stored: &mut store::Rollout, result: &RollbackCounts) -> State {
     let next = match &stored.roll_back {
-        Some(back) if !back.all && open > 1 => State::Halted,
+        Some(back) if !back.all && open_waves(stored) > 1 => State::Halted,
         _ => State::RolledBack,
     };
     let earlier = stored.reasons();

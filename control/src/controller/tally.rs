@@ -118,8 +118,8 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::Complete => STEPS[2],
         Step::Stop { .. } => STEPS[3],
         Step::Pause { .. } => STEPS[4],
-        Step::OpenRollBack { .. } => STEPS[5],
-        Step::FinishRollBack(_) => STEPS[6],
+        Step::OpenRollback { .. } => STEPS[5],
+        Step::FinishRollback(_) => STEPS[6],
     }
 }
 

@@ -2,8 +2,8 @@
 
 mod overlay;
 
-use fleet::reasons::Cause;
-use fleet::rollout::{Forgiven, Observed, State};
+use fleet::reasons::{Cause, Located};
+use fleet::rollout::{Observed, State};
 use partition::control::{Doc, Documents, forgive, rollout_state};
 use partition::ledger::{Fatal, ProposeError, act, entry, once, put, table};
 use proto::store::{self, Entry};
@@ -11,13 +11,10 @@ use proto::store::{self, Entry};
 pub(super) use self::overlay::undo_child;
 use self::overlay::{for_child, retry_families, target_of};
 use super::steps::set_state;
-use super::{run_blocking, observe};
-use crate::Context;
+use super::{observe, run_blocking};
 use crate::approvals::still_missing;
 use crate::overlays::progress;
-
-/// Overrides that a rollout keeps: the earliest and the latest. The audit log has all of them.
-const OVERRIDES_MAX: usize = 32;
+use crate::{Context, failures};
 
 /// More than for other actions, because the controller writes an open rollout every few seconds, and an order to
 /// an overlay's rollout conflicts with a write of any of its children.
@@ -221,17 +218,41 @@ fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, 
 /// The members' states that a resume accepts, if it accepts any.
 async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option<Observed> {
     let rollout = cx.control.read().domain(stored);
-    if !rollout.accepts(&count_members(cx, stored).await) {
+    let seen = count_members(cx, stored).await;
+    if !rollout.accepts(&seen) {
         return None;
     }
+    accept_untested(stored, &seen);
+    failures::record_observed(stored, &seen);
     // Earlier failures now count as refusals. Counting again keeps them from also being forgiven as failures.
     stored.failures_since = cx.control.read().epoch().next().0;
     Some(count_members(cx, stored).await)
 }
 
+/// Lets each role pass whose open wave has no agent left to test the revision.
+fn accept_untested(stored: &mut store::Rollout, seen: &Observed) {
+    let mut accepted = Vec::new();
+    for role in &mut stored.roles {
+        let is_open = role.open_waves > 0 && !role.done && !role.accepted_untested;
+        if is_open && seen.is_fresh() && seen.is_deserted(&role.role, role.open_waves) {
+            role.accepted_untested = true;
+            accepted.push(role.role.clone());
+        }
+    }
+    for role in accepted {
+        let cause = Located::role(&role, "All its agents left before its waves had passed");
+        failures::record(stored, &role, cause.to_string());
+    }
+}
+
 /// The rollout on which this action was already performed with the caller's key. `id` may name a family, whose newest
 /// rollout can be a different one by the time of a retry.
-pub fn already_applied_to(cx: &Context, id: &str, action: &str, key: &str) -> Result<Option<String>, Fatal> {
+pub fn already_applied_to(
+    cx: &Context,
+    id: &str,
+    action: &str,
+    key: &str,
+) -> Result<Option<String>, Fatal> {
     let candidates: Vec<String> = {
         let documents = cx.control.read();
         let candidates = documents.of_family(id).chain(documents.rollouts.get(id));
@@ -314,23 +335,6 @@ async fn count_members(cx: &Context, stored: &store::Rollout) -> Observed {
     seen.unwrap_or_default()
 }
 
-/// Whether resuming accepts failures or departures.
-fn has_failures(seen: &Observed) -> bool {
-    let mut forgiven = seen.roles.keys().flat_map(|role| seen.to_forgive(role));
-    forgiven.any(|wave| wave != Forgiven::default())
-        || seen.turnover.values().any(|turnover| turnover.departed > 0)
-}
-
-/// The certificate lists what stopped the rollout, and who resumed it regardless.
-fn record_override(stored: &mut store::Rollout, actor: &str, reason: &str) {
-    stored.overrides.truncate(OVERRIDES_MAX - 1);
-    stored.overrides.push(store::GateOverride {
-        cause: stored.cause.clone(),
-        by: actor.to_owned(),
-        reason: reason.to_owned(),
-    });
-}
-
 /// `seen` holds the failures that a resume forgives.
 fn change(
     cx: &Context,
@@ -372,9 +376,7 @@ fn resume(
     if seen.is_some() {
         stored.departures_since_ms = partition::ledger::now_ms();
     }
-    if seen.is_some_and(has_failures) {
-        record_override(stored, actor, reason);
-    }
+    failures::accept(stored, actor, reason);
     // A wave that was rolled back is tried again, so its checks are too.
     if seen.is_some() && stored.roll_back.is_none() {
         super::evidence::accept_failures(stored);
@@ -383,13 +385,13 @@ fn resume(
     stored.held_by_person = false;
     for role in &mut stored.roles {
         if let Some(seen) = seen {
-            forgive(role, &seen.to_forgive(&role.role));
+            forgive(role, &seen.failures_to_accept(&role.role));
         }
         role.soaked_ms = 0;
         (role.open_ms, role.quiet_ms, role.outcomes) = (0, 0, 0);
     }
     // A refused manual approval that stopped the rollout is requested again. One refused during a pause still counts.
-    if !rollout_state(stored.state()).keeps_a_no() {
+    if !rollout_state(stored.state()).keeps_rejections() {
         stored.answers.retain(|answer| answer.pass);
     }
     stored.inconclusive_ms = 0;
@@ -464,7 +466,10 @@ mod tests {
             (Verb::Resume, State::Running, "get ro-1"),
         ] {
             let command = format!("`muster rollout {command}`");
-            assert!(advice_for(verb, state).contains(&command), "{verb:?} {state:?}");
+            assert!(
+                advice_for(verb, state).contains(&command),
+                "{verb:?} {state:?}"
+            );
         }
     }
 

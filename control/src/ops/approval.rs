@@ -12,7 +12,7 @@ use state::control::operators::{Relation, relation};
 use super::error::{Invalid, Refused, Result};
 use super::transaction::{Transaction, commit, with_reason};
 use super::{lookup, validation};
-use crate::approvals::{approval_request, given};
+use crate::approvals::{approval_request, demanded_now, given, still_missing};
 use crate::overlays::revisions::deliverable;
 use crate::preview::plan_of;
 use crate::{Context, checks};
@@ -39,7 +39,7 @@ fn stage_approval(tx: &mut Transaction<'_>, request: &ApproveRequest) -> Result<
     let mut revision = documents.original(named).clone();
     let open = own_rollouts(documents, documents.original(named)).next();
     let (plan_name, plan, warning) = plan_meant(documents, request, open)?;
-    let (at_least, back) = open.map_or((0, false), |rollout| (rollout.approvals, rollout.back));
+    let (at_least, back) = open.map_or((0, false), |it| (demanded_now(documents, it), it.back));
     let wanted = approval_request(documents, &revision, &plan, at_least, back);
     let (number, hash, plan, needed) =
         (revision.number, wanted.revision, wanted.plan, wanted.needed);
@@ -101,7 +101,7 @@ fn revision_meant(documents: &Documents, request: &ApproveRequest) -> u64 {
         return request.revision;
     }
     let mut open = lookup::open_rollouts(documents, &request.family);
-    let waiting = open.find(|rollout| rollout.state() == RolloutState::AwaitingApproval);
+    let waiting = open.find(|rollout| is_waiting(documents, rollout));
     let revision = waiting.and_then(|rollout| documents.revision(&request.family, rollout.to));
     let meant = revision.filter(|doc| has_content(documents, &doc.value, &request.revision_hash));
     meant.map_or(0, |doc| doc.value.number)
@@ -157,8 +157,16 @@ fn plan_meant(
         path: "plan".to_owned(),
         ..checks::warning("", message)
     };
-    let is_waiting = rollout.state() == RolloutState::AwaitingApproval;
-    Ok((name, plan, is_waiting.then_some(warning)))
+    Ok((
+        name,
+        plan,
+        is_waiting(documents, rollout).then_some(warning),
+    ))
+}
+
+/// A rollout that has begun waits again if another family has come to require more approvals.
+fn is_waiting(documents: &Documents, rollout: &store::Rollout) -> bool {
+    rollout.state() == RolloutState::AwaitingApproval || still_missing(documents, rollout).is_some()
 }
 
 /// Rejects a revision that no agent was offered. The controller then aborts a rollout that is waiting on it.

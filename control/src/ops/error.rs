@@ -7,7 +7,7 @@ use std::fmt;
 
 use fleet::digest::Digest;
 use fleet::governance::{actor, approval, freeze, pin, supersede, urgent};
-use fleet::membership::TooFar;
+use fleet::membership::ReachExceeded;
 use fleet::revisions::{NoRollbackTarget, NotForward};
 use fleet::source;
 use partition::client::Unreadable;
@@ -93,6 +93,8 @@ pub enum NotFound {
     Freeze(String),
     #[error("there is no pin `{0}`: list them with `muster pin list`")]
     Pin(String),
+    #[error("there is no agent {0}: list them with `muster agents list`")]
+    Agent(proto::uid::Uid),
     #[error("there is no region `{0}`: list them with `muster cluster status`")]
     Region(String),
 }
@@ -130,6 +132,14 @@ pub enum Invalid {
     Supersede(String),
     #[error("nothing can be skipped in this request for {0}: name `overlay/NAME` and the families to leave out")]
     NotOverlay(String),
+    #[error("no label changes specified: use KEY=VALUE to set a label and KEY- to remove one")]
+    NoLabels,
+    #[error("`{0}` is not a valid label key: use letters, digits and . _ / -")]
+    LabelKey(String),
+    #[error("label `{0}` is too long: keys have 1 to 128 bytes, values up to 256")]
+    LabelLength(String),
+    #[error("stopping collectors needs a reason: they collect no telemetry until they are started again")]
+    StopWithoutReason,
     #[error("preview {0} is for family {1}, not {2}")]
     PreviewFamily(String, String, String),
     #[error(transparent)]
@@ -163,7 +173,7 @@ pub enum Refused {
     #[error("preview {id} used plan `{plan}`: pass `--plan {plan}`, or create a new preview with `{command}`")]
     PreviewPlan { id: String, plan: String, command: String },
     #[error("{error}")]
-    Reach { error: TooFar, members: u64, taken_over: u64 },
+    Reach { error: ReachExceeded, members: u64, taken_over: u64 },
     #[error("family {0} cannot be rolled out while agents lack components: {1}")]
     MissingComponents(String, String),
     #[error("{0} violates policy for agents that it now matches: {1}; apply a revision that complies, or exclude those \
@@ -174,6 +184,11 @@ pub enum Refused {
     #[error("revision {} of family {} has no agents to roll out to: {why}; start it after a matching agent registers \
              (`muster preview {}`)", revision.number, revision.family, revision.family)]
     NoAgents { revision: RevisionName, why: String },
+    #[error("role {1} failed a flow or resource check in rollout {0}, and this revision has the same config for it: accept \
+             the failure with `muster rollout resume {0}`, or roll back with `muster rollout rollback {0}`")]
+    SameRegression(String, String),
+    #[error("role {1} failed with this config in rollout {0}, and has no agent to test it again: start it once one is connected")]
+    FailedWithoutAgents(String, String),
     #[error("{0} has precedence {1}, which family {2} now uses: apply it with a different precedence")]
     PrecedenceTaken(RevisionName, i64, String),
     #[error("--without-region names only regions that are available. Unavailable: {}", .0.join(", "))]
@@ -188,9 +203,8 @@ pub enum Refused {
     BreakGlass(urgent::Refused),
 
     // Overlays.
-    #[error("node {0} runs Muster {1}, which has no overlays, policies, leak tests, variables, groupBy or weekly \
-             freezes: finish the upgrade first")]
-    OldNode(String, String),
+    #[error("node {0} runs Muster {1}, which has no {2}: finish the upgrade first")]
+    OldNode(String, String, &'static str),
     #[error("{0}. Fix that, or leave the families out with `--skip {families} --reason …`", families = .1.join(" --skip "))]
     BlockedFamilies(String, Vec<String>),
     #[error("rollout {0} has finished with family {1}: to remove the overlay from it, add it to spec.exclude and roll that out")]
@@ -202,7 +216,7 @@ pub enum Refused {
              fleet-wide role roll the overlay out to {to} first")]
     TakeoverDropsOverlay { to: String, from: String, overlay: String },
     #[error("pin {0}: {1} has other overlays than the stable revision: pin agents to the stable revision, or ask an operator \
-             whose role is not limited to a team")]
+             whose role is not limited to a team. An existing pin can be shortened, but not extended")]
     PinDropsOverlay(String, RevisionName),
 
     // Starting a rollout from an apply.
@@ -270,6 +284,10 @@ pub enum Refused {
     #[error("family {0} can be deleted without approval: run `muster families delete {0}`")]
     DeletionNeedsNoApproval(String),
 
+    // Agents.
+    #[error("{0}")]
+    Agent(String),
+
     // Pins.
     #[error("pin {pin}: family {family} has no stable revision to pin agents to: complete a rollout first")]
     PinWithoutStable { pin: String, family: String },
@@ -307,6 +325,8 @@ pub enum Conflict {
     Family(String),
     #[error("the revision no longer exists: check the family and retry")]
     RevisionDeleted,
+    #[error("the agent changed after it was selected: run the command again")]
+    Agent,
 }
 
 fn revision_conflict(expected: u64, latest: u64) -> String {

@@ -67,7 +67,7 @@ pub fn is_open(rollout: &Rollout) -> bool {
 }
 
 /// Whether a rollout of the revision has ever completed.
-pub(super) fn was_active(revision: &Revision) -> bool {
+pub(crate) fn was_active(revision: &Revision) -> bool {
     matches!(
         revision.state(),
         RevisionState::Active | RevisionState::Superseded

@@ -10,7 +10,7 @@ use super::error::{Invalid, NotFound, Refused, Result};
 use super::lookup;
 use super::transaction::{Transaction, commit, with_reason};
 use crate::Context;
-use crate::controller::verbs::done_to;
+use crate::controller::verbs::already_applied_to;
 use crate::overlays::progress::open_children;
 
 const ACTION: &str = "check.answer";
@@ -31,7 +31,7 @@ pub async fn answer(
 ) -> Result<String> {
     Invalid::check_length("reason", &request.reason)?;
     let id = lookup::rollout(&cx.control.read(), &request.id)?.id.clone();
-    if let Some(id) = done_to(cx, &request.id, ACTION, &request.idempotency_key)? {
+    if let Some(id) = already_applied_to(cx, &request.id, ACTION, &request.idempotency_key)? {
         return Ok(id);
     }
     let key = once(ACTION, &id, &request.idempotency_key);
@@ -79,7 +79,7 @@ fn stage(
 /// Finds the pending checks that `check` names. They may span waves, but must share one role and one approver.
 fn find_checks(id: &str, rollout: &Rollout, check: &str) -> Result<Vec<PendingCheck>> {
     let id = id.to_owned();
-    if !rollout.state.takes_answers() {
+    if !rollout.state.accepts_manual_checks() {
         return Err(Refused::ChecksClosed(id, rollout.state.name()).into());
     }
     let all = pending_checks(rollout);
@@ -111,7 +111,7 @@ fn pending_checks(rollout: &Rollout) -> Vec<PendingCheck> {
     let of_wave = waves.flat_map(|(role, wave)| {
         let checks = rollout.wave(role, wave).gate.checks.into_iter();
         checks.filter_map(move |spec| match spec.check {
-            Check::Person(who) => Some(PendingCheck {
+            Check::Manual(who) => Some(PendingCheck {
                 role: role.name.clone(),
                 wave,
                 who,
@@ -171,7 +171,7 @@ mod tests {
 
     /// A rollout of two waves, each with a manual check per person. `roles` gives each role's number of open waves.
     fn rollout(state: State, roles: &[(&str, u32)], persons: &[&str]) -> Rollout {
-        let person = |who: &&str| CheckSpec::gate(Check::Person((*who).to_owned()));
+        let person = |who: &&str| CheckSpec::gate(Check::Manual((*who).to_owned()));
         let gate = Gate {
             checks: persons.iter().map(person).collect(),
             ..Gate::default()
@@ -194,7 +194,7 @@ mod tests {
                 ..default_plan()
             },
             roles: roles.iter().map(role).collect(),
-            roll_back: None,
+            rollback: None,
             inconclusive_ms: 0,
             held: false,
         }

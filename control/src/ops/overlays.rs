@@ -39,6 +39,11 @@ pub(super) fn check_supported(
         Manifest::Plan { spec, .. } => spec.group_by().is_some(),
         Manifest::Budget(_) => false,
     };
+    let has_owners =
+        |it: &Manifest| matches!(it, Manifest::Overlay { spec, .. } if !spec.owners.is_empty());
+    if manifests.iter().any(has_owners) {
+        return check_release(documents, "0.3.0", "`spec.owners` in overlays");
+    }
     match manifests.iter().any(is_new) {
         true => check_upgraded(documents),
         false => Ok(()),
@@ -47,11 +52,19 @@ pub(super) fn check_supported(
 
 /// Refuses while a node runs a release before [`FIRST_RELEASE`].
 pub(super) fn check_upgraded(documents: &Documents) -> Result<(), Refused> {
+    let features = "overlays, policies, leak tests, variables, groupBy or weekly freezes";
+    check_release(documents, FIRST_RELEASE, features)
+}
+
+fn check_release(documents: &Documents, first: &str, what: &'static str) -> Result<(), Refused> {
     let mut nodes = documents.nodes.values().map(|doc| &doc.value);
-    let old =
-        nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(FIRST_RELEASE));
+    let old = nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(first));
     match old {
-        Some(node) => Err(Refused::OldNode(node.address.clone(), node.version.clone())),
+        Some(node) => Err(Refused::OldNode(
+            node.address.clone(),
+            node.version.clone(),
+            what,
+        )),
         None => Ok(()),
     }
 }
@@ -61,7 +74,7 @@ pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
     let selected = documents
         .families
         .keys()
-        .filter(|name| overlay.selects(name));
+        .filter(|name| documents.selects(overlay, name));
     let stable = selected.filter_map(|name| documents.stable_revision(name));
     let compose = |it| with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).err();
     let line = |error: manifest::ComposeError| {
@@ -88,7 +101,7 @@ pub(super) fn trials(documents: &Documents, manifests: &[Manifest]) -> Vec<Famil
         let selected = documents
             .families
             .keys()
-            .filter(|name| overlay.selects(name));
+            .filter(|name| documents.selects(overlay, name));
         let stable = selected.filter_map(|name| documents.stable_revision(name));
         let composed = stable.filter_map(|it| {
             with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).ok()
@@ -179,7 +192,10 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
             families: vec![(*glob).clone()],
             ..Overlay::default()
         };
-        !documents.families.keys().any(|name| alone.selects(name))
+        !documents
+            .families
+            .keys()
+            .any(|name| alone.selects(name, ""))
     };
     let globs = overlay.families.iter().filter(selects_none);
     let globs = globs.map(|it| format!("spec.families has `{it}`, which matches no family"));
@@ -188,8 +204,17 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
         .iter()
         .filter(|it| !documents.families.contains_key(*it));
     let unknown = unknown.map(|it| format!("spec.exclude has `{it}`, which is not a family"));
+    let is_owner = |name: &&String| {
+        documents
+            .families
+            .values()
+            .any(|it| it.value.owner == **name)
+    };
+    let owners = overlay.owners.iter().filter(|name| !is_owner(name));
+    let owners = owners.map(|it| format!("spec.owners has `{it}`, which owns no family"));
     globs
         .chain(unknown)
+        .chain(owners)
         .map(|it| checks::warning("", it))
         .collect()
 }

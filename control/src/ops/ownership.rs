@@ -1,10 +1,11 @@
 //! Ownership overrides: an operator keeps an agent in its family, or lets it move to the family that claims it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use fleet::desired_state::overrides::{self, Override, OverrideError};
 use fleet::desired_state::{Condition, Reason, Snapshot};
 use fleet::digest::Digest;
+use fleet::reasons::Waiting;
 use fleet::variables::row_name;
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
@@ -14,13 +15,14 @@ use prost::Message;
 use proto::store;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
-use state::inventory::{Columns, Interner, Row, Said};
+use state::inventory::{Columns, Interner, Row, StoredOverride};
 
 use super::error::{Error, Result};
 use crate::Context;
+use crate::authority::{self, Change};
 
 /// An override with its description, or why the agent gets none. Partitions send the error as text.
-type Resolution = Result<(Said, String), String>;
+type Resolution = Result<(StoredOverride, String), String>;
 
 /// Catches up with the newest desired state and member lists, because an override takes priority only over the rollouts
 /// that its snapshot includes. Returns the names of the partitions that cannot be read.
@@ -92,21 +94,23 @@ impl<'a> Overrides<'a> {
 /// One operator may move agents to another family only if its stable revision has as many approvals as their own family
 /// requires. Otherwise a move would bypass those approvals.
 pub fn check_handover(documents: &Documents, from: &str, to: &str) -> Result<(), String> {
-    let needed = documents.asked_for(from);
-    let stable = documents.families.get(to).map_or(0, |doc| doc.value.stable);
-    let revision = documents.revisions.get(&(to.to_owned(), stable));
-    let found = revision.map(|doc| &doc.value).map_or(0, |revision| {
-        let given = revision.given.iter();
-        let valid = given.filter(|it| it.revision == revision.hash && it.by != revision.author);
-        valid.map(|it| &it.by).collect::<BTreeSet<_>>().len()
-    });
-    if from == to || found >= needed as usize {
-        return Ok(());
-    }
-    Err(format!(
-        "its family {from} requires {needed} approvals, and {to} revision {stable} has {found}: roll out a revision of {to} \
-         with `approvals: {needed}` first"
-    ))
+    // The move is judged without content if `to` is still in its first rollout.
+    let change = match documents.stable_revision(to) {
+        Some(stable) => Change::of_move(documents, from, stable),
+        None => Change {
+            family: from,
+            ..Change::default()
+        },
+    };
+    let stable = change.content.map_or(0, |it| it.number);
+    let mut missing = authority::missing(documents, &change).into_iter();
+    missing.try_for_each(|missing| match missing {
+        Waiting::Approvals { done, needed, .. } if from != to => Err(format!(
+            "its family {from} requires {needed} approvals, and {to} revision {stable} has {done}: roll out a revision of \
+             {to} with `approvals: {needed}` first"
+        )),
+        _ => Ok(()),
+    })
 }
 
 /// Drops an override towards a family that stopped claiming the agent before it moved, so that a later claim by that
@@ -118,7 +122,7 @@ pub fn drop_obsolete(snapshot: &Snapshot, agent: &mut store::Agent) {
     let (row, family) = (row(uid, agent), granted.family.as_str());
     let has_moved = matches!(&agent.delivery, Some(last) if last.family == family);
     if !has_moved && snapshot.claims(&row).iter().all(|it| it.family != family) {
-        Said::default().write(agent);
+        StoredOverride::default().write(agent);
     }
 }
 
@@ -129,7 +133,7 @@ pub fn resolve(
     keep: bool,
     snapshot: &Snapshot,
     columns: &Columns,
-) -> Result<(Said, String), OverrideError> {
+) -> Result<(StoredOverride, String), OverrideError> {
     let before = row(uid, agent);
     let assignments = assignments_of(columns, snapshot, uid);
     let claims = snapshot.claims(&before);
@@ -138,9 +142,9 @@ pub fn resolve(
     if decision.is_err()
         && let Some(row) = pending_row(&before, snapshot, columns)
     {
-        let accepted = Said {
+        let accepted = StoredOverride {
             accepts_key: true,
-            ..Said::default()
+            ..StoredOverride::default()
         };
         return match keep {
             true => Err(OverrideError::KeyChanged),
@@ -148,7 +152,7 @@ pub fn resolve(
         };
     }
     let decision = decision?;
-    let decided = Said::of(&decision, &claims, &assignments, snapshot);
+    let decided = StoredOverride::of(&decision, &claims, &assignments, snapshot);
     let Override::Goes { to: (family, role) } = decision else {
         return Ok((decided, decision.to_string()));
     };

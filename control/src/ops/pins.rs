@@ -10,7 +10,6 @@ use fleet::governance::pin;
 use fleet::selector::{Facts, Selector};
 use partition::client::Located;
 use partition::client::agents::GetRow;
-use partition::control::overlays::uses;
 use partition::control::{self, Documents};
 use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{RemovePinRequest, SetPinRequest};
@@ -21,6 +20,7 @@ use super::error::{Error, Invalid, NotFound, Refused, Result};
 use super::lookup;
 use super::transaction::{Transaction, commit, timestamp, with_reason};
 use crate::Context;
+use crate::authority::{self, Change};
 
 /// Every agent is checked against each pin that has not ended.
 const LIVE_MAX: usize = 1_000;
@@ -70,36 +70,29 @@ pub async fn set(
     .await
 }
 
-/// For a team's role: a new pin must not move agents to a revision with other overlays. It may renew an existing one.
+/// For a team's role: a pin must not keep agents from their family's overlays. One that an overlay's rollout has overtaken
+/// can still be shortened.
 pub fn check_overlays(
     documents: &Documents,
     request: &SetPinRequest,
     target: &PinTarget,
 ) -> Result<(), Refused> {
-    let pinned = documents
-        .revisions
-        .get(&(request.family.clone(), request.revision));
-    let (Some(pinned), Some(stable)) = (pinned, documents.stable_revision(&request.family)) else {
+    let key = (request.family.clone(), request.revision);
+    let Some(pinned) = documents.revisions.get(&key).map(|it| &*it.value) else {
         return Ok(());
     };
-    let existing = documents
-        .live_pins()
-        .find(|it| it.value.name == request.name);
-    let existing = existing
-        .and_then(|it| control::pin(&it.value))
-        .map(|it| it.held);
-    let renews = existing.is_some_and(|it| {
-        (&it.family, it.revision.0, &it.target) == (&request.family, request.revision, target)
+    let mut live = documents.live_pins().map(|it| &*it.value);
+    let existing = live.find(|it| it.name == request.name && it.until_ms >= request.until_ms);
+    let shortens = existing.and_then(control::pin).is_some_and(|it| {
+        (&it.held.family, it.held.revision.0, &it.held.target) == (&key.0, key.1, target)
     });
-    match renews
-        || uses(stable)
-            .iter()
-            .all(|it| uses(&pinned.value).contains(it))
-    {
+    let mut change = Change::of_move(documents, &request.family, pinned);
+    (change.exempt.returns, change.exempt.overlays) = (true, shortens);
+    match authority::missing(documents, &change).is_empty() {
         true => Ok(()),
         false => Err(Refused::PinDropsOverlay(
             request.name.clone(),
-            (&*pinned.value).into(),
+            pinned.into(),
         )),
     }
 }

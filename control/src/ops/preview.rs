@@ -1,12 +1,12 @@
 //! Previews a rollout, with everything that would refuse or delay its start.
 
 use fleet::desired_state::RevisionNumber;
-use fleet::governance::supersede::{self, How};
+use fleet::governance::supersede::{self, SupersedeMode};
 use fleet::membership::{Reach, check_reach};
-use fleet::revisions::{self, Life};
-use fleet::rollout::{Rollout, schedule};
+use fleet::reasons::Waiting;
+use fleet::revisions::{self, Lifecycle};
+use fleet::rollout::{Direction, Rollout, schedule};
 use partition::control::{Documents, is_draft, rollout_state};
-use partition::ledger::now_ms;
 use partition::runtime::{block_in_place, unblock};
 use proto::api::{self, PreviewRequest, PreviewResponse};
 use proto::store::{self, RevisionState};
@@ -14,7 +14,8 @@ use proto::store::{self, RevisionState};
 use super::error::{Invalid, Refused, Result};
 use super::{lookup, regions, validation};
 use crate::approvals::{check_approvals, demanded};
-use crate::controller::prepare::led_to;
+use crate::authority::{self, Change, Exempt};
+use crate::controller::prepare::rollback_target;
 use crate::preview::{self, Preview, plan_of};
 use crate::{Context, checks, history, leak_tests, overlays};
 
@@ -27,7 +28,10 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
         check_rollback_has_effect(&cx.control.read(), &preview.shown)?;
     }
     let (family, revision) = (&request.family, preview.shown.revision);
-    let warnings = cx.asker.preflight(family, revision, &preview.rollout).await;
+    let warnings = cx
+        .check_runner
+        .preflight(family, revision, &preview.rollout)
+        .await;
     let mut shown = described(cx, &request, &preview);
     let warnings = warnings.into_iter().map(|it| checks::warning("", it));
     shown.findings.extend(warnings);
@@ -107,13 +111,33 @@ pub(super) fn check_overlays(documents: &Documents, preview: &Preview) -> Result
             id,
         });
     }
-    for (from, _) in &preview.takeovers {
-        if let Some(overlay) = overlays::revisions::dropped(documents, from, &preview.revision) {
-            let (to, from, overlay) = (family, from.clone(), overlay.to_owned());
-            return Err(Refused::TakeoverDropsOverlay { to, from, overlay });
-        }
-    }
-    Ok(())
+    let takes_from = previous_owners(preview);
+    let mut missing = first_wave(documents, preview, &takes_from).into_iter();
+    missing.try_for_each(|missing| match missing {
+        Waiting::LacksOverlay { name, family: from } => Err(Refused::TakeoverDropsOverlay {
+            to: family.clone(),
+            from,
+            overlay: name,
+        }),
+        _ => Ok(()),
+    })
+}
+
+/// The freeze and the overlay that the previewed rollout's first wave would wait for. Approvals are listed apart.
+fn first_wave(documents: &Documents, preview: &Preview, takes_from: &[String]) -> Vec<Waiting> {
+    let change = Change {
+        family: &preview.shown.family,
+        takes_from,
+        content: Some(&preview.revision),
+        approvals: 0,
+        exempt: Exempt {
+            returns: preview.rollout.direction == Direction::Back,
+            freezes: preview.rollout.plan.urgent,
+            approvals: true,
+            overlays: false,
+        },
+    };
+    authority::missing(documents, &change)
 }
 
 /// The order of a rollout's waves, one on each line. The last line describes the rollback.
@@ -137,11 +161,11 @@ pub(super) fn previous_owners(preview: &Preview) -> Vec<String> {
     takeovers.map(|(family, _)| family.clone()).collect()
 }
 
-pub(super) fn parse_supersede(text: &str) -> Result<Option<How>, Invalid> {
+pub(super) fn parse_supersede(text: &str) -> Result<Option<SupersedeMode>, Invalid> {
     match text {
         "" => Ok(None),
-        "restart" => Ok(Some(How::Restart)),
-        "continue" => Ok(Some(How::Continue)),
+        "restart" => Ok(Some(SupersedeMode::Restart)),
+        "continue" => Ok(Some(SupersedeMode::Continue)),
         other => Err(Invalid::Supersede(other.to_owned())),
     }
 }
@@ -171,10 +195,10 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
         .rollouts
         .get(&family.rollout)
         .map(|doc| &*doc.value);
-    let returned_to = current.and_then(|rollout| led_to(rollout, 0));
+    let returned_to = current.and_then(|rollout| rollback_target(rollout, 0));
     let returned_to = returned_to.map(|it| RevisionNumber(original(it.0)));
     let returning = current.filter(|rollout| rollout.back && lookup::is_open(rollout));
-    revisions::check_further(name, returned_to, returning.map(|it| it.id.as_str()), to)
+    revisions::check_no_older_return(name, returned_to, returning.map(|it| it.id.as_str()), to)
         .map_err(Refused::from)?;
     if request.plan.is_empty() {
         request.plan = "rollback".to_owned();
@@ -189,7 +213,12 @@ pub(super) fn check_rollback_has_effect(
     let name = &preview.family;
     let to = RevisionNumber(documents.original_number(name, preview.revision));
     let stable = stable(documents, name);
-    Ok(revisions::check_moves(name, stable, to, preview.changed)?)
+    Ok(revisions::check_has_effect(
+        name,
+        stable,
+        to,
+        preview.changed,
+    )?)
 }
 
 /// Refuses a revision that is older than the stable one, or than one that is being rolled out.
@@ -211,14 +240,14 @@ fn stable(documents: &Documents, family: &str) -> Option<RevisionNumber> {
     RevisionNumber::stored(documents.original_number(family, documents.head(family)?.value.stable))
 }
 
-fn life(revision: &store::Revision) -> Life {
+fn life(revision: &store::Revision) -> Lifecycle {
     match revision.state() {
-        RevisionState::Unspecified | RevisionState::Draft => Life::Draft,
-        RevisionState::Validated => Life::Validated,
-        RevisionState::Approved => Life::Approved,
-        RevisionState::Active => Life::Active,
-        RevisionState::Superseded => Life::Superseded,
-        RevisionState::Rejected => Life::Rejected,
+        RevisionState::Unspecified | RevisionState::Draft => Lifecycle::Draft,
+        RevisionState::Validated => Lifecycle::Validated,
+        RevisionState::Approved => Lifecycle::Approved,
+        RevisionState::Active => Lifecycle::Active,
+        RevisionState::Superseded => Lifecycle::Superseded,
+        RevisionState::Rejected => Lifecycle::Rejected,
     }
 }
 
@@ -267,10 +296,11 @@ fn requirements(
             all.push((OpenRollout, why.to_string()));
         }
     }
-    let takes_from = previous_owners(preview);
-    if let Some(freeze) = documents.freeze(family, &takes_from, &preview.rollout, now_ms()) {
-        all.push((Freeze, freeze.to_string()));
-    }
+    let missing = first_wave(documents, preview, &previous_owners(preview));
+    let freezes = missing
+        .iter()
+        .filter(|it| matches!(it, Waiting::Freeze { .. }));
+    all.extend(freezes.map(|freeze| (Freeze, freeze.to_string())));
     all.extend(regions::requirement(cx, &preview.shown).map(|why| (Regions, why)));
     if !back {
         all.extend(preview.against.iter().map(|why| (Policy, why.clone())));

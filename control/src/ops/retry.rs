@@ -30,5 +30,7 @@ pub fn clear_failures(agent: &mut store::Agent) -> bool {
         delivery.state = store::DeliveryState::Withdrawn.into();
         delivery.offers = 0;
     }
-    refusals > 0 || is_due
+    let crashed = agent.delivery.as_mut();
+    let has_crashed = crashed.is_some_and(|it| std::mem::take(&mut it.crashed_epoch) != 0);
+    refusals > 0 || is_due || has_crashed
 }

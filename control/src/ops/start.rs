@@ -1,7 +1,7 @@
 //! Starts a rollout: bound to a preview, within the reach limit, subject to approvals, and replacing an open one only on
 //! request. The controller then builds its member lists.
 
-use fleet::governance::supersede::{self, How};
+use fleet::governance::supersede::{self, SupersedeMode};
 use fleet::governance::urgent::{self, Allowed};
 use fleet::membership::check_reach;
 use fleet::reasons::Cause;
@@ -22,7 +22,9 @@ use super::transaction::Transaction;
 use super::{Caller, lookup, overlays, regions, validation};
 use crate::Context;
 use crate::approvals::{check_approvals, demanded};
+use crate::controller::evidence::regressed_roles;
 use crate::controller::prepare::supersede_with;
+use crate::failures::{earlier_attempts, same_roles};
 use crate::overlays::revisions::deliverable;
 use crate::preview::{self, Preview, plan_of, short_id};
 
@@ -31,7 +33,7 @@ struct Start<'a> {
     request: &'a StartRolloutRequest,
     caller: &'a dyn Caller,
     plan: PlanSpec,
-    supersede: Option<How>,
+    supersede: Option<SupersedeMode>,
     preview: Preview,
     skipped_regions: Vec<store::SkippedRegion>,
 }
@@ -282,8 +284,8 @@ fn preview_refusals(request: &StartRolloutRequest, preview: &Preview) -> Vec<Ref
             refusals.push(Refused::RolesOverlap { family, agents });
         }
     }
-    // An overlay without agents still becomes stable for the families that come later.
-    if shown.members > 0 || preview.overlay.is_some() {
+    // An earlier revision needs no canary, and an overlay without agents becomes stable for the families that come later.
+    if shown.members > 0 || request.back || preview.overlay.is_some() {
         return refusals;
     }
     let left_out: Vec<String> = shown
@@ -318,6 +320,7 @@ impl Start<'_> {
         rollout.start_key.clone_from(&key);
         self.require_approvals(documents, revision, &mut rollout)?;
         self.replace_open(&mut tx, &mut rollout)?;
+        self.check_failed_roles(documents, &rollout)?;
         // `Family::rollout` keeps naming the previous rollout until this one has its member lists.
         tx.put(&store::Family {
             target: rollout.to,
@@ -416,7 +419,7 @@ impl Start<'_> {
             created_ms: now_ms(),
             opening_epoch: documents.epoch().0,
             back: self.request.back,
-            continues: self.supersede == Some(How::Continue),
+            continues: self.supersede == Some(SupersedeMode::Continue),
             reach: self.request.reach,
             approvals: demanded(documents, &self.preview, self.request.back),
             takes_from: previous_owners(&self.preview),
@@ -482,7 +485,10 @@ impl Start<'_> {
             let state = (rollout_state(open.value.state()), open.value.prepared);
             match supersede::check(family, &open.value.id, state, self.supersede)? {
                 None => {}
-                Some(State::Superseded) => rollout.supersedes.clone_from(&open.value.id),
+                Some(State::Superseded) => {
+                    self.check_retestable(documents, &open.value)?;
+                    rollout.supersedes.clone_from(&open.value.id);
+                }
                 Some(next) => {
                     let (write, event) = supersede_with(open, next, rollout, tx.actor);
                     tx.writes.push(write);
@@ -491,6 +497,53 @@ impl Start<'_> {
             }
         }
         Ok(())
+    }
+
+    /// A role without members passes untested, which must not get a config past a failure that no operator has accepted.
+    fn check_failed_roles(
+        &self,
+        documents: &Documents,
+        rollout: &store::Rollout,
+    ) -> Result<(), Refused> {
+        let (family, roles) = (&rollout.family, self.preview.shown.roles.iter());
+        let empty: Vec<_> = roles
+            .filter(|it| it.matched == 0 && !rollout.back)
+            .collect();
+        let unchanged = same_roles(documents, family, rollout.to, rollout.from);
+        for (earlier, same) in earlier_attempts(documents, rollout) {
+            let failures = earlier.overrides.iter().filter(|it| it.by.is_empty());
+            let mut roles = failures
+                .map(|it| &it.role)
+                .filter(|it| same.contains(it) && !unchanged.contains(it));
+            if let Some(role) = roles.find(|role| empty.iter().any(|it| it.role == **role)) {
+                return Err(Refused::FailedWithoutAgents(
+                    earlier.id.clone(),
+                    role.clone(),
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// A collector does not restart for a config that it runs already, so the flow and resource checks would find no new
+    /// process to judge.
+    fn check_retestable(
+        &self,
+        documents: &Documents,
+        open: &store::Rollout,
+    ) -> Result<(), Refused> {
+        let is_halted = open.state() == RolloutState::Halted && open.roll_back.is_none();
+        let same = same_roles(
+            documents,
+            &open.family,
+            open.to,
+            self.preview.shown.revision,
+        );
+        let mut regressed = regressed_roles(open).filter(|_| is_halted && !self.request.back);
+        match regressed.find(|role| same.iter().any(|it| it == role)) {
+            Some(role) => Err(Refused::SameRegression(open.id.clone(), role.to_owned())),
+            None => Ok(()),
+        }
     }
 
     fn audit_detail(&self, rollout: &store::Rollout) -> String {

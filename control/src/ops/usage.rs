@@ -10,7 +10,7 @@ use partition::control::{Documents, rollout_state};
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::{Columns, List};
-use state::partition::place::came_from;
+use state::partition::assignment::came_from;
 
 use super::lookup;
 use crate::Context;

@@ -22,7 +22,7 @@ use super::near_misses::NearMisses;
 use super::transaction::{Transaction, commit};
 use super::{lookup, objects};
 use crate::checks::{self, Precedences};
-use crate::controller::ask;
+use crate::controller::external_checks;
 use crate::overlays::revisions::{self, compose_spec};
 use crate::{Context, leak_tests, packages};
 
@@ -105,7 +105,7 @@ pub(super) fn plan_errors(name: &str, plan: &PlanSpec, with_observers: bool) -> 
         let place = format!("plan {name}, wave {number}");
         let checks = wave.gate.checks.iter();
         for spec in checks.filter(|spec| with_observers || !spec.observe) {
-            if let Err(why) = ask::validate(&spec.check) {
+            if let Err(why) = external_checks::validate(&spec.check) {
                 errors.push(format!("{place}, check {}: {why}", spec.check).replace('\n', " "));
             }
         }

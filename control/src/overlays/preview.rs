@@ -55,9 +55,7 @@ pub(crate) fn compute(
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let (mut findings, mut effects) = (Vec::new(), typed::Effects::default());
     for family in &mut families {
-        family.shown.waits_for = progress
-            .waits_for(&family.stored.family)
-            .unwrap_or_default();
+        family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
         family.count(documents, &reach, request.back);
         family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
@@ -139,7 +137,9 @@ fn response(
 /// The active families that the overlay does not select. Empty for a removal.
 fn excluded(documents: &Documents, overlay: &Overlay) -> Vec<String> {
     let is_excluded = |name: &&String| {
-        !overlay.is_removal() && !overlay.selects(name) && documents.stable_revision(name).is_some()
+        !overlay.is_removal()
+            && !documents.selects(overlay, name)
+            && documents.stable_revision(name).is_some()
     };
     let names = documents.families.keys();
     names.filter(is_excluded).cloned().collect()

@@ -4,41 +4,41 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::{Bucket, Counts};
-use fleet::governance::freeze::Freeze;
 use fleet::overlay::Overlay;
 use fleet::overlay::stages::{self, Status};
+use fleet::reasons::Waiting;
 use fleet::rollout::State;
 use partition::control::overlays::version_in;
 use partition::control::{Documents, rollout_state};
-use partition::ledger::now_ms;
 use prost::Message;
 use proto::api::LeakTestResult;
 use proto::store::{self, OverlayFamily};
 
+use crate::authority::{self, Change};
+use crate::ops::lookup;
+
 /// A parent with what its families' statuses depend on.
 pub struct Progress<'d> {
-    documents: &'d Documents,
-    parent: &'d store::Rollout,
+    pub(super) documents: &'d Documents,
+    pub(super) parent: &'d store::Rollout,
     target: Option<Overlay>,
     /// The open rollouts, by family.
     open: BTreeMap<&'d str, &'d store::Rollout>,
-    /// Those that hold this rollout's children.
-    freezes: Vec<Freeze>,
+    /// The parent's approvals and exemptions, for any family.
+    authority: Change<'d>,
 }
 
 impl<'d> Progress<'d> {
     pub fn new(documents: &'d Documents, parent: &'d store::Rollout) -> Self {
         let rollouts = documents.rollouts.values().map(|doc| &*doc.value);
         let open = rollouts.filter(|it| !rollout_state(it.state()).is_final());
-        let passes_freezes = parent.back || parent.roll_back.is_some() || is_urgent(parent);
+        let mut authority = Change::by(documents, parent, "");
+        // Until it opens, a rollout to a newer version waits for the approvals of all its families together.
+        authority.exempt.approvals |= !parent.prepared && !parent.back;
         Progress {
             target: documents.overlay(&parent.family, parent.to),
             open: open.map(|it| (it.family.as_str(), it)).collect(),
-            freezes: if passes_freezes {
-                vec![]
-            } else {
-                documents.live_freezes(now_ms())
-            },
+            authority,
             documents,
             parent,
         }
@@ -80,7 +80,7 @@ impl<'d> Progress<'d> {
     pub fn wanted(&self, family: &OverlayFamily) -> u64 {
         match &self.target {
             _ if self.parent.roll_back.is_some() => family.had,
-            Some(target) if target.selects(&family.family) => self.parent.to,
+            Some(target) if self.documents.selects(target, &family.family) => self.parent.to,
             _ => 0,
         }
     }
@@ -122,20 +122,64 @@ impl<'d> Progress<'d> {
         if !family.error.is_empty() || !family.retry && child.is_some_and(has_failed) {
             return Status::Failed;
         }
-        match self.waits_for(name) {
+        match self.waits_for(family) {
             Some(_) => Status::Busy,
             None => Status::Pending,
         }
     }
 
     /// What keeps a child from starting, for display.
-    pub fn waits_for(&self, family: &str) -> Option<String> {
-        if let Some(open) = self.open.get(family) {
+    pub fn waits_for(&self, family: &OverlayFamily) -> Option<String> {
+        if let Some(open) = self.open.get(family.family.as_str()) {
             let state = rollout_state(open.state()).name();
             return Some(format!("its rollout {} is {state}", open.id));
         }
-        let freeze = self.freezes.iter().find(|it| it.holds(family, now_ms()))?;
-        Some(format!("freeze `{}` holds it", freeze.name))
+        let missing = self.missing(family).into_iter().next()?;
+        Some(match missing {
+            Waiting::Freeze { name, .. } => format!("freeze `{name}` holds it"),
+            Waiting::Approvals { done, needed, .. } => format!(
+                "it requires {}, and version {} has {done} for this plan",
+                fleet::wording::plural(needed, "approval"),
+                self.parent.to
+            ),
+            other => other.to_string(),
+        })
+    }
+
+    /// The authority that a child in this family lacks.
+    fn missing(&self, family: &OverlayFamily) -> Vec<Waiting> {
+        let mut change = Change {
+            family: &family.family,
+            ..self.authority
+        };
+        change.exempt.returns = self.is_return(family);
+        authority::missing(self.documents, &change)
+    }
+
+    /// The most approvals that a family which has yet to start is waiting for.
+    pub fn awaited_approvals(&self) -> u32 {
+        let families = self.families().into_iter();
+        let waiting = families.filter(|it| self.status(it) == Status::Busy && !self.is_return(it));
+        let required = waiting.map(|it| self.documents.asked_for(&it.family));
+        required.max().unwrap_or(0)
+    }
+
+    /// Whether a child would return the family to a version of the overlay that was stable in it. Going back to a version
+    /// that the family never had is an ordinary change.
+    pub fn is_return(&self, family: &OverlayFamily) -> bool {
+        let (name, wanted) = (&family.family, self.wanted(family));
+        let has_run = || {
+            let rollouts = self.documents.of_family(name).map(|it| &*it.value);
+            let completed = rollouts.filter(|it| rollout_state(it.state()) == State::Completed);
+            let numbers = completed.flat_map(|it| [it.from, it.to]);
+            let mut revisions =
+                numbers.flat_map(|at| self.documents.revisions.get(&(name.clone(), at)));
+            revisions.any(|it| {
+                lookup::was_active(&it.value)
+                    && version_in(&it.value, &self.parent.family) == wanted
+            })
+        };
+        self.parent.roll_back.is_some() || self.parent.back && has_run()
     }
 
     pub fn for_stages(&self, families: &[OverlayFamily]) -> Vec<stages::Family> {

@@ -119,16 +119,16 @@ async fn advance(
         .await;
     }
     let needed = done + open;
-    let waiting = Waiting::Families { done, needed };
-    cx.waiting.write(&parent.id, vec![waiting.into()]);
+    let mut waiting = vec![Waiting::Families { done, needed }.into()];
+    let approvals = still_missing(documents, parent).and_then(|it| it.waiting());
+    waiting.extend(approvals.map(Into::into));
+    cx.waiting.write(&parent.id, waiting);
 
     let stages::Next { stage, start } = stages::next(&statuses, is_urgent(parent));
     let mut change = entry(vec![], vec![]);
     for at in start {
         let family = &mut families[at];
-        let wanted = progress.wanted(family);
-        let has_tested =
-            start_child(cx, documents, parent, (family, wanted, stage), &mut change).await;
+        let has_tested = start_child(cx, &progress, (family, stage), &mut change).await;
         // Tests take seconds, during which no other rollout moves.
         if has_tested || !family.error.is_empty() || change.encoded_len() > BATCH_BYTES {
             break;
@@ -155,11 +155,12 @@ fn failure_detail(progress: &Progress<'_>, family: &OverlayFamily) -> String {
 /// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
 async fn start_child(
     cx: &Context,
-    documents: &Documents,
-    parent: &store::Rollout,
-    (family, wanted, stage): (&mut OverlayFamily, u64, u32),
+    progress: &Progress<'_>,
+    (family, stage): (&mut OverlayFamily, u32),
     change: &mut Entry,
 ) -> bool {
+    let (documents, parent) = (progress.documents, progress.parent);
+    let (wanted, back) = (progress.wanted(family), progress.is_return(family));
     let (Some(head), Some(stable)) = (
         documents.families.get(&family.family),
         documents.stable_revision(&family.family),
@@ -185,10 +186,10 @@ async fn start_child(
         let (results, failure) =
             super::preview::test(cx, documents, &parent.family, &revision).await;
         family.tests = results.iter().map(Message::encode_to_vec).collect();
-        family.error = failure.filter(|_| !parent.back).unwrap_or_default();
+        family.error = failure.filter(|_| !back).unwrap_or_default();
     }
     if family.error.is_empty() {
-        let child = child_of(documents, parent, stable, &revision);
+        let child = child_of(documents, parent, (stable, &revision), back);
         (family.child, family.retry) = (child.id.clone(), false);
         family.stage = if parent.roll_back.is_some() {
             family.stage
@@ -218,10 +219,9 @@ fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
 fn child_of(
     documents: &Documents,
     parent: &store::Rollout,
-    stable: &store::Revision,
-    revision: &store::Revision,
+    (stable, revision): (&store::Revision, &store::Revision),
+    back: bool,
 ) -> store::Rollout {
-    let back = parent.back || parent.roll_back.is_some();
     let progress = |role: &store::Role| store::RoleProgress {
         role: role.name.clone(),
         ..store::RoleProgress::default()

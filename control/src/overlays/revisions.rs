@@ -6,21 +6,26 @@
 use fleet::digest::Digest;
 use fleet::family::Role;
 use fleet::overlay::{Overlay, PREFIX};
+use fleet::redact::literal_secrets;
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
-use partition::control::overlays::{authored_hash, original_number, uses, version_in};
+use partition::control::overlays::{authored_hash, original_number, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::ledger::now_ms;
 use proto::api;
 use proto::store::{self, OverlayUse, RevisionState};
 
 /// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
-pub fn required(documents: &Documents, family: &str, roles: &[Role]) -> Vec<OverlayUse> {
+fn required(
+    documents: &Documents,
+    (family, owner): (&str, &str),
+    roles: &[Role],
+) -> Vec<OverlayUse> {
     if let Some(stable) = documents.stable_revision(family) {
         return uses(stable).to_vec();
     }
     let selecting = documents
         .stable_overlays()
-        .filter(|(_, it)| it.selects(family));
+        .filter(|(_, it)| it.selects(family, owner));
     selecting
         .map(|(version, it)| use_of(&it, version, roles))
         .collect()
@@ -40,7 +45,7 @@ pub fn compose_spec(
     documents: &Documents,
     spec: &FamilySpec,
 ) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
-    let overlays = required(documents, &spec.name, &spec.roles);
+    let overlays = required(documents, (&spec.name, &spec.owner), &spec.roles);
     let composed = composed(documents, spec, &overlays, None)?;
     let composition = (!overlays.is_empty()).then(|| store::Composition {
         authored_hash: spec.revision_hash().as_bytes().to_vec(),
@@ -99,7 +104,9 @@ pub fn deliverable(
     if revision.overlay.is_some() || documents.overlays.is_empty() {
         return Ok(revision.clone());
     }
-    let overlays = required(documents, &revision.family, &roles(revision));
+    let family = documents.families.get(&revision.family);
+    let owner = family.map_or("", |it| &it.value.owner);
+    let overlays = required(documents, (&revision.family, owner), &roles(revision));
     with_overlays(documents, revision, overlays, None)
 }
 
@@ -168,16 +175,27 @@ fn with_overlays(
     })
 }
 
-/// The first overlay of a family's stable revision that another revision, of any family, lacks.
-pub fn dropped<'d>(
-    documents: &'d Documents,
-    family: &str,
-    revision: &store::Revision,
-) -> Option<&'d str> {
-    let mut names = uses(documents.stable_revision(family)?)
-        .iter()
-        .map(|it| it.name.as_str());
-    names.find(|name| version_in(revision, name) == 0)
+/// An overlay with literal secrets that a family without a stable revision would get because of its name alone, and that no
+/// family of its team has. A team could otherwise have the secrets sent to its agents by choosing that name.
+pub fn secret_by_name(documents: &Documents, family: &str, owner: &str) -> Option<String> {
+    if documents.stable_revision(family).is_some() {
+        return None;
+    }
+    let heads = documents.overlays.values().map(|it| &it.value);
+    let versions = heads.flat_map(|head| {
+        let numbers = [head.stable, head.target, head.latest].into_iter();
+        numbers.filter_map(|number| documents.overlay(&head.name, number))
+    });
+    let has_secrets = |overlay: &Overlay| {
+        proto::yaml::parse(&overlay.config).is_ok_and(|it| !literal_secrets(&it).is_empty())
+    };
+    let team_has = |overlay: &Overlay| {
+        let mut families = documents.families.values().map(|it| &it.value);
+        families.any(|it| it.owner == owner && documents.adopted(&it.name, &overlay.name) != 0)
+    };
+    let mut selecting = versions.filter(|it| it.selects_by_name() && it.selects(family, owner));
+    let found = selecting.find(|it| !team_has(it) && has_secrets(it));
+    found.map(|overlay| overlay.name)
 }
 
 pub fn refs(revision: &store::Revision) -> Vec<api::OverlayRef> {

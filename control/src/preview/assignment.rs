@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::collector::Need;
 use fleet::family::order;
 use fleet::redact::redact_text;
-use fleet::rollout::{Direction, HeldByPins, OutOfStep, PlanSpec, Role, Rollout, State, WaveSpec};
+use fleet::rollout::{Direction, HeldByPins, OutOfOrder, PlanSpec, Role, Rollout, State, WaveSpec};
 use fleet::waves::{self, Assigned, Groups};
 use proto::uid::Uid;
 use proto::{api, store};
@@ -63,7 +63,7 @@ pub enum Unassignable {
     Nobody(#[source] waves::Error),
     /// Somebody would go before those that have to go first.
     #[error(transparent)]
-    OutOfStep(#[from] OutOfStep),
+    OutOfOrder(#[from] OutOfOrder),
     /// Too many are held.
     #[error(transparent)]
     HeldByPins(#[from] HeldByPins),
@@ -176,7 +176,7 @@ fn check_dependencies(
         let index = revision.roles.iter().position(|r| r.name == role.name);
         changed(candidates, index.unwrap_or(usize::MAX))
     };
-    rollout.check_in_step(|before, from, spec, (role, wave)| {
+    rollout.check_interleaving(|before, from, spec, (role, wave)| {
         let group = |c: &Candidate| {
             groups
                 .of(c.uid.as_bytes())
@@ -257,7 +257,7 @@ fn planned(
         },
         plan: plan.clone(),
         roles: ordered.into_iter().map(entered).collect(),
-        roll_back: None,
+        rollback: None,
         inconclusive_ms: 0,
         held: false,
     }
@@ -294,7 +294,7 @@ fn passed(cx: &Context, replaced: &str) -> BTreeSet<(u32, u32)> {
 }
 
 /// Who has passed in the replaced rollout comes first, so that the same agents are judged first.
-pub fn put_ahead(cx: &Context, replaced: &str, candidates: &mut [Vec<Candidate>]) {
+pub fn mark_ahead(cx: &Context, replaced: &str, candidates: &mut [Vec<Candidate>]) {
     let passed = passed(cx, replaced);
     let replies = cx.gather_each(&InWaves(replaced.to_owned(), passed));
     for (ahead, candidates) in replies
@@ -360,6 +360,8 @@ mod tests {
             row: None,
             need: None,
             has_earlier_package: false,
+            first_seen_ms: 0,
+            lost_after_ms: None,
         }
     }
 

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use fleet::desired_state::OwnerChange;
 use fleet::family::Role;
 use fleet::rollout::{Check, PlanSpec};
 use fleet::validate::Policy;
@@ -98,15 +97,10 @@ impl Inputs<'_> {
     }
 
     fn changed_settings(&self) -> Option<Finding> {
-        // A family that requires approvals never moves agents automatically, whatever its settings say.
-        let needs_approvals =
-            self.revision.approvals > 0 || self.documents.asked_for(&self.request.family) > 0;
-        let effective = |settings: &Settings| match needs_approvals {
-            true => Settings {
-                owner_change: OwnerChange::Ask,
-                ..settings.clone()
-            },
-            false => settings.clone(),
+        let required = self.documents.asked_for(&self.request.family);
+        let effective = |settings: &Settings| Settings {
+            owner_change: (settings.owner_change).effective(required.max(self.revision.approvals)),
+            ..settings.clone()
         };
         let (current, new) = (&self.current_settings, &self.new_settings);
         let change = settings_change(&effective(current), &effective(new));
@@ -119,7 +113,7 @@ impl Inputs<'_> {
         let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
         let checks = checks.filter(|spec| !spec.observe);
         let message = |check: &Check| {
-            let why = self.cx.asker.cannot_ask(check)?;
+            let why = self.cx.check_runner.missing_option(check)?;
             Some(format!(
                 "check {check} of the plan never passes here: {why}"
             ))

@@ -15,10 +15,11 @@ use proto::uid::Uid;
 
 use super::changes::{Before, Cohort, RoleChanges, Written};
 use super::{EXAMPLES, Error, located};
+use crate::Context;
 use crate::typed::Effects;
-use crate::{Context, masks};
 use partition::client::agents::{GetBody, GetRecord};
 use partition::client::{Located, Query, StoreError};
+use partition::control::masks;
 use partition::control::{Documents, config_map, role, variables};
 use partition::{Candidate, Partition, body};
 
@@ -212,7 +213,7 @@ impl<'a> Comparer<'a> {
             );
         }
         let documents = self.cx.control.read().clone();
-        let mut mask = Mask::clone(&masks::of_revision(revision));
+        let mut mask = masks::of_revision(revision);
         for (family, number) in origins {
             mask.extend(&masks::of_family(&documents, family, number));
         }

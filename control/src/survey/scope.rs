@@ -89,7 +89,11 @@ impl Scope {
                     roles.flat_map(|role| role_configs(stage, revision, role, &checks, &judge)),
                 );
             }
-            let selects = |check: &Check| check.overlays().all(|it| it.selects(name));
+            let selects = |check: &Check| {
+                check
+                    .overlays()
+                    .all(|it| it.selects(name, &head.value.owner))
+            };
             let family = Family {
                 selected: checks.iter().map(selects).collect(),
                 awaits_overlay: awaiting.contains(name.as_str()),

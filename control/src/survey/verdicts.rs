@@ -5,11 +5,10 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use fleet::digest::Digest;
 use fleet::gaps::{Demand, Verdict};
-use fleet::search::AGENT_SPECIFIC;
 use fleet::value::Value;
 use partition::Partition;
 use partition::client::Query;
-use partition::client::agents::{GetRecord, merged_effective};
+use partition::client::agents::{GetRecord, searchable_config};
 use proto::uid::Uid;
 use state::inventory::{Columns, Row, effective_key};
 
@@ -158,11 +157,7 @@ pub(super) fn effective(
     let record = GetRecord(example).run(partition).ok()?;
     let record = record.filter(|(_, agent)| effective_key(agent) == key);
     *has_changed = record.is_none();
-    let mut config = record?.1.effective?;
-    for file in &mut config.files {
-        file.substitutions.fill(AGENT_SPECIFIC.to_owned());
-    }
-    merged_effective(partition, &config)
+    searchable_config(partition, &record?.1)
 }
 
 fn size(verdict: &Verdict) -> usize {

@@ -1,240 +1,174 @@
-//! Where a member stands, case by case.
+//! Member status, case by case.
 
 use super::*;
+use crate::consistency::Consistency;
+use crate::desired_state::Epoch;
+use crate::digest::Digest;
+use crate::membership::Exclusion;
+use crate::offer::{Reported, State};
 
-fn converged() -> Sighting<'static> {
-    let goal = Digest::of("test", &[b"goal"]);
-    Sighting {
+fn hash(name: &str) -> Digest {
+    Digest::of("test", &[name.as_bytes()])
+}
+
+fn converged() -> Member<'static> {
+    Member {
         presence: Presence::Connected,
+        seen_recently: true,
         unchanged: false,
-        open: true,
-        touched: true,
-        covered: false,
-        taken_back: false,
-        fresh: true,
-        excluded: None,
+        wave_open: true,
+        was_offered: true,
+        rollback: RollbackPhase::None,
+        exclusion: None,
         pinned: false,
-        since: Epoch(10),
-        refused: None,
-        reports_status: true,
-        target: Some(goal),
-        goal: Some(goal),
-        offer: Some((goal, State::Applied, "")),
-        unanswered: Epoch(11),
-        reported: Some((goal, Reported::Applied)),
-        healthy: true,
-        health_age_ms: 1000,
-        stopping_for_ms: None,
-        was_healthy: true,
-        contradicts: false,
-        offer_age_ms: DRIFTED_AFTER_MS,
-        proves: true,
-        is_not_upgraded: false,
+        failures_since: Epoch(10),
+        refusal: None,
+        target: Some(hash("goal")),
+        goal: Some(hash("goal")),
+        offer: Some(LastOffer {
+            hash: hash("goal"),
+            state: State::Applied,
+            error: "",
+            epoch: Epoch(11),
+            age_ms: DRIFTED_AFTER_MS,
+            was_healthy: true,
+            effective: Consistency::Agrees,
+            crashed: None,
+        }),
+        report: Report {
+            has_statuses: true,
+            status: Some((hash("goal"), Reported::Applied)),
+            healthy: true,
+            health_age_ms: 1000,
+            stopping_for_ms: None,
+            is_not_upgraded: false,
+        },
     }
 }
 
-#[test]
-fn converged_needs_every_sign() {
-    let all = converged();
-    assert_eq!(bucket(&all), Bucket::Converged);
-    assert_eq!(
-        bucket(&Sighting {
-            healthy: false,
-            ..all.clone()
-        }),
-        Bucket::Soaking
-    );
-    assert_eq!(
-        bucket(&Sighting {
-            contradicts: true,
-            ..all.clone()
-        }),
-        Bucket::Drifted
-    );
-    assert_eq!(
-        bucket(&Sighting {
-            contradicts: true,
-            offer_age_ms: DRIFTED_AFTER_MS - 1,
-            ..all.clone()
-        }),
-        Bucket::Soaking,
-        "it may not have told yet what it runs now"
-    );
-    assert_eq!(
-        bucket(&Sighting {
-            reported: None,
-            ..all.clone()
-        }),
-        Bucket::Soaking
-    );
-    assert_eq!(
-        bucket(&Sighting {
-            presence: Presence::Lost,
-            ..all
-        }),
-        Bucket::Failed(Failure::Vanished)
-    );
+/// The status of a converged member after this change to it and to its offer.
+fn status(change: impl FnOnce(&mut Member<'static>, &mut LastOffer<'static>)) -> Bucket {
+    let mut member = converged();
+    let mut offer = member.offer.unwrap();
+    change(&mut member, &mut offer);
+    member.offer = member.offer.and(Some(offer));
+    bucket(&member)
 }
 
 #[test]
-fn thirty_seconds_unhealthy_fail_only_who_was_healthy() {
-    let sick = Sighting {
-        healthy: false,
-        health_age_ms: UNHEALTHY_AFTER_MS,
-        ..converged()
-    };
-    assert_eq!(bucket(&sick), Bucket::Failed(Failure::Unhealthy));
-    assert_eq!(
-        bucket(&Sighting {
-            was_healthy: false,
-            ..sick
-        }),
-        Bucket::WasUnhealthy
-    );
+fn convergence_needs_health_status_effective_config_and_a_check_in() {
+    assert_eq!(bucket(&converged()), Bucket::Converged);
+    assert_eq!(status(|m, _| m.report.healthy = false), Bucket::Soaking);
+    assert_eq!(status(|m, _| m.report.status = None), Bucket::Soaking);
+    assert_eq!(status(|m, _| m.seen_recently = false), Bucket::Soaking);
+    let contradicts =
+        |age_ms| status(|_, o| (o.effective, o.age_ms) = (Consistency::Contradicts, age_ms));
+    assert_eq!(contradicts(DRIFTED_AFTER_MS), Bucket::Drifted);
+    assert_eq!(contradicts(DRIFTED_AFTER_MS - 1), Bucket::Soaking);
 }
 
 #[test]
-fn silent_before_its_offer_is_not_failed() {
-    let asleep = Sighting {
-        presence: Presence::Lost,
-        touched: false,
-        offer: None,
-        ..converged()
+fn bad_health_fails_only_a_member_that_was_healthy() {
+    let unhealthy = |was_healthy| {
+        status(|m, o| {
+            (m.report.healthy, m.report.health_age_ms) = (false, UNHEALTHY_AFTER_MS);
+            o.was_healthy = was_healthy;
+        })
     };
-    assert_eq!(bucket(&asleep), Bucket::NotReached);
-    assert_eq!(
-        bucket(&Sighting {
-            presence: Presence::Left,
-            ..asleep
-        }),
-        Bucket::Left
-    );
+    assert_eq!(unhealthy(true), Bucket::Failed(Failure::Unhealthy));
+    assert_eq!(unhealthy(false), Bucket::WasUnhealthy);
 }
 
 #[test]
-fn an_agent_without_statuses_is_proven_by_its_effective_config_or_named() {
-    let goal = converged().goal.unwrap();
-    let mute = Sighting {
-        reports_status: false,
-        offer: Some((goal, State::NoAnswer, "")),
-        reported: None,
-        ..converged()
-    };
-    assert_eq!(bucket(&mute), Bucket::Converged);
-    let silent = Sighting {
-        fresh: false,
-        ..mute.clone()
-    };
-    assert_eq!(bucket(&silent), Bucket::Soaking, "not heard for a while");
-    assert_eq!(
-        bucket(&Sighting {
-            proves: false,
-            ..mute
-        }),
-        Bucket::Unverifiable
-    );
+fn a_crash_fails_a_recovered_member_until_an_operator_accepts_it() {
+    let crashed = |epoch| status(|_, o| o.crashed = Some(Epoch(epoch)));
+    assert_eq!(crashed(10), Bucket::Failed(Failure::Crashed));
+    assert_eq!(crashed(9), Bucket::Converged);
 }
 
 #[test]
-fn who_was_never_offered_it_is_not_touched_by_a_rollback() {
-    let untouched = Sighting {
-        covered: true,
-        touched: false,
-        offer: None,
-        ..converged()
-    };
-    assert_eq!(bucket(&untouched), Bucket::Waiting);
+fn silence_is_a_failure_only_after_an_offer_was_sent() {
+    let unoffered =
+        |presence| status(|m, _| (m.presence, m.was_offered, m.offer) = (presence, false, None));
+    assert_eq!(unoffered(Presence::Lost), Bucket::NotReached);
+    assert_eq!(unoffered(Presence::Left), Bucket::Left);
+    let lost = |state| status(|m, o| (m.presence, o.state) = (Presence::Lost, state));
+    assert_eq!(lost(State::Withdrawn), Bucket::NotReached);
+    assert_eq!(lost(State::Offered), Bucket::Failed(Failure::Vanished));
+    assert_eq!(lost(State::Applied), Bucket::Failed(Failure::Vanished));
 }
 
 #[test]
-fn a_member_has_returned_only_when_its_turn_to_go_back_has_come() {
-    let covered = Sighting {
-        covered: true,
-        ..converged()
+fn an_agent_without_statuses_converges_by_its_effective_config() {
+    let without = |effective, seen_recently| {
+        status(|m, o| {
+            (m.report.has_statuses, m.report.status) = (false, None);
+            (o.state, o.effective, m.seen_recently) = (State::NoAnswer, effective, seen_recently);
+        })
     };
-    assert_eq!(bucket(&covered), Bucket::Converged);
-    assert_eq!(
-        bucket(&Sighting {
-            taken_back: true,
-            ..covered
-        }),
-        Bucket::Returned
-    );
+    assert_eq!(without(Consistency::Agrees, true), Bucket::Converged);
+    assert_eq!(without(Consistency::Agrees, false), Bucket::Soaking);
+    assert_eq!(without(Consistency::Unknown, true), Bucket::Unverifiable);
+}
+
+#[test]
+fn a_rollback_returns_offered_members_once_it_reaches_them() {
+    use RollbackPhase::{Queued, Reached};
+    assert_eq!(status(|m, _| m.rollback = Queued), Bucket::Converged);
+    assert_eq!(status(|m, _| m.rollback = Reached), Bucket::Returned);
+    let skipped = status(|m, _| (m.rollback, m.was_offered, m.offer) = (Queued, false, None));
+    assert_eq!(skipped, Bucket::Waiting);
 }
 
 #[test]
 fn a_pinned_member_is_a_named_exception() {
-    let pinned = Sighting {
-        pinned: true,
-        touched: false,
-        ..converged()
-    };
-    assert_eq!(bucket(&pinned), Bucket::Pinned);
+    let pinned = status(|m, _| (m.pinned, m.was_offered) = (true, false));
+    assert_eq!(pinned, Bucket::Pinned);
     assert!(Bucket::Pinned.is_named_exception());
     assert!(!Bucket::Failed(Failure::Crashed).is_named_exception());
 }
 
 #[test]
-fn who_failed_under_the_rollout_that_this_one_replaces_has_failed_and_who_failed_earlier_refuses() {
-    let goal = converged().goal.unwrap();
-    // The replaced rollout has offered it: this one has not touched it.
-    let inherited = |state, by| {
-        bucket(&Sighting {
-            touched: false,
-            offer: Some((goal, state, "unknown key")),
-            unanswered: Epoch(by),
-            refused: Some((Epoch(by), Failure::Rejected)),
-            ..converged()
+fn a_failure_in_a_superseded_rollout_counts_and_an_earlier_one_is_a_refusal() {
+    let inherited = |name, state, (offered, failed), failure| {
+        status(|m, o| {
+            (m.was_offered, m.refusal) = (false, Some((Epoch(failed), failure)));
+            (o.hash, o.state, o.error, o.epoch) =
+                (hash(name), state, "unknown key", Epoch(offered));
         })
     };
-    let rejected = Bucket::Failed(Failure::Rejected);
-    assert_eq!(inherited(State::Failed, 10), rejected);
-    assert_eq!(inherited(State::Failed, 9), Bucket::Refused);
-    let silent = Bucket::Failed(Failure::NoAnswer);
-    assert_eq!(inherited(State::NoAnswer, 10), silent);
-    assert_eq!(inherited(State::NoAnswer, 9), Bucket::Refused);
-    // Something else was delivered to it since.
-    let since = |by| {
-        bucket(&Sighting {
-            touched: false,
-            offer: Some((Digest::of("test", &[b"other"]), State::Applied, "")),
-            refused: Some((Epoch(by), Failure::Crashed)),
-            ..converged()
-        })
-    };
-    assert_eq!(since(10), Bucket::Failed(Failure::Crashed));
-    assert_eq!(since(9), Bucket::Refused);
+    for (name, state, failure, expected) in [
+        ("goal", State::Failed, Failure::Rejected, Failure::Rejected),
+        (
+            "goal",
+            State::NoAnswer,
+            Failure::Rejected,
+            Failure::NoAnswer,
+        ),
+        ("other", State::Applied, Failure::Crashed, Failure::Crashed),
+    ] {
+        assert_eq!(
+            inherited(name, state, (10, 10), failure),
+            Bucket::Failed(expected)
+        );
+        assert_eq!(
+            inherited(name, state, (9, 12), failure),
+            Bucket::Failed(expected)
+        );
+        assert_eq!(inherited(name, state, (9, 9), failure), Bucket::Refused);
+    }
 }
 
 #[test]
-fn every_bucket_has_one_word_and_one_place() {
+fn keeping_the_old_config_in_a_paused_rollout_is_not_convergence() {
+    let paused = status(|m, _| (m.was_offered, m.target) = (false, Some(hash("target"))));
+    assert_eq!(paused, Bucket::PendingPickup);
+}
+
+#[test]
+fn every_bucket_has_its_own_name_and_position() {
     let names: std::collections::BTreeSet<_> = ALL.iter().map(|bucket| bucket.name()).collect();
     assert_eq!(names.len(), ALL.len());
-}
-
-#[test]
-fn keeping_what_it_has_while_the_rollout_stands_still_is_no_convergence() {
-    let before = Sighting {
-        touched: false,
-        target: Some(Digest::of("test", &[b"target"])),
-        ..converged()
-    };
-    assert_eq!(bucket(&before), Bucket::PendingPickup);
-}
-
-#[test]
-fn old_evidence_does_not_converge() {
-    assert_eq!(
-        bucket(&Sighting {
-            fresh: false,
-            ..converged()
-        }),
-        Bucket::Soaking
-    );
-}
-
-#[test]
-fn every_bucket_is_counted_at_its_place_in_the_list_of_all() {
     for (at, bucket) in ALL.iter().enumerate() {
         let mut counts = Counts::default();
         counts.add(*bucket);
@@ -244,101 +178,80 @@ fn every_bucket_is_counted_at_its_place_in_the_list_of_all() {
 }
 
 #[test]
-fn whether_it_was_heard_lately_is_found_as_if_each_had_been_asked_for() {
-    let (goal, other) = (converged().goal, Digest::of("test", &[b"other"]));
-    let presences = [
-        Presence::Connected,
-        Presence::Lost,
-        Presence::Left,
-        Presence::Deleted,
-    ];
+fn the_pair_of_statuses_equals_two_separate_results() {
+    use State::{Applied, Applying, Failed, NoAnswer, Offered, RolledBackByAgent, Withdrawn};
+    let presences = [Presence::Connected, Presence::Lost, Presence::Left];
     let states = [
-        State::Offered,
-        State::Applying,
-        State::Applied,
-        State::Failed,
-        State::RolledBackByAgent,
-        State::NoAnswer,
-        State::Withdrawn,
+        Offered,
+        Applying,
+        Applied,
+        Failed,
+        RolledBackByAgent,
+        NoAnswer,
+        Withdrawn,
+    ];
+    let phases = [
+        RollbackPhase::None,
+        RollbackPhase::Queued,
+        RollbackPhase::Reached,
+    ];
+    let effective = [
+        Consistency::Agrees,
+        Consistency::Contradicts,
+        Consistency::Unknown,
     ];
     for bits in (0..1 << 16u32).step_by(7) {
         let bit = |at: u32| bits >> at & 1 == 1;
         for (presence, state) in presences.iter().flat_map(|p| states.map(|s| (*p, s))) {
-            let seen = Sighting {
+            let offer = LastOffer {
+                state,
+                was_healthy: bit(13),
+                effective: effective[(bits >> 14) as usize % 3],
+                ..converged().offer.unwrap()
+            };
+            let member = Member {
                 presence,
                 unchanged: bit(1),
-                open: bit(2),
-                touched: bit(3),
-                covered: bit(4),
-                taken_back: bit(5),
-                excluded: bit(6).then_some(Exclusion::Stopped),
+                wave_open: bit(2),
+                was_offered: bit(3),
+                rollback: phases[(bits >> 4 & 3) as usize % 3],
+                exclusion: bit(6).then_some(Exclusion::Stopped),
                 pinned: bit(7),
-                refused: bit(8).then_some((Epoch(1), Failure::NoAnswer)),
-                reports_status: bit(9),
-                target: if bit(0) { goal } else { Some(other) },
-                offer: goal.filter(|_| bit(10)).map(|hash| (hash, state, "")),
-                healthy: bit(11),
-                health_age_ms: if bit(12) { 0 } else { UNHEALTHY_AFTER_MS },
-                stopping_for_ms: bit(1 + bits % 15).then_some(UNHEALTHY_AFTER_MS),
-                was_healthy: bit(13),
-                contradicts: bit(14),
-                proves: bit(15),
+                refusal: bit(8).then_some((Epoch(1), Failure::NoAnswer)),
+                target: Some(hash(if bit(0) { "goal" } else { "other" })),
+                offer: bit(10).then_some(offer),
+                report: Report {
+                    has_statuses: bit(9),
+                    healthy: bit(11),
+                    health_age_ms: if bit(12) { 0 } else { UNHEALTHY_AFTER_MS },
+                    stopping_for_ms: bit(1 + bits % 15).then_some(UNHEALTHY_AFTER_MS),
+                    ..converged().report
+                },
                 ..converged()
             };
-            let heard = |fresh| {
-                bucket(&Sighting {
-                    fresh,
-                    ..seen.clone()
+            let with = |seen_recently| {
+                bucket(&Member {
+                    seen_recently,
+                    ..member
                 })
             };
-            assert_eq!(buckets(&seen), (heard(true), heard(false)), "{seen:?}");
+            assert_eq!(buckets(&member), (with(true), with(false)), "{member:?}");
         }
     }
 }
 
 #[test]
-fn who_falls_silent_with_nothing_sent_to_it_is_not_reached_and_has_not_failed() {
-    let silent = |state| {
-        bucket(&Sighting {
-            presence: Presence::Lost,
-            offer: converged()
-                .offer
-                .map(|(hash, _, error)| (hash, state, error)),
-            ..converged()
-        })
-    };
-    assert_eq!(silent(State::Withdrawn), Bucket::NotReached);
-    assert_eq!(silent(State::Offered), Bucket::Failed(Failure::Vanished));
-}
-
-#[test]
-fn what_was_offered_before_a_resume_and_failed_after_it_has_failed() {
-    let goal = converged().goal.unwrap();
-    let failed = Sighting {
-        touched: false,
-        offer: Some((goal, State::Failed, "unknown key")),
-        unanswered: Epoch(9),
-        refused: Some((Epoch(12), Failure::Rejected)),
-        ..converged()
-    };
-    assert_eq!(bucket(&failed), Bucket::Failed(Failure::Rejected));
-}
-
-#[test]
 fn bad_health_that_may_be_a_clean_stop_fails_only_after_a_later_check_in() {
-    let seen = |health_age_ms, fresh| {
-        bucket(&Sighting {
-            healthy: false,
-            health_age_ms,
-            stopping_for_ms: Some(70_000),
-            fresh,
-            ..converged()
+    let seen = |health_age_ms, seen_recently| {
+        status(|m, _| {
+            (m.report.healthy, m.report.health_age_ms) = (false, health_age_ms);
+            (m.report.stopping_for_ms, m.seen_recently) = (Some(70_000), seen_recently);
         })
     };
     assert_eq!(
         seen(45_000, true),
         Bucket::Soaking,
-        "the report keeps it fresh"
+        "the report itself is recent"
     );
     assert_eq!(
         seen(80_000, false),

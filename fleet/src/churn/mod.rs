@@ -125,6 +125,8 @@ pub enum Refill {
     Stalled,
     /// No agent is left to draw, members departed after their offer, and none of the role has finished a soak.
     Untested,
+    /// As `Untested`, but every member left before its offer. That says nothing against the revision.
+    NoAgents,
     /// No agent is left to draw, and the wave holds nothing up.
     Exhausted,
 }

@@ -342,10 +342,8 @@ impl Pass<'_> {
                 .all(|agent| agent.bucket != Bucket::Converged);
         let refill = if is_outage || !spares.is_empty() || self.holders(wave).next().is_some() {
             Refill::Stalled
-        } else if self.is_untested(wave) {
-            Refill::Untested
         } else {
-            Refill::Exhausted
+            self.without_spares(wave)
         };
         let wait_ms = match spares.is_empty() {
             true => self.times.lost_after_ms,
@@ -394,15 +392,20 @@ impl Pass<'_> {
         members.copied().collect()
     }
 
-    /// The revision may have killed the wave's members, and no member of the role has outlived a soak with it.
-    fn is_untested(&self, wave: u32) -> bool {
+    /// An emptied wave that cannot be refilled passes only if a member of the role has outlived a soak with the revision,
+    /// or an operator has accepted the role untested.
+    fn without_spares(&self, wave: u32) -> Refill {
         let has_soaked = self.role.soaked_ms >= self.rollout.wave(self.role, wave).soak_ms;
         let is_soaked = |own: u32| own < self.role.judged().start || own == wave && has_soaked;
         let mut tested = self.those(|agent| agent.converged && agent.wave().is_some_and(is_soaked));
-        tested.next().is_none()
-            && self
-                .vacancies(wave)
-                .any(|at| !departures::of_place(&self.agents[at], self.times).is_empty())
+        let was_offered = |at| !departures::of_place(&self.agents[at], self.times).is_empty();
+        if tested.next().is_some() || self.role.accepted_untested {
+            Refill::Exhausted
+        } else if self.vacancies(wave).any(was_offered) {
+            Refill::Untested
+        } else {
+            Refill::NoAgents
+        }
     }
 
     fn was_absent(&self, agent: &Agent) -> bool {

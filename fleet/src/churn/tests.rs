@@ -48,7 +48,7 @@ impl World {
                 direction: Direction::Forward,
                 plan,
                 roles: vec![role],
-                roll_back: None,
+                rollback: None,
                 inconclusive_ms: 0,
                 held: false,
             },
@@ -264,8 +264,12 @@ fn a_role_that_left_with_the_revision_before_any_soak_ended_holds_the_rollout() 
     assert_eq!(refill(|_| {}), Refill::Untested);
     let never_offered: fn(&mut World) = |world| world.agents[0].offered_ms = None;
     let soaked: fn(&mut World) = |world| world.rollout.roles[0].soaked_ms = 60_000;
-    let resumed: fn(&mut World) = |world| world.times.accepted_ms = world.times.now_ms;
-    for change in [never_offered, soaked, resumed] {
+    let resumed: fn(&mut World) = |world| {
+        world.times.accepted_ms = world.times.now_ms;
+        world.rollout.roles[0].accepted_untested = true;
+    };
+    assert_eq!(refill(never_offered), Refill::NoAgents);
+    for change in [soaked, resumed] {
         assert_eq!(refill(change), Refill::Exhausted);
     }
     let replaced = after(|world| {

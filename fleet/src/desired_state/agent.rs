@@ -1,6 +1,8 @@
 //! What the rules know about an agent.
 
-use super::{Assignment, Condition, Epoch, Owner, RevisionNumber, SnapshotRole, SnapshotRollout};
+use super::{
+    Assignment, Condition, Epoch, Owner, RevisionNumber, Snapshot, SnapshotRole, SnapshotRollout,
+};
 use crate::collector::Need;
 use crate::components::{Available, unmet};
 use crate::digest::Digest;
@@ -20,6 +22,8 @@ pub struct Subject<'a, F> {
     pub revision: Option<RevisionNumber>,
     /// The ID of the rollout that made the offer. Empty for an offer made outside any rollout.
     pub offered_by: &'a str,
+    /// Where a rollback of that rollout returns it.
+    pub previous_owner: PreviousOwner<'a>,
     /// When it joined its current family.
     pub owned_since: Option<Epoch>,
     /// See [`Ownership::granted`].
@@ -40,6 +44,16 @@ pub struct Subject<'a, F> {
     pub assignment: Option<Assignment<'a>>,
 }
 
+/// The owner that an agent would have without the rollout that made its last offer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum PreviousOwner<'a> {
+    /// No wave made the offer, or it was stored by 0.2.0 or older.
+    #[default]
+    Unknown,
+    None,
+    Some(Owner<'a>),
+}
+
 /// An agent's owner and its ownership override.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ownership<'a> {
@@ -57,6 +71,23 @@ impl<'a, F: Facts> Subject<'a, F> {
             granted: self.granted,
             resolved: self.resolved,
         }
+    }
+
+    /// The previous owner to store with a wave's offer.
+    pub fn owner_before_wave(&self, snapshot: &'a Snapshot) -> PreviousOwner<'a> {
+        if let Some(owner) = self.assignment.and_then(|it| it.taken_from) {
+            return PreviousOwner::Some(owner);
+        }
+        let family = self.owner.and_then(|(family, _)| snapshot.family(family));
+        // A rollback undoes the unfinished rollouts before this one too.
+        let is_unfinished = family.is_some_and(|it| it.is_unfinished(self.offered_by));
+        let is_overridden = self.resolved.is_some() && self.resolved >= self.owned_since;
+        if is_unfinished && !is_overridden && self.previous_owner != PreviousOwner::Unknown {
+            return self.previous_owner;
+        }
+        let claimed = || snapshot.claims(self.facts).first()?.only();
+        let owner = self.granted.or(self.owner).or_else(claimed);
+        owner.map_or(PreviousOwner::None, PreviousOwner::Some)
     }
 
     pub(super) fn matches(&self, role: &SnapshotRole) -> bool {

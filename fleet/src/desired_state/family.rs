@@ -56,7 +56,17 @@ pub enum OwnerChange {
     Auto,
 }
 
-/// A rollout that was rolled back.
+impl OwnerChange {
+    /// If a family requires approvals, neither one operator nor a label change may move its agents away.
+    pub fn effective(self, required_approvals: u32) -> Self {
+        match required_approvals {
+            0 => self,
+            _ => OwnerChange::Ask,
+        }
+    }
+}
+
+/// A rollout that was rolled back, or superseded by one that was.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RolledBackRollout {
     pub rollout: String,
@@ -176,7 +186,7 @@ impl SnapshotFamily {
     /// Whether neither the stable revision nor one that is being rolled out has this role.
     pub(super) fn has_removed(&self, role: &str) -> bool {
         let lacks_role = |revision| self.role(revision, role).is_none();
-        let advancing = self.rollout.as_ref().filter(|rollout| !rollout.returning);
+        let advancing = self.rollout.as_ref().filter(|rollout| !rollout.rolls_back);
         self.stable.is_some_and(lacks_role) && advancing.is_none_or(|r| lacks_role(r.to))
     }
 

@@ -19,7 +19,7 @@ pub mod overrides;
 mod rollout;
 mod snapshot;
 
-pub use agent::{Ownership, Subject};
+pub use agent::{Ownership, PreviousOwner, Subject};
 pub use approvals::Approvals;
 pub use decision::{Condition, Desired, Reason};
 pub use deliveries::{Deliveries, Rows, key};
@@ -30,7 +30,7 @@ pub use families::Families;
 pub use family::{
     Claim, OwnerChange, RoleMatch, RolledBackRollout, SnapshotFamily, SnapshotRole, matching,
 };
-pub use rollout::{Assignment, ResolvedAssignment, RollBack, Scope, SnapshotRollout};
+pub use rollout::{Assignment, ResolvedAssignment, Rollback, Scope, SnapshotRollout};
 pub use rules::other_claims;
 pub use snapshot::{Epoch, ExpiredPin, PinTarget, RevisionNumber, Snapshot, SnapshotPin};
 

@@ -212,7 +212,7 @@ impl<'a> PendingMove<'a> {
             );
             let rollout = assignment.rollout;
             if from == owner {
-                let is_advancing = !state.returning && state.roll_back.is_none();
+                let is_advancing = !state.rolls_back && state.rollback.is_none();
                 is_advancing.then_some(PendingMove::Takeover { rollout, to })
             } else {
                 (to == owner).then_some(PendingMove::Return { rollout, to: from })

@@ -4,7 +4,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Epoch, Owner, RevisionNumber, Snapshot, SnapshotFamily, SnapshotRole};
+use super::{Epoch, Owner, RevisionNumber, Snapshot, SnapshotFamily, SnapshotRole, Subject};
+use crate::selector::Facts;
 
 /// Roles are named as in the target revision.
 #[derive(Clone, Debug, PartialEq)]
@@ -16,31 +17,33 @@ pub struct SnapshotRollout {
     pub rollback_target: Option<RevisionNumber>,
     /// The target revision.
     pub to: RevisionNumber,
+    /// The targets of the rollouts that it has superseded. Its rollback returns their agents too.
+    pub replaced: Vec<RevisionNumber>,
     /// While false, members that have the target keep it and no other member is offered it.
     pub running: bool,
     /// The number of open waves, by role.
     pub open_waves: BTreeMap<String, u32>,
-    pub roll_back: Option<RollBack>,
+    pub rollback: Option<Rollback>,
     /// The last wave of every role has passed.
     pub passed: bool,
     /// Roles whose last wave has passed.
     pub done: BTreeSet<String>,
     /// Roles in `done` for which a dependent role has started updating.
     pub in_use: BTreeSet<String>,
-    /// Rollback targets of single roles that others depend on: see [`crate::governance::supersede::kept`].
+    /// Rollback targets of single roles that others depend on: see [`crate::governance::supersede::role_rollback_targets`].
     pub kept: BTreeMap<String, RevisionNumber>,
     /// When the member list was made. Agents that join the family afterwards are late joiners.
     pub opened: Epoch,
     /// If this rollout superseded others, when the first of them opened. Otherwise the same as `opened`.
     pub since: Epoch,
     /// The rollout is rolling back or has rolled back.
-    pub returning: bool,
+    pub rolls_back: bool,
     /// The rollback has finished, apart from agents that were unreachable.
     pub ended: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RollBack {
+pub struct Rollback {
     pub scope: Scope,
     /// The roles that the rollback has reached. It takes them in reverse dependency order.
     pub open_roles: Vec<String>,
@@ -95,7 +98,7 @@ impl SnapshotRollout {
 
     /// Whether the assignment is in the scope of a rollback.
     pub fn covers(&self, assignment: &Assignment<'_>) -> bool {
-        match self.roll_back.as_ref().map(|rollback| &rollback.scope) {
+        match self.rollback.as_ref().map(|rollback| &rollback.scope) {
             None => false,
             Some(Scope::All) => true,
             Some(Scope::Wave { role, wave }) => role == assignment.role && *wave == assignment.wave,
@@ -109,13 +112,13 @@ impl SnapshotRollout {
     }
 
     pub(super) fn is_rolling_back(&self, role: &str) -> bool {
-        let rollback = self.roll_back.as_ref();
+        let rollback = self.rollback.as_ref();
         rollback.is_some_and(|rollback| !rollback.halted && rollback.has_reached(role))
     }
 
     /// Unlike [`Self::is_rolling_back`], this is also true while the rollback is halted.
     pub(super) fn rollback_has_reached(&self, role: &str) -> bool {
-        let rollback = self.roll_back.as_ref();
+        let rollback = self.rollback.as_ref();
         self.ended || rollback.is_some_and(|rollback| rollback.has_reached(role))
     }
 
@@ -134,7 +137,7 @@ impl SnapshotRollout {
     pub(super) fn stable_replacement(&self, role: &str) -> Option<RevisionNumber> {
         // Until a downgrade reaches the role, other roles may still depend on its stable config.
         let has_started = self.open_waves.get(role).is_some_and(|open| *open > 0);
-        let downgrade = (self.is_downgrade() && !self.returning && has_started).then_some(self.to);
+        let downgrade = (self.is_downgrade() && !self.rolls_back && has_started).then_some(self.to);
         self.kept
             .get(role)
             .copied()
@@ -147,7 +150,7 @@ impl SnapshotRollout {
     }
 }
 
-impl RollBack {
+impl Rollback {
     fn has_reached(&self, role: &str) -> bool {
         self.open_roles.iter().any(|open| open == role)
     }
@@ -167,5 +170,42 @@ impl<'a> ResolvedAssignment<'a> {
             covered: rollout.covers(assignment),
             rollback_due: rollout.is_rollback_due(assignment),
         })
+    }
+
+    /// Whether the rollout has offered this member anything, so that a rollback has something to undo. The member's last
+    /// offer normally shows that. The other cases are those in which it cannot.
+    pub fn was_offered<F: Facts>(&self, agent: &Subject<'_, F>) -> bool {
+        let taken_from = self.taken_from(agent);
+        // A stop replaces the last offer, but only this rollout can have moved the member into its role.
+        let is_restarting_takeover = || {
+            let is_moved = agent.owner.is_none_or(|owner| owner == self.listed_as());
+            taken_from.is_some() && agent.was_stopped() && !agent.stopped && is_moved
+        };
+        // The previous owner may have made a newer offer since the rollback returned the member.
+        let is_returned_takeover = || {
+            let is_back = taken_from.is_some() && agent.owner == taken_from;
+            is_back && agent.joined_since(self.rollout.opened)
+        };
+        // A rollback undoes the offers of superseded rollouts like its own.
+        let is_replaced = |(family, _)| self.is_replaced(family, agent.revision);
+        agent.offered_by == self.rollout.id
+            || is_restarting_takeover()
+            || self.covered && (is_returned_takeover() || agent.owner.is_some_and(is_replaced))
+    }
+
+    /// Whether this revision of a family is the target of a rollout that this one has superseded.
+    pub fn is_replaced(&self, family: &str, revision: Option<RevisionNumber>) -> bool {
+        revision.is_some_and(|it| self.rollout.replaced.contains(&it)) && family == self.family.name
+    }
+
+    pub(super) fn listed_as(&self) -> Owner<'a> {
+        (&self.family.name, &self.target.name)
+    }
+
+    /// The owner to which a rollback returns the member, unless an override keeps it where it is.
+    pub(super) fn taken_from<'s, F: Facts>(&self, agent: &Subject<'s, F>) -> Option<Owner<'s>> {
+        let taken_from = agent.assignment?.taken_from?;
+        let is_blocked = (agent.ownership()).blocks_return(self.rollout, self.listed_as());
+        (!is_blocked).then_some(taken_from)
     }
 }

@@ -62,14 +62,15 @@ fn rollout() -> SnapshotRollout {
         to: RevisionNumber(2),
         running: true,
         open_waves: BTreeMap::from([("agent".to_owned(), 1)]),
-        roll_back: None,
+        rollback: None,
         passed: false,
         done: [].into(),
         in_use: [].into(),
         kept: [].into(),
         opened: Epoch(10),
         since: Epoch(10),
-        returning: false,
+        replaced: vec![],
+        rolls_back: false,
         ended: false,
     }
 }
@@ -97,6 +98,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         delivery: owner.map(|family| hash(&format!("{family} 1"))),
         revision: owner.map(|_| RevisionNumber(1)),
         offered_by: "",
+        previous_owner: Default::default(),
         owned_since: owner.map(|_| Epoch(1)),
         granted: None,
         resolved: None,
@@ -358,8 +360,8 @@ fn a_rollback_gives_a_taken_agent_back_to_its_family() {
     let (mut web, db) = (family("web", 2, "app = web"), family("db", 1, "app"));
     web.rollout = Some(SnapshotRollout {
         running: false,
-        returning: true,
-        roll_back: Some(RollBack {
+        rolls_back: true,
+        rollback: Some(Rollback {
             scope: Scope::All,
             open_roles: vec!["agent".into()],
             halted: false,
@@ -505,8 +507,8 @@ fn rolled_back() -> SnapshotFamily {
     SnapshotFamily {
         rollout: Some(SnapshotRollout {
             running: false,
-            returning: true,
-            roll_back: Some(RollBack {
+            rolls_back: true,
+            rollback: Some(Rollback {
                 scope: Scope::All,
                 open_roles: vec!["agent".into()],
                 halted: false,
@@ -758,13 +760,13 @@ fn any_rollout() -> impl Strategy<Value = SnapshotRollout> {
         })),
     ];
     (any::<[bool; 4]>(), 0u32..3, scope).prop_map(|(flags, open, scope)| {
-        let [running, returning, passed, turn] = flags;
+        let [running, rolls_back, passed, turn] = flags;
         SnapshotRollout {
-            running: running && !returning,
-            returning,
+            running: running && !rolls_back,
+            rolls_back,
             passed,
             open_waves: BTreeMap::from([("agent".to_owned(), open)]),
-            roll_back: scope.map(|scope| RollBack {
+            rollback: scope.map(|scope| Rollback {
                 scope,
                 open_roles: if turn { vec!["agent".into()] } else { vec![] },
                 halted: false,

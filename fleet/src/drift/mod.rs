@@ -149,14 +149,20 @@ pub enum Why {
     /// It was offered once more already, and drifted again.
     TriedBefore,
     /// The failure domain's budget is used up: later.
-    NoRoom,
+    NoQuota,
     /// It was left behind: the next rollout takes it along.
     LeftBehind,
 }
 
 /// May the delivery be offered once more? One time per drift: an agent that answers a second delivery with APPLIED
 /// whatever it runs would otherwise look healed, or be restarted for ever.
-pub fn answer(drift: &Drift, policy: Policy, refused: bool, tried: bool, has_room: bool) -> Answer {
+pub fn answer(
+    drift: &Drift,
+    policy: Policy,
+    refused: bool,
+    tried: bool,
+    has_quota: bool,
+) -> Answer {
     let helps = matches!(
         drift,
         Drift::Content(_) | Drift::Assignment { .. } | Drift::Identity(Identity::Reverted { .. })
@@ -166,7 +172,7 @@ pub fn answer(drift: &Drift, policy: Policy, refused: bool, tried: bool, has_roo
         (_, false) => Answer::Report(Why::NotByConfig),
         _ if refused => Answer::Report(Why::Refused),
         _ if tried => Answer::Report(Why::TriedBefore),
-        _ if !has_room => Answer::Report(Why::NoRoom),
+        _ if !has_quota => Answer::Report(Why::NoQuota),
         _ => Answer::ReOffer,
     }
 }
@@ -232,7 +238,7 @@ impl fmt::Display for Answer {
             Answer::Report(Why::TriedBefore) => {
                 "reported: offering the config once more did not help; restart the Supervisor to rewrite it"
             }
-            Answer::Report(Why::NoRoom) => {
+            Answer::Report(Why::NoQuota) => {
                 "reported: the re-offer is waiting for the failure domain's budget"
             }
             Answer::Report(Why::LeftBehind) => "reported: the next rollout will update the agent",

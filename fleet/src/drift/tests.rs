@@ -238,7 +238,7 @@ fn a_re_offer_obeys_refusals_budget_and_goes_once() {
     );
     assert_eq!(heal(true, false, true), Answer::Report(Why::Refused));
     assert_eq!(heal(false, true, true), Answer::Report(Why::TriedBefore));
-    assert_eq!(heal(false, false, false), Answer::Report(Why::NoRoom));
+    assert_eq!(heal(false, false, false), Answer::Report(Why::NoQuota));
     let identity = Drift::Identity(Identity::Duplicate);
     assert_eq!(
         answer(&identity, Policy::ReOffer, false, false, true),

@@ -7,7 +7,7 @@ use super::{
     Agent, Baseline, ITEMS_MIN, Mean, Report, Status, Symptom, Wave, count, items, lost, quantile,
 };
 use crate::reasons::{describe_control_group, describe_regression};
-use crate::rollout::Answer;
+use crate::rollout::CheckResult;
 use crate::usage::Usage;
 
 /// A member passes after this many intervals, if the last one has no symptom.
@@ -74,7 +74,7 @@ pub fn flow(wave: &Wave) -> Report {
     }
     let problem = describe_regression(&report, judged);
     if has_lost_input {
-        return report.with(Answer::Fail, problem);
+        return report.with(CheckResult::Fail, problem);
     }
     let affected = |agent: &Agent| is_affected(agent, &reference(agent)?, broken_since_ms, wave);
     let control: Vec<bool> = wave.control.iter().filter_map(affected).collect();
@@ -85,8 +85,8 @@ pub fn flow(wave: &Wave) -> Report {
     };
     let rate = f64::from(report.control_affected) / f64::from(report.control.max(1));
     let answer = match chance_of(tally.failed, judged, rate) < CHANCE_MAX {
-        true => Answer::Fail,
-        false => Answer::Inconclusive,
+        true => CheckResult::Fail,
+        false => CheckResult::Inconclusive,
     };
     let comparison = describe_control_group(&report, wave.control_updated);
     report.with(answer, format!("{problem}. {comparison}"))

@@ -2,7 +2,7 @@
 
 use super::{Agent, Baseline, Report, Status, Symptom, Wave, count, is_warm, quantile};
 use crate::reasons::describe_regression;
-use crate::rollout::Answer;
+use crate::rollout::CheckResult;
 use crate::usage::Usage;
 
 /// Use may grow by this factor, after allowing for load and for the control group.
@@ -60,7 +60,7 @@ pub fn resources(wave: &Wave) -> Report {
     match report.tally.failed * 2 > judged {
         true => {
             let problem = describe_regression(&report, judged);
-            report.with(Answer::Fail, problem)
+            report.with(CheckResult::Fail, problem)
         }
         false => report,
     }

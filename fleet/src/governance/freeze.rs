@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use crate::reasons::Waiting;
-use crate::rollout::{Direction, Rollout};
 
 /// A freeze ends within a year. A weekly one starts within a year, and need not end.
 pub const LIFE_MS_MAX: u64 = 366 * 24 * 3_600_000;
@@ -117,55 +116,40 @@ impl Freeze {
     }
 
     /// When the window that holds now ends.
-    fn lifts_ms(&self, now_ms: u64) -> u64 {
+    fn ends_ms(&self, now_ms: u64) -> u64 {
         self.window(now_ms).map_or(now_ms, |it| it.end)
     }
 }
 
-/// The freeze on this family that ends last, in words.
-pub fn on_family(freezes: &[Freeze], family: &str, now_ms: u64) -> Option<String> {
-    let holding = freezes.iter().filter(|freeze| freeze.holds(family, now_ms));
-    let last = holding.max_by_key(|freeze| freeze.lifts_ms(now_ms))?;
-    let minutes = (last.lifts_ms(now_ms) - now_ms).div_ceil(60_000);
-    Some(format!(
-        "{} ({}, {minutes} minutes left)",
-        last.name, last.reason
-    ))
-}
-
-/// Of the freezes that keep this rollout's waves from starting now, the one that ends last.
+/// Of the freezes that keep a change to this family's agents from taking effect now, the one that ends last.
 ///
-/// A takeover also waits for the freezes of the families that it `takes_from`. So does a return to an earlier revision,
-/// unless the freeze is one that it passes for its own family.
+/// A takeover also waits for the freezes of the families that it `takes_from`. So does a change that `returns` the family
+/// to an earlier revision, unless the freeze is one that it passes for its own family.
 pub fn blocks(
     freezes: &[Freeze],
     (family, takes_from): (&str, &[String]),
-    rollout: &Rollout,
+    returns: bool,
     now_ms: u64,
 ) -> Option<Waiting> {
-    if rollout.plan.urgent {
-        return None;
-    }
     let holding = freezes.iter().filter_map(|freeze| {
         if freeze.holds(family, now_ms) {
-            return (rollout.direction != Direction::Back).then_some((freeze, None));
+            return (!returns).then_some((freeze, None));
         }
         let owner = takes_from.iter().find(|from| freeze.holds(from, now_ms))?;
         Some((freeze, Some(owner)))
     });
-    let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.lifts_ms(now_ms))?;
+    let (last, owner) = holding.max_by_key(|(freeze, _)| freeze.ends_ms(now_ms))?;
     Some(Waiting::Freeze {
         name: last.name.clone(),
         detail: last.reason.clone(),
         family: owner.cloned().unwrap_or_default(),
-        until_ms: last.lifts_ms(now_ms),
+        until_ms: last.ends_ms(now_ms),
     })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rollout::{State, default_plan, urgent_plan};
 
     fn freeze() -> Freeze {
         Freeze {
@@ -175,18 +159,6 @@ mod tests {
             until_ms: 61_000,
             families: vec!["web".into()],
             weekly: None,
-        }
-    }
-
-    fn rollout() -> Rollout {
-        Rollout {
-            state: State::Running,
-            direction: Direction::Forward,
-            plan: default_plan(),
-            roles: vec![],
-            roll_back: None,
-            inconclusive_ms: 0,
-            held: false,
         }
     }
 
@@ -203,26 +175,17 @@ mod tests {
     fn a_freeze_holds_its_families_for_its_time() {
         let freezes = [freeze()];
         let said = blocked_on("");
-        assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 1_000), said);
-        assert_eq!(blocks(&freezes, ("web", &[]), &rollout(), 61_000), None);
-        assert_eq!(blocks(&freezes, ("db", &[]), &rollout(), 1_000), None);
+        assert_eq!(blocks(&freezes, ("web", &[]), false, 1_000), said);
+        assert_eq!(blocks(&freezes, ("web", &[]), false, 61_000), None);
+        assert_eq!(blocks(&freezes, ("db", &[]), false, 1_000), None);
     }
 
     #[test]
-    fn a_takeover_waits_for_the_freeze_of_the_old_owner_unless_it_is_urgent() {
+    fn a_takeover_waits_for_the_freeze_of_the_old_owner_even_if_it_returns() {
         let (freezes, from) = ([freeze()], ["web".to_owned()]);
-        let blocked = |rollout| blocks(&freezes, ("db", &from), &rollout, 1_000);
-        assert_eq!(blocked(rollout()), blocked_on("web"));
-        let back = Rollout {
-            direction: Direction::Back,
-            ..rollout()
-        };
-        assert_eq!(blocked(back), blocked_on("web"));
-        let urgent = Rollout {
-            plan: urgent_plan(),
-            ..rollout()
-        };
-        assert_eq!(blocked(urgent), None);
+        let blocked = |returns| blocks(&freezes, ("db", &from), returns, 1_000);
+        assert_eq!(blocked(false), blocked_on("web"));
+        assert_eq!(blocked(true), blocked_on("web"));
     }
 
     #[test]
@@ -238,22 +201,13 @@ mod tests {
     }
 
     #[test]
-    fn urgent_plans_and_the_way_back_pass() {
+    fn a_return_passes_the_freezes_of_its_family() {
         let freezes = [Freeze {
             families: vec![],
             ..freeze()
         }];
-        let urgent = Rollout {
-            plan: urgent_plan(),
-            ..rollout()
-        };
-        let back = Rollout {
-            direction: Direction::Back,
-            ..rollout()
-        };
-        assert!(blocks(&freezes, ("db", &[]), &rollout(), 2_000).is_some());
-        assert_eq!(blocks(&freezes, ("db", &[]), &urgent, 2_000), None);
-        assert_eq!(blocks(&freezes, ("db", &[]), &back, 2_000), None);
+        assert!(blocks(&freezes, ("db", &[]), false, 2_000).is_some());
+        assert_eq!(blocks(&freezes, ("db", &[]), true, 2_000), None);
     }
 
     #[test]
@@ -291,7 +245,7 @@ mod tests {
             weekly: Some(2 * DAY..4 * DAY),
             ..freeze()
         };
-        let until = |freeze: Freeze, now| match blocks(&[freeze], ("web", &[]), &rollout(), now)? {
+        let until = |freeze: Freeze, now| match blocks(&[freeze], ("web", &[]), false, now)? {
             Waiting::Freeze { until_ms, .. } => Some(until_ms),
             other => panic!("{other}"),
         };

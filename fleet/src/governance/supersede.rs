@@ -80,7 +80,7 @@ pub fn check(
 }
 
 /// The epoch from which failures count in a rollout that opens in epoch `opened`: see
-/// [`crate::bucket::Sighting::since`]. `replaced` is that epoch for the open rollout that it supersedes, if any.
+/// [`crate::bucket::Member::failures_since`]. `replaced` is that epoch for the open rollout that it supersedes, if any.
 ///
 /// The epoch is inherited because a superseding rollout could otherwise deliver a failed config again, and pass a wave
 /// despite the agents that the config has already broken.

@@ -1,54 +1,48 @@
-//! Whom a rollout lists: the agents that its family's target revision claims, by one role each, and that nobody of a
-//! higher precedence has or claims.
+//! The rules that decide whether a rollout lists an agent, in order. The first rule that applies leaves the agent out.
 
 use std::fmt;
 
-use crate::desired_state::{Claim, Snapshot};
+use crate::desired_state::{Claim, Snapshot, SnapshotFamily};
 
 /// An agent as a rollout that is about to open sees it.
 #[derive(Clone, Debug, Default)]
 pub struct Applicant<'a> {
     /// Family and role of its last authorised offer.
     pub owner: Option<(&'a str, &'a str)>,
-    /// Family and role that a person has resolved its owner to.
+    /// The family and role that an ownership override names.
     pub granted: Option<(&'a str, &'a str)>,
     /// Roles of the target revision that match it.
     pub roles: Vec<&'a str>,
-    /// Every claim on it, by the program.
     pub claims: Vec<Claim<'a>>,
-    /// Two agents speak with its uid.
+    /// Two agents use its uid.
     pub duplicate: bool,
     /// It is an opamp-bridge that cannot be sent this config.
     pub many_collectors: bool,
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// A person has ordered its collector to be stopped.
+    /// An operator has stopped its collector.
     pub stopped: bool,
 }
 
-/// A line of the list.
+/// An entry of the member list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Listed<'a> {
     /// Role of the target revision.
     pub role: &'a str,
-    /// Whose it is until its wave opens, and again after a rollback: another family's, or another role's of this one.
+    /// Its owner until its wave opens and after a rollback, if that is another family or role.
     pub taken_from: Option<(&'a str, &'a str)>,
 }
 
 /// Why an agent is not on the list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeftOut {
-    /// Owned by the family, and claimed by it no more.
+    /// The family owns it, but no role of the target matches it.
     Unclaimed,
-    /// Several roles claim it.
+    /// Several roles match it.
     Ambiguous(Vec<String>),
-    /// Two agents speak with its uid.
     Duplicate,
-    /// It is an opamp-bridge that cannot be sent this config.
     ManyCollectors,
-    /// It does not take remote configuration.
     DoesNotAccept,
-    /// Its collector is stopped by order.
     Stopped,
     /// A family of higher precedence claims it.
     Shadowed(String),
@@ -56,79 +50,113 @@ pub enum LeftOut {
     Reserved(String),
     /// A family of higher precedence owns it.
     OwnedByHigher(String),
-    /// Its owner has no stable revision, so that a rollback could not give it back.
-    NotToGiveBack(String),
+    /// Its owner has no stable revision, so a rollback could not return it.
+    OwnerNotStable(String),
     /// The variables have no row for its value of this attribute or label, and no default.
     NoRow(String),
     /// Its value of this attribute or label has changed, and no operator has accepted that.
     KeyChanged(String),
 }
 
-/// Is this agent a member of a rollout of this family? `precedence` is the one that the target revision gives it.
+/// `precedence` is the one that the target revision gives the family.
 pub fn enlist<'a>(
     family: &str,
     precedence: i64,
     agent: &Applicant<'a>,
     snapshot: &Snapshot,
 ) -> Result<Listed<'a>, LeftOut> {
-    let is_higher = |other: &str| {
-        let found = snapshot.family(other).filter(|_| other != family);
-        found.is_some_and(|found| found.precedence > precedence)
+    let role = agent.only_role()?;
+    // An agent that an override has sent to this role moves without the rollout, so a rollback does not return it.
+    let is_other = |owner: &_| *owner != (family, role) && agent.granted != Some((family, role));
+    let taken_from = agent.owner.filter(is_other);
+    let case = Case {
+        family,
+        precedence,
+        agent,
+        snapshot,
     };
-    let role = match agent.roles[..] {
-        [] => return Err(LeftOut::Unclaimed),
-        [role] => role,
-        _ => {
-            let roles = agent.roles.iter().map(|role| (*role).to_owned());
-            return Err(LeftOut::Ambiguous(roles.collect()));
-        }
-    };
-    for (is, why) in [
-        (agent.duplicate, LeftOut::Duplicate),
-        (agent.many_collectors, LeftOut::ManyCollectors),
-        (!agent.accepts, LeftOut::DoesNotAccept),
-        (agent.stopped, LeftOut::Stopped),
-    ] {
-        if is {
-            return Err(why);
-        }
-    }
-    // Whose it is serves it until it goes: its config has to fit what the others of the family run.
-    let stays =
-        agent.owner == Some((family, role)) && agent.granted.is_none_or(|to| to.0 == family);
-    if let Some(claim) = agent
-        .claims
-        .iter()
-        .find(|claim| is_higher(claim.family) && !stays)
-    {
-        return Err(LeftOut::Shadowed(claim.family.to_owned()));
-    }
-    // Listing an unowned agent is no takeover, so the rollout would not need that family's approvals.
-    let required = |name| snapshot.approvals(name).required;
-    if agent.owner.is_none()
-        && let Some(claim) = agent
-            .claims
-            .iter()
-            .find(|claim| required(claim.family) > required(family))
-    {
-        return Err(LeftOut::Reserved(claim.family.to_owned()));
-    }
-    // Who was let go to this family comes by itself, and to stay.
-    let comes = agent.granted == Some((family, role));
-    let taken_from = agent
-        .owner
-        .filter(|owner| *owner != (family, role) && !comes);
-    let foreign = taken_from.filter(|(owner, _)| *owner != family);
-    if let Some((owner, _)) = foreign {
-        if is_higher(owner) {
-            return Err(LeftOut::OwnedByHigher(owner.to_owned()));
-        }
-        let found = snapshot.family(owner);
-        if found.is_some_and(|found| found.stable.is_none()) {
-            return Err(LeftOut::NotToGiveBack(owner.to_owned()));
+    let left_out = None
+        // An agent that cannot be sent a config is left out.
+        .or_else(|| agent.obstacle())
+        // So is one that a family of higher precedence claims.
+        .or_else(|| case.shadowed(role))
+        // So is a new agent that a family with more approvals claims.
+        .or_else(|| case.reserved())
+        // A takeover needs a previous owner that has a lower precedence and a revision to return to.
+        .or_else(|| case.refused_takeover(taken_from?.0));
+    left_out.map_or(Ok(Listed { role, taken_from }), Err)
+}
+
+impl<'a> Applicant<'a> {
+    fn only_role(&self) -> Result<&'a str, LeftOut> {
+        match self.roles[..] {
+            [] => Err(LeftOut::Unclaimed),
+            [role] => Ok(role),
+            _ => {
+                let roles = self.roles.iter().map(|role| (*role).to_owned());
+                Err(LeftOut::Ambiguous(roles.collect()))
+            }
         }
     }
-    Ok(Listed { role, taken_from })
+
+    fn obstacle(&self) -> Option<LeftOut> {
+        let obstacles = [
+            (self.duplicate, LeftOut::Duplicate),
+            (self.many_collectors, LeftOut::ManyCollectors),
+            (!self.accepts, LeftOut::DoesNotAccept),
+            (self.stopped, LeftOut::Stopped),
+        ];
+        let mut obstacles = obstacles.into_iter();
+        obstacles.find_map(|(applies, why)| applies.then_some(why))
+    }
+}
+
+struct Case<'c> {
+    family: &'c str,
+    precedence: i64,
+    agent: &'c Applicant<'c>,
+    snapshot: &'c Snapshot,
+}
+
+impl Case<'_> {
+    /// An agent that the role owns is updated until it moves, because its config must fit those of the other roles.
+    fn shadowed(&self, role: &str) -> Option<LeftOut> {
+        let (agent, family) = (self.agent, self.family);
+        let stays =
+            agent.owner == Some((family, role)) && agent.granted.is_none_or(|to| to.0 == family);
+        let claim = agent.claims.iter().find(|it| self.is_higher(it.family))?;
+        (!stays).then(|| LeftOut::Shadowed(claim.family.to_owned()))
+    }
+
+    /// Listing an unowned agent is no takeover, so the rollout would not need that family's approvals.
+    fn reserved(&self) -> Option<LeftOut> {
+        let required = |name| self.snapshot.approvals(name).required;
+        let mut claims = self
+            .agent
+            .owner
+            .is_none()
+            .then_some(&self.agent.claims)?
+            .iter();
+        let claim = claims.find(|claim| required(claim.family) > required(self.family))?;
+        Some(LeftOut::Reserved(claim.family.to_owned()))
+    }
+
+    fn refused_takeover(&self, owner: &str) -> Option<LeftOut> {
+        if self.is_higher(owner) {
+            return Some(LeftOut::OwnedByHigher(owner.to_owned()));
+        }
+        let is_inactive = self.other_family(owner)?.stable.is_none();
+        is_inactive.then(|| LeftOut::OwnerNotStable(owner.to_owned()))
+    }
+
+    fn is_higher(&self, name: &str) -> bool {
+        let other = self.other_family(name);
+        other.is_some_and(|other| other.precedence > self.precedence)
+    }
+
+    fn other_family(&self, name: &str) -> Option<&SnapshotFamily> {
+        self.snapshot.family(name).filter(|_| name != self.family)
+    }
 }
 
 // === impl LeftOut ===
@@ -170,7 +198,7 @@ impl fmt::Display for LeftOut {
                 f,
                 "it is owned by family {family}, which has a higher precedence"
             ),
-            LeftOut::NotToGiveBack(family) => write!(
+            LeftOut::OwnerNotStable(family) => write!(
                 f,
                 "it is owned by family {family}, which has no stable revision to give it back to: complete a rollout of that family first, or delete the family"
             ),

@@ -10,7 +10,7 @@ fn situation(desired: u8, last: Option<(u8, State)>) -> Situation<'static> {
     Situation {
         desired: Some(hash(desired)),
         offerable: true,
-        has_room: true,
+        has_quota: true,
         last: last.map(|(n, state)| Offer {
             hash: hash(n),
             state,
@@ -116,10 +116,10 @@ fn nothing_is_sent_while_its_rollout_stands_still() {
 #[test]
 fn nothing_is_sent_beyond_the_quota() {
     let full = Situation {
-        has_room: false,
+        has_quota: false,
         ..situation(1, None)
     };
-    assert_eq!(decide(&full), Decision::Nothing(Why::NoRoom));
+    assert_eq!(decide(&full), Decision::Nothing(Why::NoQuota));
     let runs = Situation {
         reported: Some((hash(1), Reported::Applied)),
         ..full

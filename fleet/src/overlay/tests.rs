@@ -11,8 +11,19 @@ fn families_are_selected_by_glob_and_excluded_by_name() {
     let names = [
         "pay-", "pay-eu", "pay-test", "repay-eu", "web", "webs", "wb",
     ];
-    let selected: Vec<_> = names.into_iter().filter(|it| overlay.selects(it)).collect();
+    let selected: Vec<_> = names
+        .into_iter()
+        .filter(|it| overlay.selects(it, ""))
+        .collect();
     assert_eq!(selected, ["pay-", "pay-eu", "web"]);
+    let of_team = Overlay {
+        owners: vec!["payments".into()],
+        ..overlay.clone()
+    };
+    assert!(of_team.selects("pay-eu", "payments"));
+    assert!(!of_team.selects("pay-eu", "web") && !of_team.selects("db", "payments"));
+    assert!(overlay.selects_by_name() && !of_team.selects_by_name());
+    assert_ne!(of_team.hash(), overlay.hash());
 }
 
 fn changing(count: usize) -> Vec<Family> {

@@ -25,6 +25,10 @@ pub enum Waiting {
         family: String,
         until_ms: u64,
     },
+    #[error(
+        "The revision lacks overlay {name}, which family {family} has, so it cannot take that family's agents"
+    )]
+    LacksOverlay { name: String, family: String },
     #[error("Watching the updated agents for another {}", time(duration_ms))]
     Soak { duration_ms: u64 },
 
@@ -77,6 +81,10 @@ pub enum Waiting {
         count(agents)
     )]
     LeftUntested { agents: u64 },
+    #[error(
+        "All agents of the role shut down before the update, so the new config is untested. Waiting for the next agent to connect"
+    )]
+    NoAgents,
     #[error(
         "Some agents may have been replaced. Waiting for them or their replacements to check in"
     )]

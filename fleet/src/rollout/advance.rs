@@ -194,6 +194,8 @@ impl<'a> Pass<'a> {
             Waiting::Converging { agents, .. } => is_stalled.then_some(Waiting::Stalled { agents }),
             // This wait has a limit of its own.
             Waiting::Unreachable { .. } => None,
+            // A fleet that scales to zero may stay there all night, and must continue when it returns.
+            Waiting::NoAgents => None,
             _ => Some(reason.clone()),
         };
         // Enough members must stay converged for the whole soak.
@@ -230,15 +232,15 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Opens the role's next wave, unless another role or a freeze comes first.
+    /// Opens the role's next wave, unless another role comes first or the wave lacks authority.
     fn open(&mut self, role: &Role) {
         let wave = role.opens(role.open_waves).end - 1;
         if let Some(reason) = self.earlier_role(role, wave) {
             self.wait(Located::role(&role.name, reason));
         } else if let Some(reason) = self.rollout.role_behind(role, wave, self.observed) {
             self.block(Located::wave(&role.name, wave, reason));
-        } else if let Some(freeze) = &self.observed.freeze {
-            self.wait(Located::role(&role.name, freeze.clone()));
+        } else if let Some(reason) = &self.observed.unauthorised {
+            self.wait(Located::role(&role.name, reason.clone()));
         } else {
             self.plan.soaked_ms.remove(&role.name);
             let role = role.name.clone();

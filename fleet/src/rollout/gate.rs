@@ -39,7 +39,8 @@ pub struct WaveView<'a> {
     pub findings: &'a [Finding],
     /// It is the role's canary wave.
     pub first: bool,
-    /// It is the role's last wave, and members of earlier ones run the config.
+    /// The config needs no test by this wave. Either it is the role's last and members of earlier ones run the config, or
+    /// the rollout returns to an earlier revision and the role has no agent left.
     pub proven: bool,
     /// Members of earlier waves run the config.
     pub follows_converged: bool,
@@ -313,7 +314,7 @@ impl WaveView<'_> {
         }
     }
 
-    /// Why no member can show whether the config works. A proven last wave passes anyway: no later wave could be harmed,
+    /// Why no member can show whether the config works. A proven wave passes anyway: no later wave could be harmed,
     /// and its members converge when they return.
     fn untestable(&self) -> Option<Waiting> {
         let agents = self.changing();
@@ -325,6 +326,7 @@ impl WaveView<'_> {
         let gone = self.counts.of(Bucket::Left) + self.counts.of(Bucket::Deleted);
         match refill {
             Refill::Exhausted => None,
+            Refill::NoAgents => Some(Waiting::NoAgents),
             Refill::Untested => Some(Waiting::LeftUntested { agents }),
             _ if gone == agents => Some(Waiting::Refill { agents }),
             _ => {

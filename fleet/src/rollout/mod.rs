@@ -51,7 +51,7 @@ pub use state::State;
 /// - failed members that keep the rollout from completing
 /// - members that are still updating, once no outcome has arrived for longer than the offer timeout
 ///
-/// Soaks, freezes and waiting for an earlier role to finish do not count.
+/// Soaks, freezes, and waits for an earlier role to finish or for the first agent of a role do not count.
 pub const INCONCLUSIVE_MS_MAX: u64 = 15 * 60_000;
 
 /// Gates ignore older evidence. The controller reconciles twice a second, so this allows for ten failed passes.
@@ -105,6 +105,8 @@ pub struct Role {
     pub done: bool,
     /// By wave. The counts shrink as members recover, so that a later failure is not accepted in their place.
     pub accepted: Vec<AcceptedFailures>,
+    /// An operator resumed after all of its members had left, so its waves pass without a test.
+    pub accepted_untested: bool,
 }
 
 /// The failures in a wave that an operator accepted by resuming. They count neither for nor against its gate.
@@ -155,8 +157,10 @@ pub struct Observed {
     pub load: Load,
     /// The offer timeout: the longest that an offer stays open before it fails with *no answer*.
     pub offer_open_ms: u64,
-    /// The freeze that blocks this rollout now: see [`crate::governance::freeze::blocks`].
-    pub freeze: Option<Waiting>,
+    /// By role, the agents that were lost before the rollout opened and still are. They may return with the old config.
+    pub lost: BTreeMap<String, u64>,
+    /// Why no wave may open now: a freeze, or missing approvals or overlays.
+    pub unauthorised: Option<Waiting>,
 }
 
 /// Whether Muster's own load keeps it from receiving agents' reports.
@@ -322,7 +326,9 @@ impl Rollout {
                 .copied(),
             findings: observed.findings.get(&key).map_or(&[], Vec::as_slice),
             first: wave == 0,
-            proven: is_last && converged_before,
+            proven: is_last && converged_before
+                || self.direction == Direction::Back
+                    && observed.is_deserted(&role.name, role.open_waves),
             churn,
             catching_up: observed
                 .turnover
@@ -349,7 +355,9 @@ impl Rollout {
             let mut members = Counts::default();
             let counts = observed.waves(&before.name).iter().take(waves);
             counts.for_each(|counts| members.merge(counts));
-            let last = u32::try_from(waves.checked_sub(1)?).ok()?;
+            let lost = observed.lost.get(&before.name).copied().unwrap_or(0);
+            (0..lost).for_each(|_| members.add(Bucket::NotReached));
+            let last = u32::try_from(waves.saturating_sub(1)).ok()?;
             self.wave(before, last).behind(&before.name, &members)
         })
     }
@@ -465,6 +473,18 @@ impl Observed {
             .flatten()
             .for_each(|wave| total.merge(wave));
         total
+    }
+
+    /// Whether every member that the role's open waves change has gone without a failure. Members of later waves are
+    /// counted as waiting, connected or not; any that are connected refill the open wave.
+    pub fn is_deserted(&self, role: &str, open_waves: u32) -> bool {
+        use Bucket::{Deleted, Left, NotReached, Unchanged};
+        let is_gone = |wave: &Counts| {
+            let gone = [Left, Deleted, NotReached, Unchanged].map(|it| wave.of(it));
+            gone.iter().sum::<u64>() == wave.members()
+        };
+        let mut open = self.waves(role).iter().take(open_waves as usize);
+        open.all(is_gone)
     }
 
     /// Empty for a role without waves.

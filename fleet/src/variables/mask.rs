@@ -2,16 +2,21 @@
 //! redaction by a setting's name and shape misses them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::{Secrets, Variables};
-use crate::redact::REDACTED;
+use crate::redact::{REDACTED, literal_secrets, redact};
 use crate::value::Value;
 
 /// Shorter secrets are hidden only as whole words, since they also occur inside other words by chance.
 const DISTINCT_BYTES_MIN: usize = 5;
 
+/// A shorter literal is more likely a placeholder, such as `none`, than a secret.
+const LITERAL_BYTES_MIN: usize = 8;
+
+/// A union of shared sets, so that combining the masks of several revisions copies no secret.
 #[derive(Clone, Debug, Default)]
-pub struct Mask(BTreeSet<String>);
+pub struct Mask(Vec<Arc<BTreeSet<String>>>);
 
 impl Mask {
     /// The secret values of all rows.
@@ -21,17 +26,29 @@ impl Mask {
             let shown = secrets.redact(values);
             let cells = values.values().zip(shown.values());
             for (value, shown) in cells.filter(|(value, shown)| value != shown) {
-                let secret = hidden_part(value, shown);
-                // Messages quote values with escapes.
-                let quoted = Value::from(secret).to_string();
-                let escaped = quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
-                all.extend(escaped.into_iter().chain([secret]).map(str::to_owned));
-                // Policy findings show destinations in lower case.
-                all.insert(secret.to_lowercase());
+                all.extend(spellings(hidden_part(value, shown)));
             }
         }
-        all.remove("");
-        Mask(all)
+        Mask::from(all)
+    }
+
+    /// The secrets that are written in a config. Redaction finds them there by their keys, but not in an error message.
+    pub fn of_literals(config: &Value) -> Self {
+        let shown = redact(config);
+        let secret = |path| {
+            let [value, shown] = [config, &shown].map(|it| it.get(path)?.as_str());
+            Some(hidden_part(value?, shown?)).filter(|it| it.len() >= LITERAL_BYTES_MIN)
+        };
+        let paths = literal_secrets(config);
+        let secrets = paths.iter().filter_map(secret);
+        Mask::from(secrets.flat_map(spellings).collect())
+    }
+
+    fn from(mut secrets: BTreeSet<String>) -> Self {
+        secrets.remove("");
+        Mask(Vec::from_iter(
+            (!secrets.is_empty()).then(|| Arc::new(secrets)),
+        ))
     }
 
     pub fn extend(&mut self, other: &Mask) {
@@ -42,9 +59,30 @@ impl Mask {
         self.0.is_empty()
     }
 
+    fn secrets(&self) -> impl Iterator<Item = &String> {
+        self.0.iter().flat_map(|set| set.iter())
+    }
+
+    /// As [`Mask::hide_in_value`], but leaves the pipelines alone. A secret that equals a component's ID would otherwise
+    /// change what the config seems to do.
+    pub fn hide_in_config(&self, config: &mut Value) {
+        let Value::Map(sections) = config else {
+            return self.hide_in_value(config);
+        };
+        for (name, section) in sections.iter_mut() {
+            match section {
+                Value::Map(service) if name == "service" => {
+                    let telemetry = service.get_mut("telemetry");
+                    telemetry.into_iter().for_each(|it| self.hide_in_value(it));
+                }
+                section => self.hide_in_value(section),
+            }
+        }
+    }
+
     pub fn hide_in_text(&self, text: &mut String) {
         let mut found = Vec::new();
-        for secret in self.0.iter().filter(|it| text.contains(it.as_str())) {
+        for secret in self.secrets().filter(|it| text.contains(it.as_str())) {
             let matches = text.match_indices(secret.as_str());
             let ranges = matches.map(|(start, _)| (start, start + secret.len()));
             found.extend(ranges.filter(|(start, end)| {
@@ -73,13 +111,22 @@ impl Mask {
             Value::List(list) => list.iter_mut().for_each(|it| self.hide_in_value(it)),
             Value::String(text) => self.hide_in_text(text),
             Value::Int(_) | Value::Float(_) => {
-                if self.0.contains(&value.to_string()) {
+                let text = value.to_string();
+                if self.0.iter().any(|set| set.contains(&text)) {
                     *value = REDACTED.into();
                 }
             }
             Value::Null | Value::Bool(_) => {}
         }
     }
+}
+
+/// Messages quote values with escapes, and policy findings show destinations in lower case.
+fn spellings(secret: &str) -> [String; 3] {
+    let quoted = Value::from(secret).to_string();
+    let escaped = quoted.strip_prefix('"').and_then(|it| it.strip_suffix('"'));
+    let escaped = escaped.unwrap_or(secret).to_owned();
+    [secret.to_owned(), escaped, secret.to_lowercase()]
 }
 
 /// The part of a value that redaction removed, such as the password of a URL.

@@ -4,7 +4,7 @@
 //! outages of the whole backend.
 
 use fleet::evidence::{Agent, Baseline, CONTROL_MAX, Progress, Wave, flow, resources};
-use fleet::rollout::Answer;
+use fleet::rollout::CheckResult;
 use fleet::usage::Usage;
 
 use super::MINUTE;
@@ -240,8 +240,10 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
                 .zip(members.clone().chain(control.clone()))
                 .for_each(|(agent, at)| fleet[at].report(agent));
             match [flow(&wave).answer, resources(&wave).answer] {
-                [Answer::Fail(why), _] | [_, Answer::Fail(why)] => return Some((number, why)),
-                [Answer::Pass, Answer::Pass] => soaked_ms += STEP_MS,
+                [CheckResult::Fail(why), _] | [_, CheckResult::Fail(why)] => {
+                    return Some((number, why));
+                }
+                [CheckResult::Pass, CheckResult::Pass] => soaked_ms += STEP_MS,
                 _ if undecided_ms >= 15 * MINUTE => return Some((number, "paused".to_owned())),
                 _ => undecided_ms += STEP_MS,
             }

@@ -9,7 +9,6 @@ use axum::body::{Body, Bytes};
 use futures::StreamExt;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, Version};
-use http_body_util::BodyExt;
 use hyper::body::Frame;
 use proto::edge::{
     ACTOR_HEADER, ANSWERED_BY_ALL, BY_NODE_HEADER, FOR_NODE_HEADER, GRANTS_HEADER,
@@ -21,6 +20,7 @@ use tower::{Service, ServiceExt};
 
 use super::{Cluster, NodeStream};
 use crate::link::Operator;
+use crate::request::{self, PREFIX_BYTES};
 
 /// Without a leader a call is held for so long.
 const HOLD: Duration = Duration::from_secs(6);
@@ -55,17 +55,14 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
             parts.uri.path()
         )));
     }
+    let reservation = Operator::reservation(&mut parts.extensions);
     let operator = parts.extensions.remove::<Operator>();
     name(&mut parts.headers, operator.as_ref())?;
-    // Whole, so that it can be said again to the next leader. No call of ours streams what it asks.
-    let body = http_body_util::Limited::new(body, CALL_BYTES_MAX)
-        .collect()
-        .await;
-    let body = body
-        .map_err(|_| {
-            Status::resource_exhausted("the request is too large: split it into smaller requests")
-        })?
-        .to_bytes();
+    // Buffered, so that it can be sent again to the next leader. No method has a stream of requests.
+    let body = request::collect(body, CALL_BYTES_MAX, PREFIX_BYTES, &reservation).await?;
+    let body = body.ok_or_else(|| {
+        Status::resource_exhausted("the request is too large: split it into smaller requests")
+    })?;
     let by_all = parts.uri.path() == ANSWERED_BY_ALL;
     let begun = Instant::now();
     loop {

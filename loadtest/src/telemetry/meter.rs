@@ -7,11 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use opentelemetry_proto::tonic::common::v1::{AnyValue, InstrumentationScope, KeyValue, any_value};
+use opentelemetry_proto::tonic::metrics::v1::{
+    self as otlp, AggregationTemporality, Metric, NumberDataPoint as Point, metric::Data,
+    number_data_point::Value as Number,
+};
+use opentelemetry_proto::tonic::resource::v1::Resource;
 use prost::Message;
 use proto::uid::Uid;
 use serde_json::Value;
 
-use super::otlp::{self, Metric, Point, Points};
 use crate::identity::Identity;
 
 const MIB: f64 = 1024.0 * 1024.0;
@@ -129,7 +134,7 @@ struct Totals {
 /// One collector process's metrics.
 #[derive(Debug)]
 pub struct Meter {
-    resource: otlp::Resource,
+    resource: Resource,
     pipelines: Arc<Pipelines>,
     seed: u64,
     /// Items per second.
@@ -147,8 +152,10 @@ impl Meter {
     /// For a process that starts at `start`, since 1970.
     pub fn new(identity: &Identity, uid: Uid, pipelines: Arc<Pipelines>, start: Duration) -> Self {
         let description = identity.description(uid);
-        let mut attributes = description.identifying_attributes;
-        attributes.extend(description.non_identifying_attributes);
+        let all = description.identifying_attributes.iter();
+        let all = all.chain(&description.non_identifying_attributes);
+        // OpAMP's `KeyValue` has the encoding of OTLP's.
+        let attributes = all.flat_map(|it| KeyValue::decode(&*it.encode_to_vec()));
         // Between 20 and 2,000, most near 200; a gateway collects from many.
         let exponent = unit(identity.seed, 0) + unit(identity.seed, 1);
         let fan_in = if identity.role == "gateway" {
@@ -157,7 +164,10 @@ impl Meter {
             1.0
         };
         Meter {
-            resource: otlp::Resource { attributes },
+            resource: Resource {
+                attributes: attributes.collect(),
+                ..Resource::default()
+            },
             pipelines,
             seed: identity.seed,
             usual_load: 20.0 * 10f64.powf(exponent) * fan_in,
@@ -188,16 +198,19 @@ impl Meter {
             ("exporter/exporterhelper", self.exporters()),
         ];
         let scope_metrics = scopes.map(|(name, metrics)| otlp::ScopeMetrics {
-            scope: Some(otlp::Scope {
+            scope: Some(InstrumentationScope {
                 name: format!("go.opentelemetry.io/collector/{name}"),
+                ..Default::default()
             }),
             metrics,
+            ..Default::default()
         });
         let resource_metrics = vec![otlp::ResourceMetrics {
             resource: Some(self.resource.clone()),
             scope_metrics: scope_metrics.into(),
+            ..Default::default()
         }];
-        otlp::ExportRequest { resource_metrics }.encode_to_vec()
+        otlp::MetricsData { resource_metrics }.encode_to_vec()
     }
 
     fn advance(&mut self, now: Duration, condition: Condition) {
@@ -233,8 +246,7 @@ impl Meter {
         let int = |value: f64| vec![self.point(value, &[])];
         let double = |value| {
             vec![Point {
-                double: Some(value),
-                int: None,
+                value: Some(Number::AsDouble(value)),
                 ..self.point(0.0, &[])
             }]
         };
@@ -356,43 +368,41 @@ impl Meter {
     }
 
     fn point(&self, value: f64, attributes: &[(&str, &str)]) -> Point {
-        let attributes = attributes.iter().map(|(k, v)| otlp::attribute(k, v));
-        Point {
-            start_ns: self.start.as_nanos() as u64,
-            time_ns: self.time.as_nanos() as u64,
-            double: None,
-            int: Some(value as i64),
-            attributes: attributes.collect(),
-        }
-    }
-
-    fn sum(&self, name: &str, unit: &str, points: Vec<Point>) -> Metric {
-        Metric {
-            sum: Some(Points {
-                points,
-                temporality: if self.delta {
-                    otlp::DELTA
-                } else {
-                    otlp::CUMULATIVE
-                },
-                monotonic: true,
+        let attribute = |(key, text): &(&str, &str)| KeyValue {
+            key: (*key).to_owned(),
+            value: Some(AnyValue {
+                value: Some(any_value::Value::StringValue((*text).to_owned())),
             }),
-            ..metric(name, unit)
+            ..KeyValue::default()
+        };
+        Point {
+            start_time_unix_nano: self.start.as_nanos() as u64,
+            time_unix_nano: self.time.as_nanos() as u64,
+            value: Some(Number::AsInt(value as i64)),
+            attributes: attributes.iter().map(attribute).collect(),
+            ..Point::default()
         }
     }
-}
 
-fn gauge(name: &str, unit: &str, points: Vec<Point>) -> Metric {
-    Metric {
-        gauge: Some(Points {
-            points,
-            ..Points::default()
-        }),
-        ..metric(name, unit)
+    fn sum(&self, name: &str, unit: &str, data_points: Vec<Point>) -> Metric {
+        let temporality = match self.delta {
+            true => AggregationTemporality::Delta,
+            false => AggregationTemporality::Cumulative,
+        };
+        let sum = otlp::Sum {
+            data_points,
+            aggregation_temporality: temporality.into(),
+            is_monotonic: true,
+        };
+        metric(name, unit, Data::Sum(sum))
     }
 }
 
-fn metric(name: &str, unit: &str) -> Metric {
+fn gauge(name: &str, unit: &str, data_points: Vec<Point>) -> Metric {
+    metric(name, unit, Data::Gauge(otlp::Gauge { data_points }))
+}
+
+fn metric(name: &str, unit: &str, data: Data) -> Metric {
     // Descriptions are a large part of a real export, so these are about as long.
     let words = name.replace('_', " ");
     Metric {
@@ -401,6 +411,7 @@ fn metric(name: &str, unit: &str) -> Metric {
             "Simulated {words}, as this collector process has measured them up to the time of the export. [Alpha]"
         ),
         unit: unit.to_owned(),
+        data: Some(data),
         ..Metric::default()
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use partition::client::{Failure, Pending, Reply, Request, Transport, Uncounted};
 use partition::control::Control;
-use partition::room::Lane;
+use partition::quota::QuotaKey;
 use partition::{Count, Counted, Partition};
 use proto::cluster::{OpenRoomsRequest, PartitionSummary};
 use raft::NodeId;
@@ -120,10 +120,14 @@ impl Transport for Peers {
         })
     }
 
-    fn raise_floor(&self, partition: usize, epoch: u64) -> BoxFuture<'_, Result<(), String>> {
+    fn raise_fencing_epoch(
+        &self,
+        partition: usize,
+        epoch: u64,
+    ) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let (cluster, leader) = self.leader(partition).await.ok_or("it has no leader")?;
-            let raised = cluster.raise_floor(leader, group_of(partition), epoch);
+            let raised = cluster.raise_fencing_epoch(leader, group_of(partition), epoch);
             raised.await.map_err(|status| {
                 self.routes.moved(leader, partition);
                 status.message().to_owned()
@@ -131,14 +135,17 @@ impl Transport for Peers {
         })
     }
 
-    fn hold_rooms(
+    fn suspend_quotas(
         &self,
         partition: usize,
         count: Count,
     ) -> BoxFuture<'_, Result<Counted, Uncounted>> {
         Box::pin(async move {
             let (cluster, leader) = self.leader(partition).await.ok_or(Uncounted::Unreachable)?;
-            match cluster.hold_rooms(leader, group_of(partition), count).await {
+            match cluster
+                .suspend_quotas(leader, group_of(partition), count)
+                .await
+            {
                 Ok(held) => Ok(quotas::from_wire(held)),
                 Err(status) if status.code() == Code::Aborted => Err(Uncounted::Older),
                 Err(_) => Err(Uncounted::Unreachable),
@@ -146,11 +153,11 @@ impl Transport for Peers {
         })
     }
 
-    fn open_rooms<'a>(
+    fn grant_quotas<'a>(
         &'a self,
         partition: usize,
         count: u64,
-        quotas: &'a BTreeMap<Lane, u64>,
+        quotas: &'a BTreeMap<QuotaKey, u64>,
     ) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let Some((cluster, leader)) = self.leader(partition).await else {
@@ -162,7 +169,7 @@ impl Transport for Peers {
                 count,
                 ..OpenRoomsRequest::default()
             };
-            if let Err(status) = cluster.open_rooms(leader, request).await {
+            if let Err(status) = cluster.grant_quotas(leader, request).await {
                 tracing::debug!(partition = partition_name(partition), %status, "quotas were not taken");
             }
         })

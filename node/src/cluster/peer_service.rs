@@ -427,7 +427,7 @@ impl Peer for PeerService {
                 "this node has not received the desired state yet",
             ));
         }
-        let raised = partition.raise_floor(request.epoch).await;
+        let raised = partition.raise_fencing_epoch(request.epoch).await;
         raised.map_err(|error| Status::unavailable(chain(&error)))?;
         Ok(Response::new(RaiseFloorReply {}))
     }
@@ -439,7 +439,7 @@ impl Peer for PeerService {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         let count = Count(request.count);
-        let counted = tokio::task::spawn_blocking(move || partition.hold_rooms(count)).await;
+        let counted = tokio::task::spawn_blocking(move || partition.suspend_quotas(count)).await;
         let counted = counted.map_err(|error| Status::internal(error.to_string()))?;
         let counted = counted.map_err(|older| Status::aborted(older.to_string()))?;
         Ok(Response::new(quotas::to_wire(&counted)))
@@ -451,7 +451,7 @@ impl Peer for PeerService {
     ) -> Result<Response<OpenRoomsReply>, Status> {
         let (from, request) = (Shown::of(&request), request.into_inner());
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
-        partition.open_rooms(request.count, &quotas::lanes(request.quotas));
+        partition.grant_quotas(request.count, &quotas::lanes(request.quotas));
         Ok(Response::new(OpenRoomsReply {}))
     }
 

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use partition::{Partition, Sign};
+use partition::{LinkChange, Partition};
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 
@@ -24,7 +24,7 @@ impl PresenceQueues {
         &self,
         node: &Arc<Node>,
         partition: &Partition,
-        signs: impl IntoIterator<Item = (Uid, Sign)>,
+        signs: impl IntoIterator<Item = (Uid, LinkChange)>,
     ) {
         for sign in signs {
             let mut queues = self.queues();
@@ -41,12 +41,12 @@ impl PresenceQueues {
     }
 }
 
-async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, Sign)>) {
+async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, LinkChange)>) {
     let mut signs = Vec::new();
     while queued.recv_many(&mut signs, TOGETHER).await > 0 {
         let signs = signs.drain(..);
         if let Some(replica) = node.replica(partition) {
-            replica.note(signs).await;
+            replica.store_link_changes(signs).await;
         }
     }
 }
@@ -78,7 +78,11 @@ mod tests {
         let link = || partition.agent(uid).unwrap().unwrap().1.link();
 
         let signs = PresenceQueues::default();
-        signs.queue(&node, &partition, vec![(uid, Sign::Back); QUEUED_MAX + 2]);
+        signs.queue(
+            &node,
+            &partition,
+            vec![(uid, LinkChange::Returned); QUEUED_MAX + 2],
+        );
         assert_eq!((signs.waiting(), link()), (QUEUED_MAX, Link::Lost));
         assert_eq!(node.gateways.streams().unnoted, 2);
 

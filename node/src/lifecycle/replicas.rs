@@ -102,7 +102,7 @@ impl Node {
             running
         });
         self.gateways
-            .each_name(|gateway| replica.gateway_is_here(gateway, true));
+            .each_name(|gateway| replica.set_gateway_reachable(gateway, true));
         Ok(())
     }
 

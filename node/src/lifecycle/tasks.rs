@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use control::controller::{Controller, inheritance};
 use partition::runtime::{Instant, every};
 use partition::tasks::RENEW;
 use partition::{chain, millis};
@@ -57,11 +56,11 @@ impl Node {
         if let Some(period) = compare.filter(|period| !period.is_zero()) {
             tasks.spawn(every(period, stop(), node(), compare::compare));
         }
-        tasks.spawn(inheritance::run(self.context.clone(), stop()));
         tasks.spawn(crate::notifications::run(node(), stop()));
         tasks.spawn(crate::retention::run(node(), self.retention, stop()));
-        let (controller, stop) = (Controller::new(self.context.clone()), stop());
-        tasks.spawn(async move { controller.run(stop).await });
+        for task in control::tasks(&self.context, &self.stop) {
+            tasks.spawn(task);
+        }
     }
 
     /// Renews the leases under which this node's partition leaders may offer configs.

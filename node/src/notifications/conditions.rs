@@ -215,7 +215,7 @@ fn approvals(node: &Node) -> Vec<Condition> {
                         .iter()
                         .any(|said| said.role == role.name && said.wave == wave && said.who == who)
                 };
-                if let Check::Person(who) = &spec.check
+                if let Check::Manual(who) = &spec.check
                     && !spec.observe
                     && !is_answered(who)
                 {

@@ -99,7 +99,7 @@ pub async fn attempt(
         ),
     ];
     let request = node
-        .asker
+        .check_runner
         .notify(&webhook.url, &headers, delivery.body.clone().into());
     let outcome = tokio::time::timeout(TIMEOUT, request).await;
     let outcome =

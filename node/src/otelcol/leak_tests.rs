@@ -47,11 +47,12 @@ impl Tester {
         if let Some(results) = self.cached(&key).await {
             return Ok(results);
         }
-        let _permit = self.otelcol.turns.acquire().await;
+        let _turn = self.otelcol.turn().await;
         // The same run may have finished during the wait.
         if let Some(results) = self.cached(&key).await {
             return Ok(results);
         }
+        super::runs::charge()?;
         let run = leaktest::run(&collector, &rig, tests).await;
         if run.is_repeatable {
             let bytes = run.results.iter().map(Message::encoded_len).sum();

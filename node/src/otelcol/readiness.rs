@@ -67,7 +67,7 @@ impl Check<'_> {
         if Instant::now() > *deadline {
             return Outcome::new(Readiness::Pending, String::new());
         }
-        let _turn = self.otelcol.turns.acquire().await;
+        let _turn = self.otelcol.turn().await;
         let outcome = candidate.check(config).await;
         let texts = outcome.deprecations.iter().chain([&outcome.message]);
         let bytes = ENTRY_BYTES + texts.map(String::len).sum::<usize>();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::budget::Domain;
-use partition::room::Lane;
+use partition::quota::QuotaKey;
 use partition::{Counted, Occupancy};
 use proto::cluster::{self, Held, LaneNumber};
 
@@ -43,14 +43,14 @@ pub fn from_wire(held: Held) -> Counted {
     }
 }
 
-pub fn numbers(lanes: &BTreeMap<Lane, u64>) -> Vec<LaneNumber> {
+pub fn numbers(lanes: &BTreeMap<QuotaKey, u64>) -> Vec<LaneNumber> {
     lanes.iter().map(|(lane, n)| number(lane, *n)).collect()
 }
 
-pub fn lanes(numbers: Vec<LaneNumber>) -> BTreeMap<Lane, u64> {
+pub fn lanes(numbers: Vec<LaneNumber>) -> BTreeMap<QuotaKey, u64> {
     let lane = |number: LaneNumber| {
         let lane = number.lane.unwrap_or_default();
-        let lane = Lane {
+        let lane = QuotaKey {
             rollout: lane.rollout,
             role: lane.role,
             domain: lane.domain,
@@ -60,7 +60,7 @@ pub fn lanes(numbers: Vec<LaneNumber>) -> BTreeMap<Lane, u64> {
     numbers.into_iter().map(lane).collect()
 }
 
-fn number(lane: &Lane, number: u64) -> LaneNumber {
+fn number(lane: &QuotaKey, number: u64) -> LaneNumber {
     let lane = cluster::Lane {
         rollout: lane.rollout.clone(),
         role: lane.role.clone(),

@@ -98,7 +98,12 @@ impl Cluster {
     }
 
     /// Fences a partition: its leader stops offering configs from any desired state older than `epoch`.
-    pub async fn raise_floor(&self, to: NodeId, group: GroupId, epoch: u64) -> Result<(), Status> {
+    pub async fn raise_fencing_epoch(
+        &self,
+        to: NodeId,
+        group: GroupId,
+        epoch: u64,
+    ) -> Result<(), Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = RaiseFloorRequest {
             caller: self.caller(to),
@@ -113,7 +118,7 @@ impl Cluster {
 
     /// Asks a partition's leader to count its agents, and to start no more updates until it gets new quotas. Fails with
     /// `Aborted` if a newer count has begun.
-    pub async fn hold_rooms(
+    pub async fn suspend_quotas(
         &self,
         to: NodeId,
         group: GroupId,
@@ -132,7 +137,7 @@ impl Cluster {
     }
 
     /// Gives a partition's leader new quotas, which say how many agents it may start to update.
-    pub async fn open_rooms(&self, to: NodeId, request: OpenRoomsRequest) -> Result<(), Status> {
+    pub async fn grant_quotas(&self, to: NodeId, request: OpenRoomsRequest) -> Result<(), Status> {
         let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = OpenRoomsRequest {
             caller: self.caller(to),

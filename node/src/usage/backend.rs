@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use control::controller::ask::{Credentials, Http};
+use control::controller::external_checks::{Credentials, Http};
 use http::{Request, Uri, header};
 use http_body_util::Full;
 
@@ -51,7 +51,7 @@ impl Backend {
             .header(header::CONTENT_ENCODING, "gzip")
             .body(Full::new(body))
             .map_err(|error| error.to_string())?;
-        let response = tokio::time::timeout(TIMEOUT, self.http.ask(request, RESPONSE_BYTES_MAX));
+        let response = tokio::time::timeout(TIMEOUT, self.http.fetch(request, RESPONSE_BYTES_MAX));
         match response.await {
             Ok(Ok((status, _))) if status.is_success() => Ok(()),
             Ok(Ok((status, _))) => Err(format!("the backend responded with {status}")),

@@ -75,6 +75,20 @@ pub fn merged_effective(partition: &Partition, config: &store::EffectiveConfig) 
     fleet::merge::merge(&files).ok()
 }
 
+/// The effective config as searches and policies see it: the same for all agents that share it, and without secrets. A
+/// record from before 0.3.0 may still have the values of secret variables.
+pub fn searchable_config(partition: &Partition, agent: &store::Agent) -> Option<Value> {
+    let mut config = agent.effective.clone()?;
+    for file in &mut config.files {
+        file.substitutions
+            .fill(fleet::search::AGENT_SPECIFIC.to_owned());
+    }
+    let mut config = merged_effective(partition, &config)?;
+    let text = state::control::masks::Text::Config;
+    (partition.secrets(&partition.snapshot(), agent, text)).hide_in_config(&mut config);
+    Some(config)
+}
+
 /// Whether the agent is registered or only remembered, and when it was last seen. None: the partition does not know it.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct LastSeen(pub Uid);

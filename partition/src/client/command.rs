@@ -136,7 +136,7 @@ impl Command {
             }
             Command::Wake { uids } => uids
                 .into_iter()
-                .for_each(|uid| partition.tell(uid, notice::Kind::Pending)),
+                .for_each(|uid| partition.notify_agent(uid, notice::Kind::Pending)),
         }
         Ok(0)
     }
@@ -156,7 +156,7 @@ impl Replace {
                 Decided {
                     transition: self.transition.clone(),
                     acts: self.acts.clone(),
-                    said: (),
+                    output: (),
                 }
             }))
         };
@@ -227,7 +227,7 @@ impl PartitionClient<'_> {
             let Some(Decided {
                 transition,
                 acts,
-                said,
+                output,
             }) = decide(&mut after)?
             else {
                 return Ok(None);
@@ -241,7 +241,7 @@ impl PartitionClient<'_> {
                 acts,
             });
             match self.send(Command::Replace(replace)).await {
-                Ok(_) => return Ok(Some(said)),
+                Ok(_) => return Ok(Some(output)),
                 Err(ProposeError::Conflict(_)) if tries < TRIES => {}
                 Err(source) => return Err(Error::Store { uid, source }.into()),
             }
@@ -259,7 +259,7 @@ impl PartitionClient<'_> {
             Ok::<_, Error>(change(agent).map(|transition| Decided {
                 transition,
                 acts: acts.clone(),
-                said: (),
+                output: (),
             }))
         };
         Ok(Box::pin(self.decide(uid, String::new(), decide))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{PartitionClient, Partitions};
-use crate::room::Lane;
+use crate::quota::QuotaKey;
 use crate::runtime::{Instant, sleep, timeout, unblock};
 use crate::{Count, Counted, GRANT_LIFE, LEASE_OVER, Partition, chain};
 
@@ -43,7 +43,7 @@ impl Partitions {
         let since = Instant::now();
         let mut raised = Vec::new();
         for client in self.live_clients() {
-            raised.push(self.raise_floor(client, epoch, since));
+            raised.push(self.raise_fencing_epoch(client, epoch, since));
         }
         futures::future::try_join_all(raised).await.map(|_| ())
     }
@@ -51,7 +51,7 @@ impl Partitions {
     /// In bounded time, also when the partition cannot be reached: no leader of it has a lease of an older program for
     /// longer than [`LEASE_OVER`], nor a grant for longer than its life after that. A process alone has nobody
     /// whose leases run out: it raises the floor or says why not.
-    async fn raise_floor(
+    async fn raise_fencing_epoch(
         &self,
         client: PartitionClient<'_>,
         epoch: u64,
@@ -60,7 +60,7 @@ impl Partitions {
         if self.transport.is_standalone()
             && let Some(partition) = client.local()
         {
-            return partition.raise_floor(epoch).await;
+            return partition.raise_fencing_epoch(epoch).await;
         }
         let over = LEASE_OVER + GRANT_LIFE;
         loop {
@@ -91,32 +91,36 @@ impl Partitions {
                 Err("its leader has just been elected".to_owned())
             }
             Some(partition) => partition
-                .raise_floor(epoch)
+                .raise_fencing_epoch(epoch)
                 .await
                 .map_err(|error| chain(&error)),
-            None => self.transport.raise_floor(client.index, epoch).await,
+            None => {
+                self.transport
+                    .raise_fencing_epoch(client.index, epoch)
+                    .await
+            }
         }
     }
 
     /// Has the partition's leader count and hold its rooms.
-    pub async fn hold_rooms(&self, at: usize, count: Count) -> Result<Counted, Uncounted> {
+    pub async fn suspend_quotas(&self, at: usize, count: Count) -> Result<Counted, Uncounted> {
         if self.layout().is_abandoned(at) {
             return Ok(Counted::default());
         }
         let Some(partition) = self.client(at).leader_here() else {
-            return self.transport.hold_rooms(at, count).await;
+            return self.transport.suspend_quotas(at, count).await;
         };
-        let counted = unblock(move || partition.hold_rooms(count));
+        let counted = unblock(move || partition.suspend_quotas(count));
         let counted = counted.await.map_err(|_| Uncounted::Unreachable)?;
         counted.map_err(|_| Uncounted::Older)
     }
 
     /// Gives the partition's leader its quotas, by the number of the count that they answer. If they do not arrive, it
     /// grants nothing.
-    pub async fn open_rooms(&self, at: usize, count: u64, quotas: &BTreeMap<Lane, u64>) {
+    pub async fn grant_quotas(&self, at: usize, count: u64, quotas: &BTreeMap<QuotaKey, u64>) {
         match self.client(at).leader_here() {
-            Some(partition) => partition.open_rooms(count, quotas),
-            None => self.transport.open_rooms(at, count, quotas).await,
+            Some(partition) => partition.grant_quotas(count, quotas),
+            None => self.transport.grant_quotas(at, count, quotas).await,
         }
     }
 

@@ -9,12 +9,12 @@ use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
 use fleet::waves::Groups;
 use proto::store;
 use proto::uid::Uid;
-use state::partition::stand::verdicts::Pace;
+use state::partition::status::cache::Pace;
 
 use super::Partitions;
 use super::{Info, PartitionInfo, Query};
 use crate::control::{plan_spec, plan_to_store};
-use crate::{Found, MemberCounts, MemberView, Partition, Target};
+use crate::{ChurnAgent, MemberCounts, MemberView, Partition, Target};
 
 /// The members that have failed, in uid order.
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -117,7 +117,7 @@ pub struct ChurnAgents {
 crate::client::register!(ChurnAgents, "churn_agents");
 
 impl Query for ChurnAgents {
-    type Reply = Vec<Found>;
+    type Reply = Vec<ChurnAgent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let target = Target {

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use state::layout::Layout;
 
 use super::{Failure, Query, Uncounted, wire};
-use crate::room::Lane;
+use crate::quota::QuotaKey;
 use crate::{Count, Counted, Partition};
 
 /// Finds partitions, and carries calls to other nodes.
@@ -32,20 +32,24 @@ pub trait Transport: Send + Sync {
     /// Has the leader call [`super::run_command`], at most once.
     fn change(&self, partition: usize, body: Bytes) -> BoxFuture<'_, Result<Reply, Failure>>;
 
-    /// [`Partition::raise_floor`] at a leader on another node.
-    fn raise_floor(&self, partition: usize, epoch: u64) -> BoxFuture<'_, Result<(), String>>;
-    /// [`Partition::hold_rooms`] at a leader on another node.
-    fn hold_rooms(
+    /// [`Partition::raise_fencing_epoch`] at a leader on another node.
+    fn raise_fencing_epoch(
+        &self,
+        partition: usize,
+        epoch: u64,
+    ) -> BoxFuture<'_, Result<(), String>>;
+    /// [`Partition::suspend_quotas`] at a leader on another node.
+    fn suspend_quotas(
         &self,
         partition: usize,
         count: Count,
     ) -> BoxFuture<'_, Result<Counted, Uncounted>>;
-    /// [`Partition::open_rooms`] at a leader on another node.
-    fn open_rooms<'a>(
+    /// [`Partition::grant_quotas`] at a leader on another node.
+    fn grant_quotas<'a>(
         &'a self,
         partition: usize,
         count: u64,
-        quotas: &'a BTreeMap<Lane, u64>,
+        quotas: &'a BTreeMap<QuotaKey, u64>,
     ) -> BoxFuture<'a, ()>;
 }
 

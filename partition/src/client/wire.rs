@@ -78,7 +78,18 @@ pub fn encode<T: Serialize>(items: &[T]) -> Result<Vec<u8>, Status> {
 }
 
 pub fn decode<T: DeserializeOwned>(body: &[u8]) -> Result<T, Status> {
-    rmp_serde::from_slice(&decompress(body)?).map_err(|error| malformed(&error))
+    let plain = decompress(body)?;
+    erased_serde::deserialize(&mut *decoder(&mut rmp_serde::Deserializer::from_read_ref(
+        &plain,
+    )))
+    .map_err(|error| malformed(&error))
+}
+
+/// Hides the decoder's type, so that it is compiled once and not for each of the hundreds of types in queries.
+fn decoder<'a, 'de>(
+    decoder: &'a mut rmp_serde::Deserializer<rmp_serde::decode::ReadRefReader<'de, Vec<u8>>>,
+) -> Box<dyn erased_serde::Deserializer<'de> + 'a> {
+    Box::new(<dyn erased_serde::Deserializer>::erase(decoder))
 }
 
 fn compress(plain: Result<Vec<u8>, rmp_serde::encode::Error>) -> Result<Vec<u8>, Status> {

@@ -41,11 +41,11 @@ pub(super) struct Cache(ArcSwap<Generation>);
 pub(super) struct Generation {
     /// The version of the generation document, or 0 before the first collection.
     version: u64,
-    pub(super) remembered: body::Remembered,
+    pub(super) body_cache: body::BodyCache,
 }
 
 impl Generation {
-    /// The precondition of an entry that was decided with [`Generation::remembered`].
+    /// The precondition of an entry that was decided with [`Generation::body_cache`].
     pub(super) fn fence(&self) -> Write {
         unchanged(table::RETENTION, GENERATION_KEY, self.version)
     }
@@ -67,7 +67,7 @@ impl Cache {
         self.0.rcu(|known| match known.version < version {
             true => Arc::new(Generation {
                 version,
-                remembered: body::Remembered::default(),
+                body_cache: body::BodyCache::default(),
             }),
             false => Arc::clone(known),
         });

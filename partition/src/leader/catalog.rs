@@ -102,8 +102,9 @@ impl Partition {
         let (now_ms, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
         let mut overdue = Vec::new();
         for batch in uids.chunks(BATCH) {
-            let last_seen = batch.iter().zip(self.core().heard_at(batch));
-            let late = last_seen.filter(|(_, (at_ms, _))| now_ms.saturating_sub(*at_ms) >= limit_ms);
+            let last_seen = batch.iter().zip(self.core().last_seen_at(batch));
+            let late =
+                last_seen.filter(|(_, (at_ms, _))| now_ms.saturating_sub(*at_ms) >= limit_ms);
             overdue.extend(late.map(|(uid, (_, open))| (*uid, open)));
         }
         overdue

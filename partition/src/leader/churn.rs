@@ -77,7 +77,7 @@ impl Partition {
     /// When each agent was last seen, by the wall clock. `uids` must be sorted. An open connection without heartbeats
     /// counts as seen now.
     pub fn seen_ms(&self, uids: &[Uid]) -> Vec<u64> {
-        let presence = self.core().heard_at(uids);
+        let presence = self.core().last_seen_at(uids);
         let (wall, monotonic) = (now_ms(), self.monotonic_ms());
         let columns = self.index.read();
         let seen = uids

@@ -9,15 +9,17 @@ use fleet::desired_state::{Desired, Snapshot};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::selector::Facts;
+use fleet::variables::Mask;
 use proto::edge::Report;
 use proto::store::{self, Entry};
 use proto::uid::Uid;
+use state::control::masks::{self, Text};
 use state::inventory::ownership;
 use state::partition::assignment::OwnedAssignment;
-use state::partition::conversation::Known;
 use state::partition::evaluate::{self, Evaluation};
-use state::partition::room::Outcome;
-use state::partition::{assignment_of, body, delivered_config, desired_config, millis, room};
+use state::partition::quota::Outcome;
+use state::partition::session::SessionState;
+use state::partition::{assignment_of, body, delivered_config, desired_config, millis, quota};
 
 use super::bodies::Generation;
 use super::lead::Lease;
@@ -34,7 +36,7 @@ pub(super) struct Request {
     /// The gateway knows of a gap in the agent's sequence numbers.
     has_gap: bool,
     /// Reading it changes presence, so a second attempt reuses it.
-    known: Option<Known>,
+    known: Option<SessionState>,
 }
 
 impl Request {
@@ -59,7 +61,7 @@ impl Request {
             report,
             responds: false,
             has_gap: false,
-            known: Some(Known::default()),
+            known: Some(SessionState::default()),
         }
     }
 }
@@ -96,8 +98,8 @@ struct Basis<'a> {
     isolated: Option<&'a Snapshot>,
     lease: bool,
     responds: bool,
-    known: &'a Known,
-    remembered: &'a body::Remembered,
+    known: &'a SessionState,
+    body_cache: &'a body::BodyCache,
 }
 
 impl Partition {
@@ -109,7 +111,7 @@ impl Partition {
         let (uid, report, responds) = (request.uid, &*request.report, request.responds);
         self.check_leading(uid)?;
         let (began, now) = (Instant::now(), self.monotonic_ms());
-        let known = || Known::of(&mut self.core(), uid, report, request.has_gap, now);
+        let known = || SessionState::of(&mut self.core(), uid, report, request.has_gap, now);
         // Read before the desired state: a later lease may come with a state that has halted what this one offers.
         let lease = self.lease();
         let (snapshot, bodies) = (self.snapshot(), self.bodies.current());
@@ -122,7 +124,7 @@ impl Partition {
             lease: responds && self.holds(lease),
             responds,
             known: request.known.get_or_insert_with(known),
-            remembered: &bodies.remembered,
+            body_cache: &bodies.body_cache,
         };
         let (mut evaluation, mut quota) = self.evaluate_on(&basis, uid, report)?;
         if evaluation.offers {
@@ -166,8 +168,8 @@ impl Partition {
             Err(_) => Outcome::Unknown,
         };
         result?;
-        let (evaluation, remembered) = (&attempt.evaluated.evaluation, &attempt.bodies.remembered);
-        remembered.stored(attempt.new_bodies, &evaluation.learned);
+        let (evaluation, body_cache) = (&attempt.evaluated.evaluation, &attempt.bodies.body_cache);
+        body_cache.stored(attempt.new_bodies, &evaluation.cache_entries);
         if evaluation.can_wait {
             self.core().wrote(uid);
         }
@@ -212,16 +214,17 @@ impl Partition {
             replies: basis.responds,
             token_labels: &token_labels,
             // A forgotten agent starts again, whatever its last sequence number was.
-            heard: known.heard.filter(|_| record.is_some()),
+            last_message: known.last_message.filter(|_| record.is_some()),
             skipped: known.skipped,
-            full_asked_ms_ago: known.asked_ago,
-            has_lost: known.has_lost,
+            full_asked_ms_ago: known.full_asked_ms_ago,
+            has_gap: known.has_gap,
             may_ask_full: &|| self.core().may_ask_full(self.monotonic_ms()),
             config: &|delivery| self.config_of(delivery),
             desired_config: &|desired| desired_config(&self.control.read(), desired),
             re_offers: &|family| re_offering.contains(family),
-            has_room: &reserve,
-            remembered: basis.remembered,
+            reserve_quota: &reserve,
+            body_cache: basis.body_cache,
+            secrets: &|agent, text| self.secrets(snapshot, agent, text),
             knows_components: &|hash| self.index.read().components.contains_key(hash),
             build: &|hash| Some(self.index.read().components.get(hash)?.build.clone()),
             offer_timeout_ms: millis(self.config.offer_timeout),
@@ -251,6 +254,13 @@ impl Partition {
         self.label_region(&mut labels);
         let tombstone = self.document(uid, table::TOMBSTONE)?;
         Ok((labels, tombstone.map(|(_, agent)| agent)))
+    }
+
+    /// The secrets to hide in a text from this agent.
+    pub(crate) fn secrets(&self, snapshot: &Snapshot, agent: &store::Agent, text: Text) -> Mask {
+        // Finding a revision's secrets for the first time is slow, so the documents are unlocked first.
+        let revisions = masks::known_to(&self.control.read(), snapshot, agent);
+        masks::of_revisions(&revisions, text)
     }
 
     fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {
@@ -289,8 +299,8 @@ fn check_token(uid: Uid, agent: &store::Agent, report: &Report) -> Result<(), Er
 
 /// The quota that an offer uses until its entry's outcome is known: see [`Partition::learn_outcomes`].
 struct Reservation<'a> {
-    quotas: &'a room::Rooms,
-    key: Option<room::Lane>,
+    quotas: &'a quota::QuotaTracker,
+    key: Option<quota::QuotaKey>,
     outcome: Outcome,
 }
 
@@ -298,9 +308,9 @@ impl Reservation<'_> {
     /// False if the quota is used up.
     fn take(&mut self, desired: &Desired, facts: &dyn Facts, unhealthy: bool) -> bool {
         match self.quotas.take(desired, facts, unhealthy) {
-            room::Taken::Full => return false,
-            room::Taken::Unlimited => {}
-            room::Taken::In(key) => self.key = Some(key),
+            quota::QuotaDecision::Exhausted => return false,
+            quota::QuotaDecision::Unlimited => {}
+            quota::QuotaDecision::Reserved(key) => self.key = Some(key),
         }
         true
     }

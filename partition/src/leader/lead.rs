@@ -10,7 +10,7 @@ use proto::edge::{Notice, notice};
 use proto::store;
 use proto::uid::Uid;
 use state::inventory::{Columns, Row};
-use state::partition::{is_affected, is_due, liveness, millis, room};
+use state::partition::{is_affected, is_due, liveness, millis, quota};
 
 use super::{GRANT_LIFE, LEASE, LEASE_OVER, Partition, chain};
 use crate::ledger::{ProposeError, entry, now_ms};
@@ -45,7 +45,7 @@ impl Partition {
         if without_quorum {
             // Restart the timers as for a new leader: without quorum, it sees neither presence nor responses to offers.
             let now = self.monotonic_ms();
-            self.core().may_miss(now);
+            self.core().extend_grace(now);
             self.led_since_ms.store(now, Ordering::SeqCst);
         }
         self.without_quorum.store(without_quorum, Ordering::Relaxed);
@@ -66,7 +66,7 @@ impl Partition {
             self.last_grant_ms
                 .fetch_max(now + millis(LEASE_OVER), Ordering::SeqCst);
             self.core()
-                .may_miss(now + millis(self.config.timing.deposed()));
+                .extend_grace(now + millis(self.config.timing.deposed()));
         }
         self.quotas.begin();
         *self.waiting() = None;
@@ -101,11 +101,11 @@ impl Partition {
                 .unwrap_or_else(std::sync::PoisonError::into_inner);
             let before = self.snapshot();
             // Load the limits before the snapshot that needs them, so that none of its offers escapes them.
-            let limits = room::Limits::of(&self.control.read());
+            let limits = quota::Limits::of(&self.control.read());
             {
                 // Quotas that are still in transit may be for a wave that has ended.
                 let mut counted = self.waiting();
-                if self.quotas.follow(limits) {
+                if self.quotas.set_limits(limits) {
                     *counted = None;
                 }
             }
@@ -157,7 +157,7 @@ impl Partition {
             u64::MAX,
             timeout_ms,
         );
-        pending.extend(late.asked);
+        pending.extend(late.to_ask);
         let notice = |uid: &Uid| Notice {
             instance_uid: uid.as_bytes().to_vec().into(),
             kind,

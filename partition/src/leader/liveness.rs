@@ -41,7 +41,7 @@ impl Partition {
         let leads = self.leads();
         let seen = self
             .core()
-            .heard(gateway, batch, leads, self.monotonic_ms());
+            .record_presence(gateway, batch, leads, self.monotonic_ms());
         self.presence_updated.notify_waiters();
         if !leads {
             return Vec::new();
@@ -51,12 +51,14 @@ impl Partition {
         // for ever, so it has to report them.
         let uids = seen.iter().map(|(uid, _)| *uid);
         let unknown: Vec<Uid> = uids.filter(|uid| !columns.rows.contains_key(uid)).collect();
-        let back = liveness::back(&columns, seen);
+        let back = liveness::returned(&columns, seen);
         drop(columns);
         for uid in unknown {
             self.notify_agent(uid, notice::Kind::Pending);
         }
-        back.into_iter().map(|uid| (uid, LinkChange::Returned)).collect()
+        back.into_iter()
+            .map(|uid| (uid, LinkChange::Returned))
+            .collect()
     }
 
     /// Records the sessions of a newly connected gateway. They reconnect no agent, because a gateway keeps the session
@@ -64,14 +66,14 @@ impl Partition {
     pub fn record_sessions(&self, gateway: &str, batch: &[Presence]) {
         let leads = self.leads();
         let now = self.monotonic_ms();
-        let _known = self.core().heard(gateway, batch, leads, now);
+        let _known = self.core().record_presence(gateway, batch, leads, now);
         self.presence_updated.notify_waiters();
     }
 
     /// While a gateway is unreachable, a lack of presence updates is no evidence about its agents.
     pub fn set_gateway_reachable(&self, gateway: &str, reachable: bool) {
         let now = self.monotonic_ms();
-        self.core().gateway_is_here(gateway, reachable, now);
+        self.core().set_gateway_connected(gateway, reachable, now);
     }
 
     /// Records the end of a connection. Only a clean close means that the agent left, and yields a change to store.
@@ -94,7 +96,9 @@ impl Partition {
         futures::stream::iter(last)
             .for_each_concurrent(CONCURRENCY, |(uid, change)| async move {
                 match change {
-                    LinkChange::Returned => self.set_link(uid, Link::Connected, "heard again").await,
+                    LinkChange::Returned => {
+                        self.set_link(uid, Link::Connected, "heard again").await
+                    }
                     LinkChange::Left { connection } => {
                         let detail = "connection closed by the agent";
                         let reconnected = |_: &Agent| !self.owns(uid, connection);
@@ -116,7 +120,7 @@ impl Partition {
     /// little.
     pub fn record_gateway_overload(&self) {
         let now = self.monotonic_ms();
-        self.core().turned_away(now);
+        self.core().note_overload(now);
     }
 
     /// Whether Muster's own load keeps agents' messages from arriving.
@@ -141,17 +145,17 @@ impl Partition {
         let before = self.scanned_ms.load(Ordering::SeqCst);
         {
             let mut core = self.core();
-            core.rest(now);
-            core.looks(before, now);
+            core.prune_budgets(now);
+            core.note_scan(before, now);
         }
         let (lost, late) = self.overdue();
         self.set_links(lost, Link::Lost, "silent").await;
         let now = self.monotonic_ms();
         self.scanned_ms.store(now, Ordering::SeqCst);
-        for uid in late.asked {
+        for uid in late.to_ask {
             self.notify_agent(uid, notice::Kind::Pending);
         }
-        futures::stream::iter(late.over)
+        futures::stream::iter(late.timed_out)
             .for_each_concurrent(CONCURRENCY, |uid| self.close_overdue_offer(uid))
             .await;
     }
@@ -272,8 +276,9 @@ impl Partition {
     /// The time since the leader's last liveness scan, which dates everything it reports about agents. A leader that is
     /// cut off may not know that it was deposed, so its scans count only up to the last time that a quorum confirmed it.
     pub fn evidence_age_ms(&self) -> u64 {
-        let [scanned, confirmed_at, remote] = [&self.scanned_ms, &self.confirmed_ms, &self.remote_scan_ms]
-            .map(|at| at.load(Ordering::SeqCst));
+        let [scanned, confirmed_at, remote] =
+            [&self.scanned_ms, &self.confirmed_ms, &self.remote_scan_ms]
+                .map(|at| at.load(Ordering::SeqCst));
         self.monotonic_ms()
             .saturating_sub(scanned.min(confirmed_at).max(remote))
     }
@@ -341,7 +346,9 @@ mod tests {
         assert_eq!(link(), Link::Connected);
         assert_eq!(partition.closed(uid(), 1, true), None, "it came elsewhere");
         assert_eq!(partition.closed(uid(), 2, false), None, "it only broke");
-        partition.store_link_changes(partition.closed(uid(), 2, true)).await;
+        partition
+            .store_link_changes(partition.closed(uid(), 2, true))
+            .await;
         assert_eq!(link(), Link::Left);
     }
 
@@ -351,7 +358,11 @@ mod tests {
         partition.record_presence("g", &heartbeat(1, 1));
         for (link, back) in [(Link::Left, 0), (Link::Lost, 1)] {
             partition.set_link_unless(|_| false, uid(), link, "").await;
-            assert_eq!(partition.record_presence("g", &heartbeat(1, 1)).len(), back, "{link:?}");
+            assert_eq!(
+                partition.record_presence("g", &heartbeat(1, 1)).len(),
+                back,
+                "{link:?}"
+            );
         }
     }
 
@@ -427,11 +438,15 @@ mod tests {
         let partition = with_agent().await;
         let link = || partition.agent(uid()).unwrap().unwrap().1.link();
         let left = (uid(), LinkChange::Left { connection: 1 });
-        partition.store_link_changes([(uid(), LinkChange::Returned), left]).await;
+        partition
+            .store_link_changes([(uid(), LinkChange::Returned), left])
+            .await;
         assert_eq!(link(), Link::Left);
         let back = partition.record_presence("g", &heartbeat(1, 2));
         assert_eq!(back, [(uid(), LinkChange::Returned)]);
-        partition.store_link_changes([left].into_iter().chain(back)).await;
+        partition
+            .store_link_changes([left].into_iter().chain(back))
+            .await;
         assert_eq!(link(), Link::Connected);
     }
 }

@@ -6,6 +6,7 @@
 mod admission;
 mod agent_locks;
 mod bodies;
+mod candidates;
 mod catalog;
 mod changes;
 mod churn;
@@ -34,25 +35,26 @@ use fleet::offer::open_for_ms;
 use proto::edge::{Notice, notice};
 use proto::uid::Uid;
 use state::inheritance::Predecessors;
-use state::partition::counting::{Counting, Waiting};
+use state::partition::counting::{Counting, PendingCount};
 use state::partition::presence::{Core, Timing};
-use state::partition::stand::verdicts::Verdicts;
+use state::partition::status::cache::MemberCache;
 use tokio::sync::broadcast;
 
 pub use admission::SHED_REGISTRATIONS_AT;
 pub use bodies::CollectError;
+pub use candidates::Candidate;
 pub use catalog::Concerned;
 pub use changes::Decided;
 pub use churn::{ChurnAgent, Target};
 pub use liveness::LinkChange;
-pub use members::{Candidate, Counted as MemberCounts, MemberView};
-pub use occupancy::{Count, Counted, Occupancy, Older, QuotaUsage};
+pub use members::{Counted as MemberCounts, MemberView};
+pub use occupancy::{Count, Counted, Occupancy, QuotaUsage, StaleCount};
 pub use state::inventory::state_name;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
-    Beside, SERVER_CAPABILITIES, assignment_of, assignments_of, body, delivered_config,
+    SERVER_CAPABILITIES, StateContext, assignment_of, assignments_of, body, delivered_config,
     desired_config, desired_of, doubt_condition, excluded_condition, history_key, is_failing,
-    is_quiet, merge, merged_config, millis, other_claims, room, state_of, unstable_keys,
+    is_quiet, merge, merged_config, millis, other_claims, quota, state_of, unstable_keys,
 };
 pub use state::retention::Retention;
 pub use usage::{Recorded, Usages};
@@ -120,14 +122,10 @@ pub enum Error {
     },
     /// This node does not lead the partition.
     #[error("agent {uid}: its partition is not led here")]
-    NotLeader {
-        uid: Uid,
-    },
+    NotLeader { uid: Uid },
     /// A registration was shed.
     #[error("agent {uid}: its partition is overloaded and registers no new agents for now")]
-    Overloaded {
-        uid: Uid,
-    },
+    Overloaded { uid: Uid },
     /// The agent enrolled with a different token.
     #[error(
         "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first, or replace the secret with `muster tokens rotate {enrolled}`"
@@ -190,9 +188,9 @@ pub struct Partition {
     bodies: bodies::Cache,
     admission: admission::Admission,
     writer: writer::Writer,
-    quotas: room::Rooms,
+    quotas: quota::QuotaTracker,
     /// Cached member status, by rollout. Never taken while another lock is held.
-    verdicts: Mutex<HashMap<String, Verdicts>>,
+    member_caches: Mutex<HashMap<String, MemberCache>>,
     /// Never taken while another lock is held.
     catalog: Mutex<state::catalog::Catalog>,
     /// When the catalog was last queried, in milliseconds since `started`.
@@ -200,7 +198,7 @@ pub struct Partition {
     /// When the quotas expire, in milliseconds since `started`.
     quotas_until_ms: AtomicU64,
     /// The agents that waited for quota in the last count. `None` unless that count still awaits its quotas.
-    waiting: Mutex<Option<Waiting>>,
+    waiting: Mutex<Option<PendingCount>>,
     counting: Mutex<Counting>,
     /// The number for the next unnumbered count. It starts at the wall clock, so that a restart does not reuse numbers.
     next_count: AtomicU64,
@@ -262,8 +260,8 @@ impl Partition {
             bodies: bodies::Cache::default(),
             admission: admission::Admission::default(),
             writer: writer::Writer::default(),
-            quotas: room::Rooms::default(),
-            verdicts: Mutex::default(),
+            quotas: quota::QuotaTracker::default(),
+            member_caches: Mutex::default(),
             catalog: Mutex::default(),
             queried_ms: 0.into(),
             quotas_until_ms: 0.into(),
@@ -304,14 +302,16 @@ impl Partition {
         2 * millis(self.config.agent_interval)
     }
 
-    fn verdicts(&self) -> MutexGuard<'_, HashMap<String, Verdicts>> {
-        self.verdicts.lock().unwrap_or_else(PoisonError::into_inner)
+    fn member_caches(&self) -> MutexGuard<'_, HashMap<String, MemberCache>> {
+        self.member_caches
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The agents among `uids` that were not seen for [`Partition::silent_after_ms`]. Input and output are sorted.
     pub fn silent(&self, uids: &[Uid]) -> Vec<Uid> {
         let (now, limit_ms) = (self.monotonic_ms(), self.silent_after_ms());
-        let last_seen = self.core().heard_at(uids);
+        let last_seen = self.core().last_seen_at(uids);
         let columns = self.index.read();
         let is_quiet = |uid| columns.rows.get(uid).is_some_and(is_quiet);
         let silent = uids.iter().zip(last_seen).filter(|(uid, (at, open))| {

@@ -6,12 +6,12 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use proto::edge::notice;
-pub use state::partition::counting::{Count, Counted, Older};
-use state::partition::counting::{Counting, Waiting};
+pub use state::partition::counting::{Count, Counted, StaleCount};
+use state::partition::counting::{Counting, PendingCount};
 use state::partition::millis;
 pub use state::partition::occupancy::Occupancy;
-use state::partition::occupancy::kept::{ASKED_AT_ONCE, Counter};
-use state::partition::room::{Lane, QUOTA_LIFE, Rooms};
+use state::partition::occupancy::cache::{Counter, EVALUATIONS_PER_COUNT};
+use state::partition::quota::{QUOTA_LIFE, QuotaKey, QuotaTracker};
 
 use super::Partition;
 use crate::ledger::entry;
@@ -50,7 +50,7 @@ impl Partition {
     ///
     /// # Errors
     /// A newer count has begun. Nothing is suspended.
-    pub fn suspend_quotas(&self, count: Count) -> Result<Counted, Older> {
+    pub fn suspend_quotas(&self, count: Count) -> Result<Counted, StaleCount> {
         let mut counting = self.counting();
         counting.begin(count, self.leader_term.load(Ordering::SeqCst))?;
         let number = match count {
@@ -65,14 +65,14 @@ impl Partition {
             bounds: self.quotas.hold(),
             number: None,
         };
-        let waiting = Waiting::of(&mut counted, number, count, self.monotonic_ms());
+        let waiting = PendingCount::of(&mut counted, number, count, self.monotonic_ms());
         *self.waiting() = Some(waiting);
         Ok(counted)
     }
 
     /// Counts on this replica for a leader that does not respond, and may have used up to `quotas` meanwhile. The result
     /// has no waiting agents.
-    pub fn count_on_replica(&self, quotas: &BTreeMap<Lane, u64>) -> Counted {
+    pub fn count_on_replica(&self, quotas: &BTreeMap<QuotaKey, u64>) -> Counted {
         let mut counting = self.counting();
         let occupancy = self.scan_occupancy(&mut counting.counter);
         Counted::unanswered(occupancy, self.quotas.hold(), quotas)
@@ -83,8 +83,8 @@ impl Partition {
     ///
     /// Only quotas for this leader's latest count are accepted. Without a count it does not know what is in flight, and
     /// quotas for an older count may have gone to another partition since.
-    pub fn grant_quotas(&self, count: u64, quotas: &BTreeMap<Lane, u64>) {
-        let answered = |waiting: &mut Waiting| waiting.is_answered_by(count);
+    pub fn grant_quotas(&self, count: u64, quotas: &BTreeMap<QuotaKey, u64>) {
+        let answered = |waiting: &mut PendingCount| waiting.is_answered_by(count);
         let mut counted = self.waiting();
         let Some(waiting) = counted.take_if(answered) else {
             return;
@@ -98,7 +98,7 @@ impl Partition {
         self.granted_quota.store(granted, Ordering::Relaxed);
         let until = waiting.at_ms + millis(QUOTA_LIFE);
         self.quotas_until_ms.store(until, Ordering::SeqCst);
-        for uid in waiting.with_room(quotas, &bounds) {
+        for uid in waiting.within_quota(quotas, &bounds) {
             self.notify_agent(uid, notice::Kind::Pending);
         }
     }
@@ -125,7 +125,7 @@ impl Partition {
         self.counting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn waiting(&self) -> MutexGuard<'_, Option<Waiting>> {
+    pub(super) fn waiting(&self) -> MutexGuard<'_, Option<PendingCount>> {
         self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -137,11 +137,11 @@ impl Partition {
     }
 
     /// The limits that apply to this partition, and its use of them.
-    pub fn quotas(&self) -> &Rooms {
+    pub fn quotas(&self) -> &QuotaTracker {
         &self.quotas
     }
 
-    /// Counts every agent, and evaluates up to [`ASKED_AT_ONCE`] of those that have changed.
+    /// Counts every agent, and evaluates up to [`EVALUATIONS_PER_COUNT`] of those that have changed.
     pub fn occupancy(&self) -> Occupancy {
         self.scan_occupancy(&mut self.counting().counter)
     }
@@ -158,7 +158,7 @@ impl Partition {
                 &snapshot,
                 &re_offering,
                 &limits,
-                crate::runtime::batch(ASKED_AT_ONCE),
+                crate::runtime::batch(EVALUATIONS_PER_COUNT),
             )
         };
         let (occupancy, in_flight) = counted;

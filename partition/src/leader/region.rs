@@ -51,7 +51,8 @@ impl Partition {
             .map(|status| &status.last_remote_config_hash[..])
             .or(stored);
         let age_ms = record.map_or(0, |agent| now_ms().abs_diff(agent.first_seen_ms));
-        running_hash.filter(|hash| !hash.is_empty())
+        running_hash
+            .filter(|hash| !hash.is_empty())
             .is_some_and(|hash| age_ms < millis(MOVE_HOLD) || hash == stop_delivery().as_bytes())
             && Layout::of(&self.control.read(), false).regions().len() > 1
     }

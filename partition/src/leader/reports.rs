@@ -8,8 +8,8 @@ use proto::edge::{Answer, Notice, Report, Transport, Unsent, notice};
 use proto::sequence::is_fresh;
 use proto::store::Agent;
 use proto::uid::Uid;
-use state::partition::conversation::{answer, follows, handled};
 use state::partition::presence::Core;
+use state::partition::session::{answer, handled, is_contiguous};
 use state::partition::timing::RECALL;
 use state::partition::withdraw::{withdraw, withdrawn, without_offer};
 use state::partition::{merge, millis};
@@ -43,7 +43,7 @@ impl Partition {
             Box::pin(self.withdraw_expired(uid, report.connection)).await?;
             evaluation = without_offer(evaluation);
         }
-        if evaluation.unsure {
+        if evaluation.must_retry {
             return Err(Error::NotLeader { uid });
         }
         if let (Some(message), true) = (&report.message, evaluation.asks_full) {
@@ -53,7 +53,7 @@ impl Partition {
         }
         let seen_ms = millis(evaluated.began.duration_since(self.started));
         handled(&mut self.core(), uid, &report, &evaluation, seen_ms);
-        evaluation.pending |= self.core().is_owed(uid);
+        evaluation.pending |= self.core().needs_full_state(uid);
         evaluation.pending |= evaluation.epoch != self.snapshot.load().epoch;
         let mut answer = answer(&report, evaluation);
         // The gateway counts a grant from its call, but the grant began only with the evaluation.
@@ -82,12 +82,12 @@ impl Partition {
         let here = report.session.as_ref().map(|session| session.number);
         let message = report.message.as_deref().filter(|m| !is_fresh(m));
         let number = message.map(|message| message.sequence_num);
-        let follows = |core: &Core| follows(core, uid, here, number);
+        let is_contiguous = |core: &Core| is_contiguous(core, uid, here, number);
         // No other gateway has seen what is missing within one WebSocket. Waiting would hold up the agent's next messages
         // until its gateway drops some, and each of those gaps would be waited for again.
         let stayed = report.transport() == Transport::Websocket
             && self.core().connection(uid) == Some(report.connection);
-        if before.is_none() && (!self.has_peers || stayed || follows(&self.core())) {
+        if before.is_none() && (!self.has_peers || stayed || is_contiguous(&self.core())) {
             return;
         }
         self.recalls.fetch_add(1, Ordering::Relaxed);
@@ -99,7 +99,7 @@ impl Partition {
         let until = Instant::now() + RECALL;
         loop {
             let updated = self.presence_updated.notified();
-            if follows(&self.core()) {
+            if is_contiguous(&self.core()) {
                 break;
             }
             let left = until.duration_since(Instant::now());

@@ -25,7 +25,7 @@ impl Partition {
         let wall = now_ms();
         let numbers: Vec<store::Number> = self
             .core()
-            .conversations(now)
+            .sessions(now)
             .map(|(uid, number, digest, age)| store::Number {
                 uid: uid.as_bytes().to_vec(),
                 number,

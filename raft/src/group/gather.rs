@@ -57,7 +57,7 @@ pub(super) async fn run<M: StateMachine>(
             .map(|one| (Proposal(one.entry), one.answer))
             .unzip();
         // In this task, so that batches reach the core in their order.
-        let written = raft.client_write_many(entries).await;
+        let written = raft.client_write_many(entries, Default::default()).await;
         let answered = tokio::spawn(async move {
             let mut waiting = waiting.into_iter();
             let mut written = match written {

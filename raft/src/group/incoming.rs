@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::errors::RaftError;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 use openraft::storage::Snapshot;
 
 use super::Group;
@@ -74,10 +74,7 @@ impl<M: StateMachine> Group<M> {
         }
     }
 
-    async fn append(
-        &self,
-        append: Append,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, ReceiveError> {
+    async fn append(&self, append: Append) -> Result<AppendResult<TypeConfig>, ReceiveError> {
         let acknowledged = append.acknowledged;
         let request = AppendEntriesRequest::try_from(append).map_err(malformed)?;
         // A leader remembers what an erased replica acknowledged.
@@ -86,7 +83,7 @@ impl<M: StateMachine> Group<M> {
             .filter(|id| acknowledged && Some(*id) > self.shared.erased_at);
         let response = self.shared.raft.append_entries(request).await;
         match (response.map_err(stopped)?, promised) {
-            (AppendEntriesResponse::Conflict, Some(lost)) => {
+            (Err(AppendError::Conflict { .. }), Some(lost)) => {
                 let fatal = self.shared.store.has_lost(self.shared.group, lost);
                 Err(ReceiveError::Fatal(chain(&fatal)))
             }

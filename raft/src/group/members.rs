@@ -244,8 +244,11 @@ fn written(written: Result<Written, tokio::time::error::Elapsed>) -> Result<(), 
             ChangeMembershipError::LearnerNotFound(stranger) => {
                 ChangeError::NotMember(NodeId(stranger.node_id))
             }
-            // Neither is asked for: nodes carry no data here, and the core picks the steps.
+            // None of these can occur: nodes carry no data or special roles here, and openraft picks the steps.
             error @ (ChangeMembershipError::UnsupportedMembershipTransition(_)
+            | ChangeMembershipError::UnprovenReadWriteIntersection(_)
+            | ChangeMembershipError::WriteVoterWithoutReceiveLogs(_)
+            | ChangeMembershipError::UserDefined(_)
             | ChangeMembershipError::NodeMetadataChanged(_)) => {
                 ChangeError::Fatal(error.to_string())
             }

@@ -106,7 +106,7 @@ impl<M: StateMachine> Group<M> {
                 [_] | [] => vec![],
                 halves => halves.iter().map(nodes).collect(),
             },
-            learners: members.learner_ids().map(NodeId).collect(),
+            learners: members.non_write_voter_ids().map(NodeId).collect(),
             stopped: metrics.running_state.as_ref().err().map(super::stopped),
         }
     }

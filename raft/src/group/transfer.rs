@@ -27,16 +27,20 @@ impl<M: StateMachine> Group<M> {
         if to == *node {
             return Ok(to);
         }
+        let term = self.status().leadership.term;
         let told = raft.trigger().transfer_leader(to.0).await;
         told.map_err(|error| TransferError::Fatal(stopped(&error)))?;
         let remaining = deadline.saturating_duration_since(tokio::time::Instant::now());
-        let somebody_else = |metrics: &openraft::RaftMetrics<TypeConfig>| {
-            metrics.current_leader.is_some_and(|leads| leads != node.0)
+        // If the target does not take over, this node stands for election again and may win.
+        let is_decided = |metrics: &openraft::RaftMetrics<TypeConfig>| {
+            let is_new = |leader| leader != node.0 || metrics.current_term > term;
+            metrics.current_leader.is_some_and(is_new)
         };
         let wait = raft.wait(Some(remaining));
-        match wait.metrics(somebody_else, "somebody else leads").await {
-            Ok(metrics) => Ok(metrics.current_leader.map_or(to, NodeId)),
-            Err(WaitError::Timeout(..)) => Err(TransferError::Timeout),
+        let decided = wait.metrics(is_decided, "a new leader is elected").await;
+        match decided.map(|metrics| metrics.current_leader) {
+            Ok(Some(leader)) if leader != node.0 => Ok(NodeId(leader)),
+            Ok(_) | Err(WaitError::Timeout(..)) => Err(TransferError::Timeout),
             Err(error) => Err(TransferError::Fatal(error.to_string())),
         }
     }

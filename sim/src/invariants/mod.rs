@@ -41,7 +41,7 @@ use control::controller::Verb;
 pub type Number = (u64, u64);
 
 /// What an agent says about a config, if anything.
-pub type Said = Option<(Digest, Reported)>;
+pub type StoredOverride = Option<(Digest, Reported)>;
 
 /// Something that happened.
 #[derive(Clone, Debug)]
@@ -159,7 +159,7 @@ pub enum Fact {
         group: GroupId,
         agent: u32,
         version: u64,
-        reported: Said,
+        reported: StoredOverride,
     },
     /// An agent reported that it has no config.
     Unconfigured {
@@ -193,7 +193,7 @@ pub enum Fact {
         full: bool,
         /// It was the first message after a restart.
         restarted: bool,
-        status: Said,
+        status: StoredOverride,
     },
     /// A message of an agent is lost, and the agent goes on.
     Lost {
@@ -278,7 +278,7 @@ pub enum Move {
 pub struct Known {
     pub entries: u64,
     /// By agent: version of the record, and what it said then.
-    pub heard: BTreeMap<u32, (u64, Said)>,
+    pub heard: BTreeMap<u32, (u64, StoredOverride)>,
 }
 
 /// What holds.

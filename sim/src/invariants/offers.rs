@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::digest::Digest;
 use fleet::offer::Reported;
 
-use super::{Fact, Invariant, Number, Said, Verdict, hold};
+use super::{Fact, Invariant, Number, StoredOverride, Verdict, hold};
 use crate::families;
 use crate::types::GroupId;
 
@@ -31,12 +31,12 @@ pub struct Offers {
     got: BTreeMap<(u32, Digest), Got>,
     /// The last offer that was written to an agent.
     written: BTreeMap<u32, (Number, Digest)>,
-    heard: BTreeMap<(GroupId, u32), (u64, Said)>,
+    heard: BTreeMap<(GroupId, u32), (u64, StoredOverride)>,
     answered_ms: BTreeMap<u32, u64>,
 }
 
 impl Offers {
-    pub fn heard(&self, group: GroupId) -> BTreeMap<u32, (u64, Said)> {
+    pub fn heard(&self, group: GroupId) -> BTreeMap<u32, (u64, StoredOverride)> {
         let of_group = self.heard.range((group, 0)..=(group, u32::MAX));
         of_group.map(|((_, agent), said)| (*agent, *said)).collect()
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::desired_state::{OwnerChange, RollBack, Scope};
+use fleet::desired_state::{OwnerChange, Rollback, Scope};
 use fleet::digest::Digest;
 use fleet::rollout::State;
 use proto::store;
@@ -25,7 +25,7 @@ const WRITTEN_WITHIN_MS: u64 = 2_500;
 pub enum Override {
     Labelled(&'static str),
     /// Of this family it is to be, said by this program. None: what was said before counts no more.
-    Said {
+    StoredOverride {
         of: Option<String>,
         epoch: u64,
     },
@@ -195,10 +195,13 @@ impl Owners {
                 && was.resolved_epoch < doc.opened
                 && (joined_late || taken_from.is_some_and(|from| from.family == last.family))
         };
-        documents.rollouts().any(missed).then(|| Override::Said {
-            of: Some(to.clone()),
-            epoch: record.resolved_epoch,
-        })
+        documents
+            .rollouts()
+            .any(missed)
+            .then(|| Override::StoredOverride {
+                of: Some(to.clone()),
+                epoch: record.resolved_epoch,
+            })
     }
 
     fn hears(&mut self, id: u32, record: Option<&store::Agent>, word: Override) {
@@ -210,12 +213,12 @@ impl Owners {
                 agent.label = Some(value);
                 self.seen.push("relabelled");
             }
-            Override::Said { of: None, .. } => {
+            Override::StoredOverride { of: None, .. } => {
                 (agent.said, agent.granted) = (None, None);
                 agent.put_back();
                 self.seen.push("words taken back");
             }
-            Override::Said {
+            Override::StoredOverride {
                 of: Some(of),
                 epoch,
             } => {
@@ -418,7 +421,9 @@ impl Agent {
                 said(stays, "was relabelled")
             }
             Way::Back(doc) => {
-                let goes = goes_back(doc, grant.listed(doc)) || grant.gives_a_late_one_up(doc);
+                let goes = goes_back(doc, grant.listed(doc))
+                    || grant.gives_a_late_one_up(doc)
+                    || grant.undoes_superseded(doc);
                 said(goes, "nothing goes back")?;
                 let listed = grant.listed(doc);
                 if listed.is_some_and(|listed| listed.taken_from.is_some()) {
@@ -510,10 +515,21 @@ impl Grant<'_> {
         listed(self.partition, doc, self.agent)
     }
 
+    /// A rollback also takes away the target of a rollout that it has superseded.
+    fn undoes_superseded(&self, doc: &RolloutDoc) -> bool {
+        let is_undone_by = |next: &RolloutDoc| {
+            next.family == doc.family && next.opened > doc.opened && returns(next)
+        };
+        let had = |(hash, _)| hash == target(doc) || hash == self.hash;
+        doc.moves.state == State::Superseded
+            && self.last.is_some_and(had)
+            && self.documents.rollouts().any(is_undone_by)
+    }
+
     /// It came after the lists were made, got the target at once, and does not keep what all others give back.
     fn gives_a_late_one_up(&self, doc: &RolloutDoc) -> bool {
-        let all = |back: &RollBack| back.scope == Scope::All;
-        let all = returns(doc) && doc.moves.roll_back.as_ref().is_some_and(all);
+        let all = |back: &Rollback| back.scope == Scope::All;
+        let all = returns(doc) && doc.moves.rollback.as_ref().is_some_and(all);
         let target = delivery(self.to, doc.to);
         let had = self
             .last
@@ -590,7 +606,7 @@ fn covers(doc: &RolloutDoc, listed: Option<&store::Member>) -> bool {
     let Some(listed) = listed else {
         return false;
     };
-    match doc.moves.roll_back.as_ref().map(|back| &back.scope) {
+    match doc.moves.rollback.as_ref().map(|back| &back.scope) {
         None => false,
         Some(Scope::All) => true,
         Some(Scope::Wave { wave, .. }) => *wave == listed.wave,

@@ -20,6 +20,8 @@ pub const GATEWAY: &str = "gateway";
 /// From an offer to its outcome.
 const APPLY_MS: u64 = 6_000;
 
+const CRASH: &str = "Agent process PID=7 exited unexpectedly, exit code=-1";
+
 const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
     | AgentCapabilities::AcceptsRemoteConfig as u64
     | AgentCapabilities::ReportsRemoteConfig as u64
@@ -45,6 +47,8 @@ pub enum Reaction {
     /// Reports a failure, then returns to its previous config.
     FallBack,
     RestartLoop,
+    /// Applies it, then crashes once and recovers.
+    CrashOnce,
     /// Cannot install the package, and keeps its collector.
     FailInstall,
 }
@@ -52,7 +56,11 @@ pub enum Reaction {
 #[derive(Default)]
 pub struct Agent {
     id: Id,
+    /// Its attributes, with the operator's labels over them.
     pub labels: BTreeMap<String, String>,
+    attributes: BTreeMap<String, String>,
+    /// When its collector will crash.
+    crashes_ms: Option<u64>,
     pub offline: bool,
     /// Its next message says goodbye.
     pub leaving: bool,
@@ -97,6 +105,7 @@ impl Agent {
         };
         Agent {
             id,
+            attributes: labels.clone(),
             labels,
             health,
             ..Agent::default()
@@ -107,6 +116,12 @@ impl Agent {
     pub fn report(&mut self) -> Report {
         self.finish_applying();
         self.continue_installing();
+        if self.has_crashed() {
+            (self.health.healthy, self.health.last_error) = (true, String::new());
+            self.health.start_time_unix_nano = wall_ms() * 1_000_000;
+        } else if self.crashes_ms.take_if(|at| *at <= now_ms()).is_some() {
+            (self.health.healthy, self.health.last_error) = (false, CRASH.to_owned());
+        }
         if self.restarts {
             self.health.start_time_unix_nano = wall_ms() * 1_000_000;
         }
@@ -156,6 +171,17 @@ impl Agent {
             self.sent = None;
         }
         (reply.remote_config.is_some() || reply.packages_available.is_some()).then_some(reply)
+    }
+
+    /// Whether its last message reported a crash.
+    pub fn has_crashed(&self) -> bool {
+        self.health.last_error == CRASH
+    }
+
+    /// The server has forgotten it.
+    pub fn lose_labels(&mut self) {
+        self.labels.clone_from(&self.attributes);
+        self.session = None;
     }
 
     pub fn accepts_packages(&self) -> bool {
@@ -212,13 +238,15 @@ impl Agent {
         } = status.clone();
         status.set_status(PackageStatusEnum::Installed);
         status.agent_has_hash = hash;
-        self.labels.insert("service.version".to_owned(), version);
+        for facts in [&mut self.labels, &mut self.attributes] {
+            facts.insert("service.version".to_owned(), version.clone());
+        }
         self.has_new_version = true;
         self.health.start_time_unix_nano = wall_ms() * 1_000_000;
     }
 
     pub fn begin(&mut self, hash: Vec<u8>, reaction: Option<Reaction>) {
-        self.applying = None;
+        (self.applying, self.crashes_ms) = (None, None);
         match reaction {
             Some(Reaction::Ignore) => {}
             Some(Reaction::Reject) => {
@@ -254,6 +282,7 @@ impl Agent {
             Some(Reaction::FallBack) => self.set_status(self.running.clone(), Status::Applied, ""),
             _ => {
                 self.health.healthy = reaction != Some(Reaction::Unhealthy);
+                self.crashes_ms = (reaction == Some(Reaction::CrashOnce)).then(|| now_ms() + 1);
                 self.restarts = reaction == Some(Reaction::RestartLoop);
                 self.running.clone_from(&hash);
                 self.set_status(hash, Status::Applied, "");
@@ -282,7 +311,7 @@ impl Agent {
                 text("host.name", &host(self.id)),
             ],
             non_identifying_attributes: self
-                .labels
+                .attributes
                 .iter()
                 .map(|(key, value)| text(key, value))
                 .collect(),

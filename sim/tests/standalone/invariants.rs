@@ -54,6 +54,7 @@ macro_rules! ensure {
         }
     }};
 }
+pub(super) use ensure;
 
 /// An offer and the state in which it was made.
 struct Context<'a> {
@@ -590,7 +591,7 @@ impl Context<'_> {
 }
 
 /// Includes ended selector pins, whose agents wait for a later rollout.
-fn pins_of(world: &World, id: Id) -> Vec<Doc<Pin>> {
+pub(super) fn pins_of(world: &World, id: Id) -> Vec<Doc<Pin>> {
     let holds = |doc: &Doc<Pin>| match doc.value.uid.is_empty() {
         true => matches(world, id, &doc.value.selector),
         false => !doc.value.ended && doc.value.uid == uid(id).as_bytes(),
@@ -605,20 +606,20 @@ fn pins_of(world: &World, id: Id) -> Vec<Doc<Pin>> {
         .collect()
 }
 
-fn matches(world: &World, id: Id, selector: &str) -> bool {
+pub(super) fn matches(world: &World, id: Id, selector: &str) -> bool {
     Selector::parse(selector)
         .expect("it was validated")
         .matches(&world.agents[&id].labels)
 }
 
-struct Member {
-    id: Id,
-    role: String,
-    wave: u32,
-    bucket: Bucket,
+pub(super) struct Member {
+    pub id: Id,
+    pub role: String,
+    pub wave: u32,
+    pub bucket: Bucket,
 }
 
-fn members(world: &World, rollout: &Rollout) -> Vec<Member> {
+pub(super) fn members(world: &World, rollout: &Rollout) -> Vec<Member> {
     let documents = world.server.documents();
     let target = documents
         .revision(&rollout.family, rollout.to)

@@ -7,6 +7,7 @@ fn manifest(kind: &str, name: &str, spec: &str) -> String {
 }
 
 /// `definition` is a precedence and roles: `1: gateway <- role = gateway; agent after gateway <- role = agent`.
+/// Pairs of a manifest key and its value may follow the precedence.
 ///
 /// Each revision changes every role's config, except that a role named `gateway` changes only in even ones. If the
 /// definition ends with rows such as `rows a=1 b=2`, each config is instead that version for the agents with that `site`.
@@ -14,6 +15,12 @@ fn manifest(kind: &str, name: &str, spec: &str) -> String {
 pub fn family(name: &str, definition: &str, revision: u64) -> String {
     let (definition, rows) = definition.split_once(" rows ").unwrap_or((definition, ""));
     let (precedence, roles) = definition.split_once(": ").expect("a precedence and roles");
+    let words: Vec<_> = ["precedence"]
+        .into_iter()
+        .chain(precedence.split(' '))
+        .collect();
+    let settings: Vec<_> = words.chunks(2).map(|pair| pair.join(": ")).collect();
+    let settings = settings.join(", ");
     let role = |text: &str| {
         let (head, selector) = text.split_once(" <- ").expect("a selector");
         let (selector, version) = selector.split_once(" runs ").unwrap_or((selector, ""));
@@ -45,10 +52,7 @@ pub fn family(name: &str, definition: &str, revision: u64) -> String {
     manifest(
         "Family",
         name,
-        &format!(
-            "{{precedence: {precedence}, roles: [{}]{variables}}}",
-            roles.join(", ")
-        ),
+        &format!("{{{settings}, roles: [{}]{variables}}}", roles.join(", ")),
     )
 }
 
@@ -85,6 +89,15 @@ pub fn plan(name: &str, text: &str) -> String {
         name,
         &format!("{{waves: [{}], {options}}}", waves.join(", ")),
     )
+}
+
+/// Each version of the overlay has another config.
+pub fn overlay(families: &str, version: u64) -> String {
+    let config = format!("processors: {{batch/mask: {{send_batch_size: {version}}}}}");
+    let spec = format!(
+        "{{families: ['{families}'], config: '{config}', insert: [{{processor: batch/mask}}]}}"
+    );
+    manifest("Overlay", "mask", &spec)
 }
 
 pub fn budget(size: &str) -> String {

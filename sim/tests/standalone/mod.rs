@@ -4,20 +4,24 @@
 //! an hour takes a few seconds, so it suits long sequences of operator actions.
 
 mod agent;
+mod bug;
+mod hosts;
 mod invariants;
 mod manifests;
 mod overlays;
 mod report;
+mod rules;
 mod script;
 mod server;
 
 use std::collections::BTreeMap;
 
 use openraft::async_runtime::AsyncRuntime;
-use openraft_rt_sim::SimRuntime;
 use proto::store::Delivery;
+use sim::runtime::SimRuntime;
 
 pub use agent::{Agent, Id, host};
+pub use bug::Bug;
 pub use script::Script;
 
 use agent::Reaction;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use control::controller::observe;
 use fleet::bucket::ALL;
-use fleet::rollout::Return;
+use fleet::rollout::RollbackCounts;
 use fleet::wording::plural;
 use partition::control::rollout_state;
 use proto::store::{Act, Rollout};
@@ -50,19 +50,22 @@ pub fn status(world: &World, rollout: &Rollout) -> String {
     if let late @ 1.. = cx.late(&rollout.id) {
         text += &format!("; {late} late");
     }
-    if domain.roll_back.is_some() {
-        let Return {
+    if domain.rollback.is_some() {
+        let RollbackCounts {
             returned,
             in_flight,
             failed,
             unreachable,
             exceptions,
             ..
-        } = Return::of(&domain, &observed);
+        } = RollbackCounts::of(&domain, &observed);
         let excepted = exceptions + unreachable;
         text += &format!(
             "\nrollback: {returned} returned, {in_flight} in flight, {failed} failed, {excepted} excepted"
         );
+    }
+    if let Some(remaining) = control::remaining::of(cx, rollout) {
+        text += &format!("\nremaining: {}", remaining.agents);
     }
     for reason in cx.waiting.of(&rollout.id) {
         text += &format!("\nwaiting: {reason}");
@@ -116,6 +119,15 @@ pub fn revisions(world: &World) -> String {
         .iter()
         .map(|(revision, agents)| format!("revision {revision}: {agents}"));
     lines.collect::<Vec<_>>().join("\n")
+}
+
+pub fn owners(world: &World) -> String {
+    let line = |id: &Id| {
+        let last = world.server.delivery(*id)?;
+        Some(format!("{} {}/{}", host(*id), last.family, last.role))
+    };
+    let lines: Vec<_> = world.agents.keys().filter_map(line).collect();
+    lines.join("\n")
 }
 
 /// How many agents run each collector version.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use control::controller::Verb;
-use control::ops::{self, Caller, retry::clear_failures};
+use control::ops::{self, Caller};
 use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Role;
 use fleet::selector::Selector;
@@ -12,13 +12,17 @@ use sim::time::{now_ms, sleep_ms, wall_ms};
 
 use super::agent::{POLL_SECONDS, Reaction, uid};
 use super::invariants::{Checker, Violation};
-use super::{Agent, Id, World, host, manifests, report};
+use super::rules::{OVERLAY, Rules};
+use super::{Agent, Id, World, host, hosts, manifests, report};
 
-const OPERATOR: &str = "operator";
+pub(super) const OPERATOR: &str = "operator";
 
 pub struct Script {
     pub world: World,
     checker: Checker,
+    rules: Rules,
+    /// `checker` is off, because it knows neither overlays nor automatic changes of owner.
+    only_rules: bool,
     families: BTreeMap<String, Family>,
     plan: String,
     /// How hosts will fail with the next revision that is started.
@@ -37,7 +41,7 @@ struct Family {
     is_applied: bool,
 }
 
-struct Operator;
+pub(super) struct Operator;
 
 impl Caller for Operator {
     fn name(&self) -> &str {
@@ -54,6 +58,8 @@ impl Script {
         Script {
             world,
             checker: Checker::default(),
+            rules: Rules::default(),
+            only_rules: false,
             families: BTreeMap::new(),
             plan: String::new(),
             failures: vec![],
@@ -62,6 +68,10 @@ impl Script {
             seconds: 0,
             events_read: 0,
         }
+    }
+
+    pub fn check_only_rules(&mut self) {
+        self.only_rules = true;
     }
 
     /// Returns the command's output.
@@ -78,6 +88,7 @@ impl Script {
                     .join("\n")
             }
             "runs" => report::revisions(&self.world),
+            "owners" => report::owners(&self.world),
             "versions" => report::versions(&self.world),
             "offers" => report::offers(&std::mem::take(&mut self.offers)),
             _ => {
@@ -85,6 +96,11 @@ impl Script {
                 let done = Box::pin(self.act(verb, rest)).await;
                 // Lets the partitions take the new desired state.
                 sleep_ms(1).await;
+                if let (Err(ops::Error::Refused(ops::Refused::NoAgents { .. })), "back") =
+                    (&done, verb)
+                {
+                    return Err("return: it is refused without agents".to_owned());
+                }
                 done.unwrap_or_else(|error| format!("refused: {}", partition::chain(&error)))
             }
         };
@@ -115,6 +131,18 @@ impl Script {
                 self.apply(manifests::plan(&self.plan, rest)).await?;
             }
             "budget" => self.apply(manifests::budget(rest)).await?,
+            "overlay" => {
+                let documents = self.world.server.documents();
+                let latest = documents.head(OVERLAY).map_or(0, |it| it.value.latest);
+                self.apply(manifests::overlay(rest, latest + 1)).await?;
+            }
+            "approve" => {
+                let request = api::ApproveRequest {
+                    family: name.to_owned(),
+                    ..Default::default()
+                };
+                ops::approval::approve(&self.world.server.cx, &request, "reviewer").await?;
+            }
             "pass" | "fail" => {
                 let request = api::AnswerCheckRequest {
                     id: self.rollout("").id,
@@ -133,46 +161,47 @@ impl Script {
                 self.world.server.restore(&id).await;
             }
             _ => {
+                let mut refused = Vec::new();
                 for id in self.hosts(rest) {
-                    self.act_on_host(verb, id, rest).await;
+                    refused.extend(self.act_on_host(verb, id, rest).await?);
                 }
+                return Ok(refused
+                    .iter()
+                    .map(|it| format!("refused: {it}\n"))
+                    .collect());
             }
         }
         Ok(String::new())
     }
 
-    async fn act_on_host(&mut self, verb: &str, id: Id, arguments: &str) {
-        let world = &mut self.world;
+    /// Returns why an operator's command was refused, if it was.
+    async fn act_on_host(
+        &mut self,
+        verb: &str,
+        id: Id,
+        arguments: &str,
+    ) -> ops::Result<Vec<String>> {
+        let (last, world) = (self.world.server.delivery(id), &mut self.world);
         match verb {
-            "bad" => return self.failures.push((id, reaction(arguments))),
-            "repair" => return world.reactions.retain(|(host, ..), _| *host != id),
-            "wake" => return world.agent(id).offline = false,
-            "unhealthy" => return world.agent(id).health.healthy = false,
+            "bad" => self.failures.push((id, reaction(arguments))),
+            "repair" => world.reactions.retain(|(host, ..), _| *host != id),
+            "wake" => world.agent(id).offline = false,
+            "unhealthy" => world.agent(id).health.healthy = false,
             "sleep" => world.agent(id).offline = true,
             "leave" => world.agent(id).leaving = true,
-            "forget" => {
-                world.agents.remove(&id);
-                world.server.forget(id).await;
-            }
             "clone" => world.server.edit(id, |it| it.duplicate = true).await,
-            "stop" => {
-                world
-                    .server
-                    .edit(id, |it| it.stopped = it.delivery.is_some())
-                    .await
+            _ => {
+                let refused = Box::pin(hosts::command(world, verb, id, arguments)).await?;
+                if !refused.is_empty() {
+                    return Ok(refused);
+                }
             }
-            "unstop" => world.server.edit(id, |it| it.stopped = false).await,
-            "retry" => world.server.edit(id, |it| _ = clear_failures(it)).await,
-            "label" => {
-                world.agent(id).labels.extend(labels(arguments));
-                world
-                    .server
-                    .edit(id, |it| it.operator_labels.extend(labels(arguments)))
-                    .await;
-            }
-            _ => panic!("there is no command `{verb}`"),
         }
-        self.checker.host_changed(world, id, verb);
+        self.rules.host_changed(world, id, verb, last);
+        if !self.only_rules && !matches!(verb, "bad" | "repair" | "wake" | "unhealthy") {
+            self.checker.host_changed(world, id, verb);
+        }
+        Ok(vec![])
     }
 
     /// The hosts among these words: `host-03`, or `all`.
@@ -223,7 +252,10 @@ impl Script {
             self.seconds += 1;
             for event in self.world.server.control_log.events(self.events_read) {
                 self.events_read += 1;
-                self.checker.event(&self.world, &event)?;
+                self.rules.event(&self.world, &event)?;
+                if !self.only_rules {
+                    self.checker.event(&self.world, &event)?;
+                }
                 if event.actor == "controller" {
                     lines.push(format!(
                         "+{} s {}",
@@ -245,17 +277,29 @@ impl Script {
             for id in due {
                 self.check_in(id).await?;
             }
+            self.rules.tick(&self.world);
         }
-        self.checker.at_rest(&self.world)?;
+        self.rules.at_rest(&self.world)?;
+        if !self.only_rules {
+            self.checker.at_rest(&self.world)?;
+        }
         Ok(lines.join("\n"))
     }
 
     async fn check_in(&mut self, id: Id) -> Result<(), Violation> {
-        let Some(offer) = self.world.check_in(id).await else {
+        let offer = self.world.check_in(id).await;
+        if self.world.agents[&id].has_crashed() {
+            self.rules.crashed(&self.world, id);
+        }
+        let Some(offer) = offer else {
             return Ok(());
         };
         *self.offers.entry(id).or_default() += 1;
-        self.checker.offer(&self.world, &offer)
+        self.rules.offer(&self.world, &offer)?;
+        match self.only_rules {
+            true => Ok(()),
+            false => self.checker.offer(&self.world, &offer),
+        }
     }
 
     async fn apply(&self, yaml: String) -> ops::Result<()> {
@@ -291,10 +335,11 @@ impl Script {
             return Ok(latest);
         }
         let yaml = manifests::family(name, &family.definition, latest + 1);
-        self.apply(yaml).await.map(|()| latest + 1)
+        self.apply(yaml).await?;
+        Ok(self.world.server.documents().families[name].value.latest)
     }
 
-    /// `options` are `revision N`, `reach N`, `reach confirmed` and `supersede HOW`. To go `back`, they follow the revision.
+    /// `options` are `revision N`, `revision latest`, `reach N`, `reach confirmed` and `supersede HOW`. To go `back`, they follow the revision.
     async fn start(&mut self, family: &str, options: &str, back: bool) -> ops::Result<String> {
         let words: Vec<&str> = options.split(' ').collect();
         let option = |name| {
@@ -305,6 +350,8 @@ impl Script {
         };
         let revision = match (back, option("revision")) {
             (true, _) => words[0].parse().expect("a revision"),
+            (false, "latest") => 0,
+            (false, "") if family == OVERLAY => 0,
             (false, "") => self.next_revision(family).await?,
             (false, number) => number.parse().expect("a revision"),
         };
@@ -341,10 +388,9 @@ impl Script {
             ..Default::default()
         };
         let rollout = Box::pin(ops::start(cx, request, &Operator)).await?;
-        self.families
-            .get_mut(&rollout.family)
-            .expect("the family is defined")
-            .is_applied &= back;
+        if let Some(family) = self.families.get_mut(&rollout.family) {
+            family.is_applied &= back;
+        }
         self.rollouts.push(rollout.id.clone());
         Ok(format!(
             "{}: {} to revision {revision}",
@@ -400,11 +446,13 @@ impl Script {
         Ok(())
     }
 
-    async fn freeze(&self, name: &str, ms: u64) -> ops::Result<()> {
-        let (name, reason) = (name.to_owned(), "peak sales".to_owned());
+    /// `words` are a name, then the families that it is limited to.
+    async fn freeze(&self, words: &str, ms: u64) -> ops::Result<()> {
+        let mut words = words.split_whitespace().map(str::to_owned);
         let request = api::SetFreezeRequest {
-            name,
-            reason,
+            name: words.next().expect("a name"),
+            families: words.collect(),
+            reason: "peak sales".to_owned(),
             until_ms: wall_ms() + ms,
             ..Default::default()
         };
@@ -414,7 +462,7 @@ impl Script {
     }
 }
 
-fn labels(words: &str) -> BTreeMap<String, String> {
+pub(super) fn labels(words: &str) -> BTreeMap<String, String> {
     let pairs = words.split(' ').filter_map(|word| word.split_once('='));
     pairs
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
@@ -429,6 +477,7 @@ fn reaction(words: &str) -> Reaction {
         Some("ignore") => Reaction::Ignore,
         Some("fall-back") => Reaction::FallBack,
         Some("loop") => Reaction::RestartLoop,
+        Some("crash-once") => Reaction::CrashOnce,
         Some("install") => Reaction::FailInstall,
         _ => panic!("`{words}` names no failure"),
     }

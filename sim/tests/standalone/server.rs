@@ -1,6 +1,6 @@
 //! The server's parts, wired as `muster serve` wires them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use control::Context;
@@ -18,11 +18,13 @@ use state::inventory::Index;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::agent::{GATEWAY, Id, POLL_SECONDS, uid};
+use super::bug::{Bug, BuggyLog};
 use super::manifests::PACKAGE_HOST;
 
 pub struct Server {
     pub cx: Context,
     pub control_log: Arc<MemoryLog<ControlMirror>>,
+    bug: Arc<OnceLock<Bug>>,
     partitions: Vec<Arc<Partition>>,
     controller: Option<DropGuard>,
     scans: Option<DropGuard>,
@@ -38,8 +40,14 @@ impl Server {
             .collect();
         let control_log = Arc::new(MemoryLog::new(control.mirror()));
         let clients = standalone(control, layout, partitions.clone());
+        let bug = Arc::<OnceLock<Bug>>::default();
+        let log = BuggyLog {
+            log: control_log.clone(),
+            bug: bug.clone(),
+        };
         let mut server = Server {
-            cx: Context::new(clients, control_log.clone(), Default::default())
+            bug,
+            cx: Context::new(clients, Arc::new(log), Default::default())
                 .with_package_hosts(vec![PACKAGE_HOST.parse().expect("a host")]),
             control_log,
             partitions,
@@ -51,6 +59,10 @@ impl Server {
         // Off the controller's beat, so that a poll never coincides with a pass.
         sleep_ms(1_250).await;
         server
+    }
+
+    pub fn plant(&self, bug: Bug) {
+        self.bug.set(bug).expect("one bug at a time");
     }
 
     /// The new controller knows only what is stored.
@@ -76,7 +88,11 @@ impl Server {
     }
 
     fn partition(&self, id: Id) -> &Partition {
-        &self.partitions[self.cx.layout().regions()[0].partition_of(uid(id))]
+        &self.partitions[self.locate(id).0]
+    }
+
+    pub fn locate(&self, id: Id) -> partition::client::Located {
+        (self.cx.layout().regions()[0].partition_of(uid(id)), uid(id))
     }
 
     pub async fn report(&self, id: Id, report: &Report) -> Answer {
@@ -115,26 +131,11 @@ impl Server {
             Ok::<_, partition::Error>(Some(Decided {
                 transition,
                 acts: vec![],
-                said: (),
+                output: (),
             }))
         };
         self.partition(id)
             .decide(uid(id), String::new(), decide)
-            .await
-            .expect("memory is writable");
-    }
-
-    pub async fn forget(&self, id: Id) {
-        let (partition, event) = (
-            self.partition(id),
-            act("operator", "agent.forget", String::new(), String::new()),
-        );
-        let stored = partition
-            .agent(uid(id))
-            .expect("memory is readable")
-            .expect("the host is known");
-        partition
-            .remove(uid(id), stored, event, String::new())
             .await
             .expect("memory is writable");
     }
@@ -179,7 +180,7 @@ fn leader(number: usize, control: &Control) -> Arc<Partition> {
         notices,
         false,
     ));
-    partition.gateway_is_here(GATEWAY, true);
+    partition.set_gateway_reachable(GATEWAY, true);
     // Started apart from the other tasks, which `set_scanning` stops.
     drop(spawn(partition.clone().run_writer(Default::default())));
     let renew =

@@ -158,7 +158,7 @@ mod tests {
     use super::*;
     use crate::inventory::{IndexMirror, chunk};
     use crate::ledger::{Mirror, table};
-    use crate::partition::drawn::{self, Draw, ID, NOW_MS, OTHER_ID};
+    use crate::partition::arbitrary::{self, Draw, ID, NOW_MS, OTHER_ID};
 
     fn uids() -> impl Iterator<Item = Uid> {
         (1..=255).map(|number| Uid::from_wire(&[number; 16]).unwrap())
@@ -167,7 +167,7 @@ mod tests {
     /// One of a few kinds, so that it has peers, and sometimes with one field of another kind, so that it nearly has.
     fn agent(draw: &mut Draw, kinds: &[store::Agent]) -> store::Agent {
         let mut agent = kinds[draw.below(kinds.len() as u64) as usize].clone();
-        let other = drawn::agent(draw);
+        let other = arbitrary::agent(draw);
         let (own, others) = (agent.delivery.as_mut(), other.delivery.clone());
         match (draw.below(40), own.zip(others)) {
             (0, _) => agent.status = other.status,
@@ -191,9 +191,10 @@ mod tests {
     }
 
     fn snapshot(draw: &mut Draw) -> Arc<Snapshot> {
-        let mut snapshot = drawn::snapshot(draw);
+        let mut snapshot = arbitrary::snapshot(draw);
         if draw.one_in(2) {
-            let row = |key: &str, revision| (key.to_owned(), drawn::hash("web", "agent", revision));
+            let row =
+                |key: &str, revision| (key.to_owned(), arbitrary::hash("web", "agent", revision));
             let hashes = BTreeMap::from([row("a", 1), row("b", 2)]);
             let rows = Arc::new(Rows::new(draw.of(&["site", "label:site"]), hashes));
             for roles in snapshot.families[0].revisions.values_mut() {
@@ -206,7 +207,7 @@ mod tests {
     fn list_again(mirror: &mut IndexMirror, draw: &mut Draw) {
         let rollout = draw.of(&[ID, OTHER_ID]);
         mirror.delete(table::MEMBERS, &chunk(rollout, 0));
-        let assignments = [(); 3].map(|()| drawn::member(draw));
+        let assignments = [(); 3].map(|()| arbitrary::member(draw));
         let member = |uid: Uid| {
             let assignment = assignments.get(draw.below(4) as usize)?;
             Some(store::Member {
@@ -237,7 +238,10 @@ mod tests {
     fn every_agent_has_the_status_that_its_own_row_gives() {
         for seed in 0..30 {
             let (mut draw, index, mut catalog) = (Draw(seed), Index::default(), Catalog::default());
-            let (mut mirror, kinds) = (index.mirror(), [(); 2].map(|()| drawn::agent(&mut draw)));
+            let (mut mirror, kinds) = (
+                index.mirror(),
+                [(); 2].map(|()| arbitrary::agent(&mut draw)),
+            );
             for uid in uids() {
                 let agent = agent(&mut draw, &kinds).encode_to_vec();
                 mirror.put(table::AGENT, uid.as_bytes(), 1, &agent);
@@ -282,9 +286,9 @@ mod tests {
     fn a_selector_on_host_names_costs_one_evaluation_for_each_result() {
         let (mut catalog, before) = (Catalog::default(), Arc::<Snapshot>::default());
         let (index, _) = alike(&mut catalog, &before);
-        let mut family = drawn::family(&mut Draw(1), "web", 1);
+        let mut family = arbitrary::family(&mut Draw(1), "web", 1);
         for role in family.revisions.values_mut().flatten() {
-            role.selector = drawn::selector("host.name = 0*");
+            role.selector = arbitrary::selector("host.name = 0*");
         }
         let after = Snapshot {
             families: vec![family].into(),

@@ -13,7 +13,7 @@ use proto::store::{Link, Match};
 use crate::drift::{Norms, Seen};
 use crate::inventory::{Columns, Row};
 use crate::partition::{
-    Beside, assignment_of, desired_of, excluded_condition, is_quiet, other_claims, state_of,
+    StateContext, assignment_of, desired_of, excluded_condition, is_quiet, other_claims, state_of,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
@@ -59,7 +59,7 @@ impl Status {
     pub(crate) fn of(row: &Row, columns: &Columns, snapshot: &Snapshot, now_ms: u64) -> Self {
         let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
         let desired = desired_of(row, assignment, snapshot);
-        let beside = Beside::of(
+        let beside = StateContext::of(
             columns,
             snapshot,
             row.uid,
@@ -83,7 +83,7 @@ impl Status {
             link: row.link,
             healthy: row.healthy,
             states: [false, true]
-                .map(|silent| state_of(row, &desired, Beside { silent, ..beside })),
+                .map(|silent| state_of(row, &desired, StateContext { silent, ..beside })),
             quiet: is_quiet(row),
             conditions,
             drift: drift.iter().map(|drift| drift.kind()).collect(),

@@ -11,7 +11,7 @@ use proto::store;
 use super::*;
 use crate::inventory::IndexMirror;
 use crate::ledger::{Mirror, table::AGENT};
-use crate::partition::{Beside, desired_of, is_quiet, state_of};
+use crate::partition::{StateContext, desired_of, is_quiet, state_of};
 
 const SELECTORS: [&str; 7] = [
     "*",
@@ -213,7 +213,7 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
                 );
             }
             let state = |row: &Row| {
-                let beside = Beside {
+                let beside = StateContext {
                     unchanged: false,
                     silent: is_overdue(&row.uid) && !is_quiet(row),
                     now_ms,

@@ -2,15 +2,15 @@
 
 use fleet::budget::Budget;
 use fleet::collector::{Collector, Package};
-use fleet::desired_state::{OwnerChange, PinTarget, RevisionNumber, RollBack, Scope, SnapshotPin};
+use fleet::desired_state::{OwnerChange, PinTarget, RevisionNumber, Rollback, Scope, SnapshotPin};
 use fleet::digest::Digest;
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
 use fleet::governance::pin::Pin;
 use fleet::roles::{Outline, order_back};
 use fleet::rollout::{
-    Check, CheckSpec, Clock, Direction, Forgiven, Gate, OnStop, PlanSpec, Role as RoleProgress,
-    Rollout, State, WaveSpec, default_plan, rollback_plan, urgent_plan,
+    AcceptedFailures, Check, CheckSpec, Clock, Direction, Gate, OnStop, PlanSpec,
+    Role as RoleProgress, Rollout, State, WaveSpec, default_plan, rollback_plan, urgent_plan,
 };
 use fleet::selector::{Selector, Version};
 use fleet::telemetry::Telemetry;
@@ -415,7 +415,7 @@ fn check(stored: &store::Check) -> CheckSpec {
         "resource regression" => Check::Resources,
         "promql" => Check::PromQl(text()),
         "webhook" => Check::Webhook(text()),
-        "person" => Check::Person(text()),
+        "person" => Check::Manual(text()),
         kind => Check::Unknown {
             kind: kind.to_owned(),
             text: text(),
@@ -430,7 +430,7 @@ fn check(stored: &store::Check) -> CheckSpec {
 fn check_to_store(spec: &CheckSpec) -> store::Check {
     let name = spec.check.name();
     let (kind, text) = match &spec.check {
-        Check::PromQl(text) | Check::Webhook(text) | Check::Person(text) => (name, text.clone()),
+        Check::PromQl(text) | Check::Webhook(text) | Check::Manual(text) => (name, text.clone()),
         Check::Unknown { kind, text } => (kind.as_str(), text.clone()),
         _ => (name, String::new()),
     };
@@ -575,7 +575,7 @@ pub fn stored_rollout_state(state: State) -> RolloutState {
 }
 
 /// A stored rollback in the domain's words.
-pub fn roll_back(stored: &store::RollBack) -> RollBack {
+pub fn rollback(stored: &store::RollBack) -> Rollback {
     let store::RollBack {
         all,
         role,
@@ -583,7 +583,7 @@ pub fn roll_back(stored: &store::RollBack) -> RollBack {
         open_roles,
         halted,
     } = stored;
-    RollBack {
+    Rollback {
         scope: match all {
             true => Scope::All,
             false => Scope::Wave {
@@ -596,12 +596,12 @@ pub fn roll_back(stored: &store::RollBack) -> RollBack {
     }
 }
 
-fn forgiven(stored: &store::RoleProgress) -> Vec<Forgiven> {
+fn forgiven(stored: &store::RoleProgress) -> Vec<AcceptedFailures> {
     let at = |counts: &[u64], wave: usize| counts.get(wave).copied().unwrap_or_default();
     let waves = stored.forgiven.iter().enumerate();
-    let waves = waves.map(|(wave, failures)| Forgiven {
+    let waves = waves.map(|(wave, failures)| AcceptedFailures {
         failures: *failures,
-        spreading: at(&stored.forgiven_spreading, wave),
+        harmful: at(&stored.forgiven_spreading, wave),
         loops: at(&stored.forgiven_loops, wave),
         drifted: at(&stored.forgiven_drifted, wave),
     });
@@ -609,9 +609,9 @@ fn forgiven(stored: &store::RoleProgress) -> Vec<Forgiven> {
 }
 
 /// Writes down what is forgiven of a role's waves.
-pub fn forgive(stored: &mut store::RoleProgress, waves: &[Forgiven]) {
+pub fn forgive(stored: &mut store::RoleProgress, waves: &[AcceptedFailures]) {
     stored.forgiven = waves.iter().map(|wave| wave.failures).collect();
-    stored.forgiven_spreading = waves.iter().map(|wave| wave.spreading).collect();
+    stored.forgiven_spreading = waves.iter().map(|wave| wave.harmful).collect();
     stored.forgiven_loops = waves.iter().map(|wave| wave.loops).collect();
     stored.forgiven_drifted = waves.iter().map(|wave| wave.drifted).collect();
 }
@@ -658,7 +658,8 @@ pub fn rollout(stored: &store::Rollout, mut after: impl FnMut(&str) -> Vec<Strin
             outcomes: r.outcomes,
         },
         done: r.done,
-        forgiven: forgiven(r),
+        accepted: forgiven(r),
+        accepted_untested: r.accepted_untested,
     };
     let plan = stored.plan.as_ref().map_or_else(default_plan, plan_spec);
     Rollout {
@@ -672,7 +673,7 @@ pub fn rollout(stored: &store::Rollout, mut after: impl FnMut(&str) -> Vec<Strin
             false => plan,
         },
         roles: stored.roles.iter().map(&mut progress).collect(),
-        roll_back: stored.roll_back.as_ref().map(roll_back),
+        rollback: stored.roll_back.as_ref().map(rollback),
         inconclusive_ms: stored.inconclusive_ms,
         held: stored.held_by_person,
     }

@@ -2,6 +2,7 @@
 
 mod convert;
 pub mod deletion;
+pub mod masks;
 pub mod operators;
 pub mod overlays;
 mod snapshot;
@@ -305,18 +306,6 @@ impl Documents {
     pub fn budget(&self) -> Option<fleet::budget::Budget> {
         let stored = self.budgets.get(BUDGET_KEY);
         stored.map(|budget| convert::budget(&budget.value))
-    }
-
-    /// The freeze that keeps this rollout's next wave from starting now.
-    pub fn freeze(
-        &self,
-        family: &str,
-        takes_from: &[String],
-        rollout: &fleet::rollout::Rollout,
-        now_ms: u64,
-    ) -> Option<fleet::reasons::Waiting> {
-        let freezes = self.live_freezes(now_ms);
-        fleet::governance::freeze::blocks(&freezes, (family, takes_from), rollout, now_ms)
     }
 
     /// The freezes that have not ended.

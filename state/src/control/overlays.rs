@@ -21,6 +21,12 @@ impl Documents {
         overlay(&self.revisions.get(&(qualified(name), version))?.value)
     }
 
+    /// Whether the overlay selects this stored family.
+    pub fn selects(&self, overlay: &Overlay, family: &str) -> bool {
+        let owner = self.families.get(family).map_or("", |it| &it.value.owner);
+        overlay.selects(family, owner)
+    }
+
     /// The stable version of each overlay with its number, by name. Removed overlays are left out.
     pub fn stable_overlays(&self) -> impl Iterator<Item = (u64, Overlay)> {
         let heads = self.overlays.values().map(|doc| &doc.value);
@@ -117,6 +123,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         name: version.family.strip_prefix(PREFIX)?.to_owned(),
         families: spec.families,
         exclude: spec.exclude,
+        owners: spec.owners,
         roles: spec.roles,
         approvals: version.approvals,
         config: spec.config,
@@ -145,6 +152,7 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
         overlay: Some(store::OverlaySpec {
             families: overlay.families.clone(),
             exclude: overlay.exclude.clone(),
+            owners: overlay.owners.clone(),
             roles: overlay.roles.clone(),
             config: overlay.config.clone(),
             insert: overlay.insert.iter().map(insertion).collect(),

@@ -1,12 +1,12 @@
-//! The program that partitions decide by, from the control group's documents.
+//! Builds the desired-state snapshot from the control group's documents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::components::Used;
 use fleet::desired_state::{
-    Approvals, Deliveries, Epoch, ExpiredPin, OwnerChange, RevisionNumber, RolledBackRollout,
-    Snapshot, SnapshotFamily, SnapshotRole, SnapshotRollout,
+    Approvals, Deliveries, Epoch, ExpiredPin, RevisionNumber, RolledBackRollout, Snapshot,
+    SnapshotFamily, SnapshotRole, SnapshotRollout,
 };
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, delivery_hash};
@@ -17,16 +17,16 @@ use super::{Documents, convert, variables};
 use crate::bridge::resource_keys;
 use crate::partition::merged_config;
 
-/// Configs of which it is kept what they use. Programs name fewer.
+/// The size of [`KNOWN`]. A snapshot has fewer configs.
 const KNOWN_MAX: usize = 4_096;
 
-/// Rollouts of a family that were rolled back, or have ended otherwise, and are remembered for those whom they concern still.
+/// How many of a family's ended rollouts a snapshot remembers, for agents that still run their revisions.
 const ROLLED_BACK_MAX: usize = 16;
 
-/// What configs use, by delivery hash: a program is made with every change of a document, and a config is read once.
+/// The components that configs use, by delivery hash. Every change of a document builds a new snapshot.
 static KNOWN: Mutex<BTreeMap<Digest, Arc<Used>>> = Mutex::new(BTreeMap::new());
 
-/// The program as the documents stand, stamped with the version of their newest change.
+/// Its epoch is the version of the documents' newest change.
 pub fn build(documents: &Documents) -> Snapshot {
     let mut families: Vec<SnapshotFamily> = documents
         .families
@@ -110,11 +110,8 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         approvals: approvals(documents, stored, rollout),
         stable: RevisionNumber::stored(stored.stable),
         revisions: needed_revisions(documents, stored, rollout, &rolled_back),
-        // If the family requires approvals, neither one operator nor a label change may move its agents away.
-        owner_change: match documents.asked_for(&stored.name) {
-            0 => convert::settings_in_force(stored).owner_change,
-            _ => OwnerChange::Ask,
-        },
+        owner_change: (convert::settings_in_force(stored).owner_change)
+            .effective(documents.asked_for(&stored.name)),
         rollout: rollout.map(|stored| snapshot_rollout(stored, &documents.domain(stored))),
         rolled_back,
         unfinished: {
@@ -204,22 +201,25 @@ fn approvals(
     }
 }
 
-/// The family's newest rollouts that were rolled back.
+/// The family's newest rollouts that were rolled back, each followed by those that it had superseded.
 fn rolled_back(documents: &Documents, family: &str) -> Vec<RolledBackRollout> {
     let rollouts = documents.of_family(family).map(|rollout| &rollout.value);
     let rolled_back = rollouts.filter(|rollout| rollout.state() == RolloutState::RolledBack);
-    let rolled_back = rolled_back.take(ROLLED_BACK_MAX);
-    let rolled_back = rolled_back.filter_map(|rollout| {
-        Some(RolledBackRollout {
-            rollout: rollout.id.clone(),
-            to: RevisionNumber::stored(rollout.to)?,
-            since: first_epoch(rollout),
+    let rolled_back = rolled_back.take(ROLLED_BACK_MAX).flat_map(|rollout| {
+        let replaced = rollout.replaced.iter().map(|it| (&it.id, it.to));
+        let all = [(&rollout.id, rollout.to)].into_iter().chain(replaced);
+        all.filter_map(|(id, to)| {
+            Some(RolledBackRollout {
+                rollout: id.clone(),
+                to: RevisionNumber::stored(to)?,
+                since: first_epoch(rollout),
+            })
         })
     });
     rolled_back.collect()
 }
 
-/// From which program on a failure counts in this rollout: see [`fleet::governance::supersede::since`].
+/// The epoch from which a failure counts in this rollout: see [`fleet::governance::supersede::failures_since`].
 pub fn failures_since(stored: &store::Rollout) -> Epoch {
     Epoch(match stored.failures_since {
         0 => stored.opening_epoch,
@@ -227,7 +227,7 @@ pub fn failures_since(stored: &store::Rollout) -> Epoch {
     })
 }
 
-/// The program by which this rollout was opened, or the first of those that it has replaced without a gap.
+/// When this rollout opened or, if it has superseded others, the first of those.
 pub fn first_epoch(stored: &store::Rollout) -> Epoch {
     Epoch(match stored.first_epoch {
         0 => stored.opening_epoch,
@@ -287,15 +287,16 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
     SnapshotRollout {
         id: stored.id.clone(),
         from: RevisionNumber::stored(stored.from),
-        way_back: RevisionNumber::stored(stored.way_back),
+        rollback_target: RevisionNumber::stored(stored.way_back),
         to: RevisionNumber(stored.to),
+        replaced: (stored.replaced.iter().map(|it| RevisionNumber(it.to))).collect(),
         running: stored.state() == RolloutState::Running,
         open_waves: stored
             .roles
             .iter()
             .map(|r| (r.role.clone(), open(r)))
             .collect(),
-        roll_back: stored.roll_back.as_ref().map(convert::roll_back),
+        rollback: stored.roll_back.as_ref().map(convert::rollback),
         passed: stored.roles.iter().all(|role| role.done),
         done: those(&|role| role.done && !role.wave_ends.is_empty()),
         in_use: those(&|role| rollout.is_in_use(role)),
@@ -307,7 +308,7 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
         },
         opened: Epoch(stored.opening_epoch),
         since: first_epoch(stored),
-        returning: matches!(
+        rolls_back: matches!(
             stored.state(),
             RolloutState::RollingBack | RolloutState::RolledBack
         ),

@@ -32,6 +32,7 @@ struct SharedProfile {
     refused: Box<[Digest]>,
     heard_in: u16,
     granted: Option<Owner>,
+    previous_owner: Option<Owner>,
     build: Option<Box<[u8]>>,
 }
 
@@ -93,6 +94,7 @@ impl SharedProfile {
             heard_in,
             reverted,
             granted,
+            previous_owner,
             stopped,
             restart_pending,
             websocket,
@@ -121,6 +123,7 @@ impl SharedProfile {
             refused: refused.clone(),
             heard_in: *heard_in,
             granted: granted.clone(),
+            previous_owner: previous_owner.clone(),
             build: build.as_ref().map(|build| build.hash().into()),
         }
     }

@@ -1,6 +1,8 @@
 //! What a stored record says, in the domain's words.
 
-use fleet::desired_state::{Assignment, Claim, Epoch, Ownership, Snapshot, key, overrides};
+use fleet::desired_state::{
+    Assignment, Claim, Epoch, Ownership, PreviousOwner, Snapshot, key, overrides,
+};
 use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
@@ -14,7 +16,7 @@ pub struct RecordFacts<'a>(pub &'a store::Agent);
 
 /// What a person has said last about whose an agent is, as its record keeps it. By default: nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Said {
+pub struct StoredOverride {
     /// Whom it is to stay with, or to go to.
     pub granted: Option<store::Owner>,
     /// Program at the time.
@@ -136,7 +138,7 @@ pub fn store_key(agent: &mut store::Agent, by: String) -> bool {
 
 // === impl Said ===
 
-impl Said {
+impl StoredOverride {
     /// An override made under this snapshot, in which the agent has these `claims` and `assignments`.
     pub fn of<'a>(
         decision: &overrides::Override<'a>,
@@ -145,13 +147,13 @@ impl Said {
         snapshot: &'a Snapshot,
     ) -> Self {
         let Some((family, role)) = decision.granted() else {
-            return Said::default();
+            return StoredOverride::default();
         };
         let kept_from = decision
             .kept_from(claims, assignments, snapshot)
             .into_iter()
             .map(str::to_owned);
-        Said {
+        StoredOverride {
             granted: Some(store::Owner {
                 family: family.to_owned(),
                 role: role.to_owned(),
@@ -168,7 +170,7 @@ impl Said {
             let stored = agent.delivery.as_ref().and_then(|it| it.key.clone());
             return stored.is_some_and(|stored| store_key(agent, stored.by));
         }
-        let before = Said {
+        let before = StoredOverride {
             granted: agent.granted.take(),
             epoch: agent.resolved_epoch,
             kept_from: std::mem::take(&mut agent.kept_from),
@@ -215,6 +217,15 @@ impl Facts for RecordFacts<'_> {
                 .find(|a| a.key == key)
                 .map(|a| a.value.as_str())
         })
+    }
+}
+
+/// Reads a delivery's stored previous owner, whose names are empty if the agent had none.
+pub fn previous_owner<'a>(stored: Option<(&'a str, &'a str)>) -> PreviousOwner<'a> {
+    match stored {
+        None => PreviousOwner::Unknown,
+        Some(("", _)) => PreviousOwner::None,
+        Some(owner) => PreviousOwner::Some(owner),
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use fleet::bridge::{self, Managed};
-use fleet::desired_state::{Epoch, Ownership};
+use fleet::desired_state::{Epoch, Ownership, PreviousOwner};
 use fleet::digest::Digest;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
@@ -19,7 +19,9 @@ use super::Interner;
 use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged};
-use super::record::{is_healthy, last_full_report, old_key, reported, resolved, reverted, state};
+use super::record::{
+    is_healthy, last_full_report, old_key, previous_owner, reported, resolved, reverted, state,
+};
 use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
 use super::values::Values;
@@ -87,7 +89,7 @@ pub struct RowFields {
     pub(super) values: Values,
     /// Cached selector results.
     pub(super) matched: Answer,
-    /// Cached quota usage: see [`crate::partition::occupancy::kept`].
+    /// Cached quota usage: see [`crate::partition::occupancy::cache`].
     pub(crate) counted: Answer,
     /// Connected, lost or left.
     pub link: Link,
@@ -147,6 +149,8 @@ pub struct SharedFields {
     pub reverted: bool,
     /// The owner that an ownership override names.
     pub granted: Option<super::Owner>,
+    /// See [`Row::previous_owner`].
+    pub(super) previous_owner: Option<super::Owner>,
     /// An operator has stopped its collector.
     pub stopped: bool,
     /// A restart has been ordered and not sent.
@@ -174,6 +178,8 @@ pub(super) struct Exceptions {
     old_key: Option<(String, String)>,
     #[serde(default)]
     pub(super) upgrade: Option<Upgrade>,
+    #[serde(default)]
+    crashed: Option<Epoch>,
 }
 
 // === impl Row ===
@@ -236,6 +242,8 @@ impl Row {
             dropped_attributes: agent.attributes_dropped > 0,
             old_key: old_key(agent, &Merged(facts)).map(|(by, key)| (by.into(), key.into())),
             upgrade: Upgrade::of(agent, &Merged(facts)),
+            crashed: (agent.delivery.as_ref().map(|it| Epoch(it.crashed_epoch)))
+                .filter(|epoch| epoch.0 != 0),
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -276,6 +284,15 @@ impl Row {
     pub fn old_key(&self) -> Option<(&str, &str)> {
         let (by, key) = self.exceptions.as_ref()?.old_key.as_ref()?;
         Some((by, key))
+    }
+
+    /// See [`fleet::bucket::LastOffer::crashed`].
+    pub fn crashed(&self) -> Option<Epoch> {
+        self.exceptions.as_ref()?.crashed
+    }
+
+    pub fn previous_owner(&self) -> PreviousOwner<'_> {
+        previous_owner(self.previous_owner.as_ref().map(|it| (&*it.0, &*it.1)))
     }
 
     pub fn upgrade(&self) -> Option<&Upgrade> {
@@ -458,7 +475,7 @@ fn shared_fields(
         |(key, value, _): &Fact<'_>| (*key, *value) == ("service.name", bridge::SERVICE);
     let many_collectors = agent.bridge.is_some() || facts.iter().any(is_bridge);
     let health = agent.health.as_ref();
-    let status = agent.status.as_ref();
+    let (status, delivery) = (agent.status.as_ref(), agent.delivery.as_ref());
     SharedFields {
         shape,
         many_collectors,
@@ -477,6 +494,7 @@ fn shared_fields(
         heard_in,
         reverted: reverted(agent).is_some(),
         granted: owner(agent.granted.as_ref(), interner),
+        previous_owner: owner(delivery.and_then(|it| it.previous_owner.as_ref()), interner),
         stopped: agent.stopped,
         restart_pending: agent.restart_pending,
         websocket: agent.transport == "websocket",

@@ -85,6 +85,8 @@ wire_row! {
         reverted: bool,
         #[serde(with = "crate::wire")]
         granted: Option<Owner>,
+        #[serde(default, with = "crate::wire")]
+        previous_owner: Option<Owner>,
         stopped: bool,
         restart_pending: bool,
         websocket: bool,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::desired_state::{
-    Epoch, ExpiredPin, OwnerChange, PinTarget, RevisionNumber, RollBack, Scope, Snapshot,
+    Epoch, ExpiredPin, OwnerChange, PinTarget, RevisionNumber, Rollback, Scope, Snapshot,
     SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
 use fleet::digest::Digest;
@@ -85,7 +85,7 @@ fn some_role(draw: &mut Draw) -> impl Iterator<Item = String> {
 
 pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
     let going_back = draw.one_in(3);
-    let returning = going_back && !draw.one_in(3);
+    let rolls_back = going_back && !draw.one_in(3);
     SnapshotRollout {
         id: id.into(),
         from: (!draw.one_in(4)).then_some(RevisionNumber(1)),
@@ -93,7 +93,7 @@ pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
         to: RevisionNumber(2),
         running: !going_back && !draw.one_in(3),
         open_waves: ROLES.map(|r| (r.to_owned(), draw.below(4) as u32)).into(),
-        roll_back: going_back.then(|| RollBack {
+        rollback: going_back.then(|| Rollback {
             scope: match draw.one_in(2) {
                 true => Scope::All,
                 false => Scope::Wave {
@@ -112,8 +112,9 @@ pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
             .collect(),
         opened: Epoch(10),
         since: Epoch(10),
-        returning,
-        ended: returning && draw.one_in(2),
+        replaced: Vec::from_iter(draw.one_in(4).then_some(RevisionNumber(3))),
+        rolls_back,
+        ended: rolls_back && draw.one_in(2),
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use fleet::digest::Digest;
 use fleet::redact::redact_text;
+use fleet::variables::Mask;
 use memchr::memmem;
 use prost::Message;
 use proto::opamp::AgentToServer;
@@ -188,6 +189,7 @@ pub fn effective_file(
     reported: &[u8],
     own: &[&str],
     body_cache: &BodyCache,
+    mask: &Mask,
 ) -> Effective {
     let mut file = EffectiveFile {
         name: name.to_owned(),
@@ -208,17 +210,15 @@ pub fn effective_file(
     let Ok(text) = std::str::from_utf8(reported) else {
         return dropped("not text", file);
     };
+    // A result without the mask must not be reused for an agent that has one.
+    let masked = [u8::from(!mask.is_empty())];
     let reported = with_placeholders(text, own)
-        .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes()]));
+        .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes(), &masked]));
     let known = reported.and_then(|reported| body_cache.redacted(&reported));
     let (redacted, write) = match known {
         Some(redacted) => (redacted, None),
         None => {
-            let safe = match proto::yaml::parse(text) {
-                Ok(value) => proto::yaml::to_yaml(&fleet::redact::redact(&value)),
-                Err(_) => redact_text(text),
-            };
-            let (shared, own) = substitute(safe, own);
+            let (shared, own) = substitute(without_secrets(text, mask), own);
             let (address, write) = body_cache.keep(shared.as_bytes());
             (Redacted { address, own }, write)
         }
@@ -231,6 +231,17 @@ pub fn effective_file(
         write,
         cache_entries: reported.map(|reported| (reported, redacted)),
     }
+}
+
+fn without_secrets(text: &str, mask: &Mask) -> String {
+    let Ok(value) = proto::yaml::parse(text) else {
+        let mut text = redact_text(text);
+        mask.hide_in_text(&mut text);
+        return text;
+    };
+    let mut value = fleet::redact::redact(&value);
+    mask.hide_in_config(&mut value);
+    proto::yaml::to_yaml(&value)
 }
 
 /// Replaces own texts with placeholders. `None` if the text already contains one, which would be ambiguous.
@@ -347,7 +358,15 @@ mod tests {
     fn agents_share_a_body_and_get_their_own_texts_back() {
         let config = |uid: &str| format!("extensions:\n  opamp:\n    instance_uid: {uid}\n");
         let body_cache = BodyCache::default();
-        let of = |uid: &str| effective_file("", config(uid).as_bytes(), &["x", uid], &body_cache);
+        let of = |uid: &str| {
+            effective_file(
+                "",
+                config(uid).as_bytes(),
+                &["x", uid],
+                &body_cache,
+                &Mask::default(),
+            )
+        };
         let first = of("0190-aaaa-bbbb");
         let stored = first.write.unwrap();
         body_cache.stored(
@@ -375,7 +394,7 @@ mod tests {
         };
         let of = |text: &str| {
             let own = supervisor_texts(text.as_bytes());
-            effective_file("", text.as_bytes(), &own, &body_cache)
+            effective_file("", text.as_bytes(), &own, &body_cache, &Mask::default())
         };
         let (first, second) = (of(&config(812, 40_001)), of(&config(90_017, 33_456)));
         assert_eq!(first.file.body, second.file.body);
@@ -391,10 +410,10 @@ mod tests {
     #[test]
     fn a_body_that_was_not_stored_is_written_again() {
         let body_cache = BodyCache::default();
-        let first = effective_file("", b"receivers: {}", &[], &body_cache);
+        let first = effective_file("", b"receivers: {}", &[], &body_cache, &Mask::default());
         body_cache.stored([], first.cache_entries.as_slice());
         assert!(
-            effective_file("", b"receivers: {}", &[], &body_cache)
+            effective_file("", b"receivers: {}", &[], &body_cache, &Mask::default())
                 .write
                 .is_some()
         );
@@ -403,7 +422,8 @@ mod tests {
     #[test]
     fn secrets_do_not_reach_a_body() {
         let reported = b"exporters:\n  otlp:\n    headers:\n      api-key: s3cr3t-value-42\n";
-        let write = effective_file("", reported, &[], &BodyCache::default()).write;
+        let write =
+            effective_file("", reported, &[], &BodyCache::default(), &Mask::default()).write;
         let body = store::Body::decode(write.unwrap().value.as_slice()).unwrap();
         assert!(
             !String::from_utf8(open(&body).unwrap())
@@ -415,7 +435,7 @@ mod tests {
     #[test]
     fn an_oversized_body_is_dropped() {
         let reported = vec![b'a'; KEPT_BYTES_MAX + 1];
-        let dropped = effective_file("", &reported, &[], &BodyCache::default());
+        let dropped = effective_file("", &reported, &[], &BodyCache::default(), &Mask::default());
         assert_eq!(dropped.file.dropped, "too large to keep");
         assert_eq!(dropped.write, None);
     }

@@ -91,7 +91,7 @@ fn situation<'r>(row: &'r Row, desired: &Desired<&str>, snapshot: &Snapshot) -> 
         duplicate: row.duplicate,
         doubt: row.last_full_report().doubt(snapshot.epoch.incarnation()),
         changes_owner: changes_owner(row.owner(), desired),
-        has_room: true,
+        has_quota: true,
         proves_not_received: false,
     }
 }
@@ -117,7 +117,7 @@ pub fn desired_of(row: &Row, assignment: Option<Assignment<'_>>, snapshot: &Snap
 fn missed_revision(row: &Row, snapshot: &Snapshot) -> Option<RevisionNumber> {
     let delivery = row.delivery.as_deref().filter(|it| it.revision != 0)?;
     let family = snapshot.family(&delivery.family)?;
-    let open = family.rollout.as_ref().filter(|it| !it.returning);
+    let open = family.rollout.as_ref().filter(|it| !it.rolls_back);
     let mut current = family.stable.into_iter().chain(open.map(|it| it.to));
     let is_current = current.any(|revision| {
         let mut roles = family.roles(revision).iter();
@@ -161,6 +161,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -
             .as_ref()
             .and_then(|d| RevisionNumber::stored(d.revision)),
         offered_by: row.delivery.as_ref().map_or("", |d| &d.rollout),
+        previous_owner: row.previous_owner(),
         assignment,
     }
 }

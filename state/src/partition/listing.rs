@@ -1,84 +1,83 @@
-//! Members of rollouts, for looks at every agent of a partition: what is the same for a wave is looked up once, lists are
-//! walked beside the rows, and nothing is copied.
+//! Decides for rollout members during a scan of a partition. It resolves each wave once, and walks the member lists
+//! beside the rows.
 
 use std::collections::BTreeMap;
 
 use fleet::desired_state::{
     Assignment, Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, SnapshotRollout,
-    desired_borrowed, desired_for_member,
+    Subject, desired_borrowed, desired_for_member,
 };
 
 use super::subject_of;
 use crate::inventory::{Columns, Member, Question, Row, Walk};
 
-/// A rollout that the program names.
+/// A rollout of the snapshot, with the lookups that its members share.
 pub struct Listing<'a> {
     snapshot: &'a Snapshot,
     rollout: &'a SnapshotRollout,
-    /// Which roles of its target match.
-    asked: Question<'a>,
-    /// By role and wave, as far as members were found there; none: the target has no such role.
+    /// Matches rows against the roles of the target.
+    selectors: Question<'a>,
+    /// By role and wave, filled on demand. `None` if the target has no such role.
     waves: BTreeMap<(u32, u32), Option<ResolvedAssignment<'a>>>,
 }
 
-/// Every agent of a partition, in rising order, with the lists that may decide for it.
-pub struct Everybody<'a> {
+/// Decides for a partition's agents in uid order.
+pub struct DesiredScan<'a> {
     snapshot: &'a Snapshot,
     lists: Vec<(Listing<'a>, Walk<'a>)>,
-    /// Where the lists name the agent at hand.
-    named: Vec<Named<'a>>,
+    /// The current agent's entries, each with the index of its list.
+    named: Vec<(usize, &'a Member)>,
     assignments: Vec<Assignment<'a>>,
 }
-
-/// Index of a list, and the agent's line in it.
-type Named<'a> = (usize, &'a Member);
 
 // === impl Listing ===
 
 impl<'a> Listing<'a> {
-    /// None: the program does not name the rollout.
+    /// `None` if the snapshot lacks the rollout.
     pub(super) fn of(snapshot: &'a Snapshot, id: &str) -> Option<Self> {
         let (family, rollout) = snapshot.rollout(id)?;
         Some(Listing {
             snapshot,
             rollout,
-            asked: Question::of(family.roles(rollout.to)),
+            selectors: Question::of(family.roles(rollout.to)),
             waves: BTreeMap::new(),
         })
     }
 
-    /// What a member should run; and its place, unless the target has no such role.
-    pub(super) fn desired<'m>(
+    /// The member as the rules see it, its wave, and what it should run.
+    pub(super) fn decide<'m>(
         &mut self,
         row: &'m Row,
         member: &'m Member,
-    ) -> (Option<ResolvedAssignment<'a>>, Desired<&'m str>)
+    ) -> (
+        Subject<'m, Row>,
+        Option<ResolvedAssignment<'a>>,
+        Desired<&'m str>,
+    )
     where
         'a: 'm,
     {
         let Listing {
-            snapshot, asked, ..
+            snapshot,
+            selectors,
+            ..
         } = *self;
         let assignment = self.assignment(member);
         let look_up = || ResolvedAssignment::of(snapshot, assignment.as_ref()?);
         let wave = self.waves.entry((member.role, member.wave));
         let assigned = *wave.or_insert_with(look_up);
         let fit = |_: &[SnapshotRole], _: &SnapshotRole| {
-            RoleMatch::of(asked.holds(row, member.role), || asked.count(row))
+            RoleMatch::of(selectors.holds(row, member.role), || selectors.count(row))
         };
-        let desired = desired_for_member(
-            &subject_of(row, assignment),
-            assigned.as_ref(),
-            snapshot,
-            fit,
-        );
-        (assigned, desired)
+        let agent = subject_of(row, assignment);
+        let desired = desired_for_member(&agent, assigned.as_ref(), snapshot, fit);
+        (agent, assigned, desired)
     }
 
-    /// How many roles of its target match; 0 where that of the list is not among them.
+    /// How many roles of the target match; 0 if the member's own is not among them.
     pub(super) fn roles(&self, row: &Row, member: &Member) -> usize {
-        match self.asked.holds(row, member.role) {
-            true => self.asked.count(row),
+        match self.selectors.holds(row, member.role) {
+            true => self.selectors.count(row),
             false => 0,
         }
     }
@@ -87,7 +86,7 @@ impl<'a> Listing<'a> {
     where
         'a: 'm,
     {
-        let role = self.asked.roles().get(member.role as usize)?;
+        let role = self.selectors.roles().get(member.role as usize)?;
         Some(Assignment {
             rollout: &self.rollout.id,
             role: &role.name,
@@ -99,14 +98,14 @@ impl<'a> Listing<'a> {
 
 // === impl Everybody ===
 
-impl<'a> Everybody<'a> {
+impl<'a> DesiredScan<'a> {
     pub(super) fn of(columns: &'a Columns, snapshot: &'a Snapshot) -> Self {
         let rollouts = snapshot.families.iter().filter_map(|f| f.rollout.as_ref());
         let list = |rollout: &SnapshotRollout| {
             let members = columns.lists.get(&rollout.id)?;
             Some((Listing::of(snapshot, &rollout.id)?, members.walk()))
         };
-        Everybody {
+        DesiredScan {
             snapshot,
             lists: rollouts.filter_map(list).collect(),
             named: vec![],
@@ -114,7 +113,7 @@ impl<'a> Everybody<'a> {
         }
     }
 
-    /// What an agent should run, whose uid is greater than that of the call before. As [`super::assignment_of`] has it.
+    /// What an agent should run. Its uid must be greater than in the previous call.
     pub(super) fn desired(&mut self, row: &'a Row) -> Desired<&'a str> {
         self.named.clear();
         self.assignments.clear();
@@ -135,7 +134,7 @@ impl<'a> Everybody<'a> {
         match self.assignments.iter().position(is) {
             Some(found) => {
                 let (at, member) = self.named[found];
-                self.lists[at].0.desired(row, member).1
+                self.lists[at].0.decide(row, member).2
             }
             None => desired_borrowed(&subject_of(row, None), self.snapshot),
         }

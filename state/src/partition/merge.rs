@@ -2,6 +2,7 @@
 
 use fleet::digest::Digest;
 use fleet::redact::redact_text;
+use fleet::variables::Mask;
 use prost::Message;
 use proto::opamp::{self, AgentToServer, any_value};
 use proto::sequence::is_fresh;
@@ -9,7 +10,10 @@ use proto::store::{self, Attribute, ConfigState, Link, Transition, Write};
 use proto::uid::Uid;
 
 use super::body::{self, BodyCache, Redacted};
+use super::errors::without_secrets;
 use super::supervisor::{has_restarted, without_log_noise};
+use crate::bridge::with_pod_health;
+use crate::control::masks::Text;
 
 /// Limits on a stored agent description.
 const ATTRIBUTES_MAX: usize = 128;
@@ -20,6 +24,9 @@ const BODIES_BYTES_MAX: usize = 2 << 20;
 
 /// Error texts are truncated to this, since Supervisors include log tails of up to 1 MiB.
 pub const ERROR_BYTES_MAX: usize = 8 * 1024;
+
+/// Finds the secrets to hide in a text from this agent.
+pub type Secrets<'a> = &'a dyn Fn(&store::Agent, Text) -> Mask;
 
 /// The side effects of merging one message.
 #[derive(Default)]
@@ -69,7 +76,7 @@ pub fn merge(
     agent: &mut store::Agent,
     uid: Uid,
     message: &AgentToServer,
-    body_cache: &BodyCache,
+    (body_cache, secrets): (&BodyCache, Secrets<'_>),
     now_ms: u64,
 ) -> Merged {
     let mut merged = Merged::default();
@@ -79,16 +86,12 @@ pub fn merge(
     if let Some(description) = &message.agent_description {
         merge_description(agent, description, now_ms, &mut merged);
     }
+    // The description comes first, because it decides whose secrets a new agent may know.
+    let masked = without_secrets(message, || secrets(agent, Text::Error));
+    let message = masked.as_ref().unwrap_or(message);
     if let Some(health) = &message.health {
-        let health = crate::bridge::with_pod_health(agent, health);
-        merge_health(
-            agent,
-            &health,
-            is_fresh(message),
-            body_cache,
-            now_ms,
-            &mut merged,
-        );
+        let (health, fresh) = (with_pod_health(agent, health), is_fresh(message));
+        merge_health(agent, &health, fresh, body_cache, now_ms, &mut merged);
     }
     if let Some(status) = &message.remote_config_status {
         merge_status(agent, status, now_ms, &mut merged);
@@ -99,12 +102,10 @@ pub fn merge(
         merged.package_progress = status != agent.package;
         agent.package = status;
     }
-    if let Some(effective) = message
-        .effective_config
-        .as_ref()
-        .and_then(|e| e.config_map.as_ref())
-    {
-        merge_effective(agent, uid, effective, body_cache, now_ms, &mut merged);
+    let effective = message.effective_config.as_ref();
+    if let Some(files) = effective.and_then(|it| it.config_map.as_ref()) {
+        let mask = secrets(agent, Text::Config);
+        merge_effective(agent, uid, files, (body_cache, &mask), now_ms, &mut merged);
     }
     if let Some(components) = &message.available_components {
         merge_components(agent, components, body_cache, &mut merged);
@@ -358,7 +359,7 @@ fn merge_effective(
     agent: &mut store::Agent,
     uid: Uid,
     map: &opamp::AgentConfigMap,
-    body_cache: &BodyCache,
+    (body_cache, mask): (&BodyCache, &Mask),
     now_ms: u64,
     merged: &mut Merged,
 ) {
@@ -380,7 +381,7 @@ fn merge_effective(
     let mut files = Vec::new();
     let mut parts: Vec<Vec<u8>> = Vec::new();
     for (name, object) in map.config_map.iter().take(ATTRIBUTES_MAX) {
-        let effective = body::effective_file(name, &object.body, &own, body_cache);
+        let effective = body::effective_file(name, &object.body, &own, body_cache, mask);
         if let Some((reported, _)) = &effective.cache_entries {
             parts.push([reported.as_bytes(), name.as_bytes()].concat());
         }

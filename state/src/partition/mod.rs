@@ -1,7 +1,7 @@
 //! A partition leader's decisions about its agents. Locks, proposals and leases are in the `partition` crate.
 //!
 //! [`evaluate`](evaluate::evaluate) handles one report, [`presence`] tracks when agents were last seen, [`due`] finds
-//! agents with pending work, [`quota`] and [`occupancy`] limit offers, and [`stand`] gives a rollout member's status.
+//! agents with pending work, [`quota`] and [`occupancy`] limit offers, and [`status`] gives a rollout member's status.
 
 mod affected;
 pub mod allocation;
@@ -12,6 +12,7 @@ pub mod body;
 pub mod config;
 pub mod counting;
 pub mod due;
+mod errors;
 pub mod evaluate;
 pub mod expiry;
 pub mod listing;
@@ -22,7 +23,7 @@ mod packages;
 pub mod presence;
 pub mod quota;
 pub mod session;
-pub mod stand;
+pub mod status;
 mod supervisor;
 pub mod timing;
 pub mod withdraw;
@@ -38,7 +39,7 @@ pub use due::{
 };
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
-pub use stand::{doubt_condition, excluded_condition};
+pub use status::{doubt_condition, excluded_condition};
 
 use due::subject_of;
 

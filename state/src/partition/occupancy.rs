@@ -4,14 +4,14 @@ pub mod cache;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::budget::{Domain, needs_room};
+use fleet::budget::{Domain, needs_quota};
 use fleet::desired_state::{Reason, Snapshot};
 use fleet::offer::{Decision, State};
 use fleet::selector::Facts;
 use proto::store::Link;
 use proto::uid::Uid;
 
-use super::listing::Everybody;
+use super::listing::DesiredScan;
 use super::next_for;
 use super::quota::{Limits, QuotaKey};
 use crate::inventory::{Columns, Delivery, Row};
@@ -53,7 +53,7 @@ enum BudgetUse<N> {
 
 /// Classifies rows for one count.
 struct Classifier<'a> {
-    everybody: Everybody<'a>,
+    everybody: DesiredScan<'a>,
     snapshot: &'a Snapshot,
     re_offering: &'a BTreeSet<String>,
     limits: &'a Limits,
@@ -84,7 +84,7 @@ impl<'a> Classifier<'a> {
         limits: &'a Limits,
     ) -> Self {
         Classifier {
-            everybody: Everybody::of(columns, snapshot),
+            everybody: DesiredScan::of(columns, snapshot),
             snapshot,
             re_offering,
             limits,
@@ -130,7 +130,7 @@ impl<'a> Classifier<'a> {
         let Decision::Offer(_) = next_for(row, &desired, self.snapshot, self.re_offering) else {
             return None;
         };
-        if !needs_room(&desired.reason) {
+        if !needs_quota(&desired.reason) {
             return None;
         }
         let rollout = match desired.reason {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use fleet::budget::needs_room;
+use fleet::budget::needs_quota;
 use fleet::desired_state::{Desired, Reason};
 use fleet::selector::Facts;
 use proto::store::RoleProgress;
@@ -129,7 +129,7 @@ impl Limits {
         facts: &(impl Facts + ?Sized),
         unhealthy: bool,
     ) -> Option<QuotaKey> {
-        if !needs_room(&desired.reason) {
+        if !needs_quota(&desired.reason) {
             return None;
         }
         let rollout = match &desired.reason {

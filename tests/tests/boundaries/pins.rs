@@ -89,8 +89,10 @@ async fn namesakes(site: &Site, id: &str) -> [Host; 2] {
     roll_out(admin, "logs", &mut hosts).await;
     let [mut pinned, _] = hosts;
     pinned.leave().await;
-    // Nothing shows when the controller has indexed the pin.
-    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+    eventually(SOON, "the index of pinned agents", async || {
+        holds(site.server.log().contains("watching for successors"), ())
+    })
+    .await;
     let script = Script::new("laptop").with("host.id", id);
     let namesake = Host::new(script, &pinned.token, pinned.opamp);
     [pinned, namesake]

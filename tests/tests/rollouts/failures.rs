@@ -205,7 +205,11 @@ async fn a_canary_that_crashes_again_and_again_after_it_has_applied_is_taken_bac
     })
     .await;
     let rollout = scene.state(&id, "rolled back").await;
-    assert!(rollout.cause.contains("restart"), "{}", rollout.cause);
+    assert!(
+        rollout.cause.contains("1 agent crashed"),
+        "{}",
+        rollout.cause
+    );
     let total = rollout.total.unwrap();
     assert_eq!((total.returned, total.waiting), (1, 3), "{total:?}");
     assert!(agent.state().applied(&good));

@@ -172,7 +172,7 @@ async fn a_revision_that_turns_telemetry_off_passes_a_flow_check_and_says_why() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_flow_check_stays_in_the_certificate_of_a_rollout_that_replaces_it() {
+async fn a_failed_flow_check_must_be_accepted_and_stays_in_the_certificate_of_a_later_rollout() {
     let scene = Scene::disliking(1, &[Behaviour::DeadExporter]).await;
     scene.store("zero").await;
     let exporting = |marker| config(marker).replace("debug/", "otlphttp/");
@@ -187,9 +187,49 @@ async fn a_failed_flow_check_stays_in_the_certificate_of_a_rollout_that_replaces
 
     scene.apply(&plan("again", &["size: 100%, soak: 0s"], ""));
     let again = "rollout start edge --plan again --supersede restart --yes --wait";
-    scene.cli.ok(&again.split(' ').collect::<Vec<_>>());
-    let caveat = &scene.cli.json(&["rollout", "certificate", "edge"])["statement"]["caveats"][0];
-    let subject = format!("agent wave 1: check flow (replaced rollout {halted})");
-    assert_eq!(caveat["subject"], subject, "{caveat}");
+    let again: Vec<_> = again.split(' ').collect();
+    let refused = scene.cli.run(&again);
+    assert_eq!(refused.code, 4, "{refused:?}");
+    assert!(refused.stderr.contains("failed a flow or resource check"));
+
+    (scene.cli).ok(&["rollout", "resume", "edge", "--reason", "known"]);
+    scene.cli.ok(&again);
+    let certificate = scene.cli.json(&["rollout", "certificate", "edge"]);
+    let caveat = &certificate["statement"]["caveats"][0];
+    let subject = caveat["subject"].as_str().unwrap();
+    assert!(subject.starts_with("agent wave 1: "), "{caveat}");
+    assert!(subject.ends_with(&format!("(earlier rollout {halted})")));
     assert_eq!(caveat["kind"], "overridden");
+    assert_eq!(caveat["detail"], "known");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_fix_that_does_not_work_is_compared_with_the_stable_revision() {
+    let scene = Scene::disliking(1, &[Behaviour::DeadExporter]).await;
+    scene.store("zero").await;
+    let apply = |marker: &str, comment: &str| {
+        let exporting = config(marker).replace("debug/", "otlphttp/") + comment;
+        scene.apply(&edge(&exporting, "{interval: 1s}"));
+    };
+    apply("one", "");
+    scene.complete("edge").await;
+    until_sampled(&scene, 1).await;
+    scene.apply(&plan("canary", &["size: 1, soak: 1h"], "hold"));
+    apply(BROKEN, "");
+    scene.state(&scene.start("canary").await, "halted").await;
+
+    let again = "rollout start edge --plan canary --supersede restart --yes";
+    let again: Vec<_> = again.split(' ').collect();
+    apply(BROKEN, "# only a comment\n");
+    let refused = scene.cli.run(&again);
+    assert!(refused.stderr.contains("failed a flow or resource check"));
+
+    apply(&format!("{BROKEN}-too"), "");
+    scene.cli.ok(&again);
+    let fix = scene.cli.json(&["rollout", "get", "edge"]);
+    let causes = scene
+        .state(fix["id"].as_str().unwrap(), "halted")
+        .await
+        .causes;
+    assert_eq!(causes[0].kind(), ReasonKind::FlowRegression, "{causes:?}");
 }

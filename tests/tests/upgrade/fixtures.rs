@@ -60,7 +60,7 @@ fn unpack(commit: &str) -> (Server, tempfile::TempDir) {
         &format!("{FIXTURES}/{commit}.tar.gz"),
     ]);
     assert!(tar.current_dir(&fixture).status().unwrap().success());
-    let mut server = Server::start(&[]);
+    let mut server = Server::start(&["--package-hosts=packages.example"]);
     server.stop();
     std::fs::remove_dir_all(&server.data).unwrap();
     (server, fixture)
@@ -83,7 +83,11 @@ fn assert_whole(cli: &Cli, lists: &Path) {
         }
     }
     cli.ok(&["audit", "verify"]);
-    let applied = cli.apply(&Path::new(FIXTURES).join("family.yaml"));
+    assert_unchanged(cli, "family.yaml");
+}
+
+fn assert_unchanged(cli: &Cli, manifest: &str) {
+    let applied = cli.apply(&Path::new(FIXTURES).join(manifest));
     let results = applied["results"].as_array().unwrap();
     assert!(
         results.iter().all(|it| it["change"] == "unchanged"),
@@ -131,4 +135,21 @@ fn the_data_and_the_backups_of_4d866a5_open_with_their_certificates() {
     assert_certificate_verifies(&opened("4d866a5"));
     assert_certificate_verifies(&restored("4d866a5", "single"));
     assert_certificate_verifies(&restored("4d866a5", "regions"));
+}
+
+#[test]
+fn the_data_and_the_backups_of_5798b93_open_with_their_overlays_policies_variables_and_packages() {
+    let commit = "5798b93";
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        assert_unchanged(&cli, "sites.yaml");
+        let config = cli.ok(&["families", "get", "sites", "--config"]);
+        assert!(config.contains("batch/second"), "{config}");
+        cli.ok(&["rollout", "certificate", "overlay/second-batch"]);
+    }
 }

@@ -149,7 +149,7 @@ impl Rules<'_> {
             let mut selecting = self
                 .overlays
                 .iter()
-                .filter(|(_, it)| it.selects(&family.name));
+                .filter(|(_, it)| it.selects(&family.name, &family.owner));
             let in_overlay = selecting.find_map(|(overlay, _)| {
                 Some((overlay.path, overlay.document.in_overlay(&finding.path)?))
             });
@@ -170,7 +170,7 @@ impl Rules<'_> {
 
     fn compose(&self, family: &FamilySpec) -> Result<FamilySpec, manifest::ComposeError> {
         let overlays = self.overlays.iter().map(|(_, overlay)| *overlay);
-        let selecting = overlays.filter(|it| it.selects(&family.name));
+        let selecting = overlays.filter(|it| it.selects(&family.name, &family.owner));
         let exempt = |it| manifest::exempt_roles(it, &family.roles);
         let exempt: Vec<_> = selecting.clone().map(exempt).collect();
         let overlays: Vec<_> = selecting.zip(exempt.iter().map(Vec::as_slice)).collect();

@@ -86,7 +86,10 @@ impl Objects {
 
     /// The family's roles with the overlays that select it.
     pub fn composed(&self, family: &FamilySpec) -> Result<Vec<Role>, manifest::ComposeError> {
-        let selecting = self.overlays.values().filter(|it| it.selects(&family.name));
+        let selecting = self
+            .overlays
+            .values()
+            .filter(|it| it.selects(&family.name, &family.owner));
         let exempt: Vec<_> = selecting
             .clone()
             .map(|it| manifest::exempt_roles(it, &family.roles))
@@ -100,8 +103,8 @@ impl Objects {
         for role in self.composed(family).map_err(failed)? {
             let mut tests = with_origin(format!("family/{}", family.name), &family.tests);
             let overlays = self.overlays.values();
-            for overlay in
-                overlays.filter(|it| it.selects(&family.name) && it.selects_role(&role.name))
+            for overlay in overlays
+                .filter(|it| it.selects(&family.name, &family.owner) && it.selects_role(&role.name))
             {
                 tests.extend(with_origin(qualified(&overlay.name), &overlay.tests));
             }

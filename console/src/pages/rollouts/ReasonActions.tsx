@@ -38,6 +38,9 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
           {rollBack}
         </>
       )
+    case ReasonKind.NO_AGENTS:
+    case ReasonKind.LACKS_OVERLAY:
+      return rollBack
     case ReasonKind.UNTESTABLE:
     case ReasonKind.REFILL:
     case ReasonKind.REGION_SKIPPED:

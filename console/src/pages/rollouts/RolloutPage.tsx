@@ -19,6 +19,7 @@ import { RevisionCosts } from './RevisionCosts'
 import { RoleWaves } from './RoleWaves'
 import { RolloutActions } from './RolloutActions'
 import { RolloutChange } from './RolloutChange'
+import { RolloutFailures } from './RolloutFailures'
 import { RolloutNotices } from './RolloutNotices'
 import { RolloutStatus } from './RolloutStatus'
 import { RolloutTimeline } from './RolloutTimeline'
@@ -45,6 +46,7 @@ export default function RolloutPage() {
               </Notice>
             )}
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
+            <RolloutFailures rollout={rollout} />
             <div className="with-aside wide">
               <div className="stack">
                 {rollout.overlay ? <OverlayRollout rollout={rollout} /> : <FamilyRollout rollout={rollout} />}

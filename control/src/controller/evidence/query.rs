@@ -6,7 +6,7 @@ use fleet::bucket::Bucket;
 use fleet::evidence::{Agent, Baseline, Mean, Progress, running_since};
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use state::partition::stand::Stand;
+use state::partition::status::StatusScan;
 
 use partition::Partition;
 use partition::client::Query;
@@ -21,6 +21,9 @@ pub(super) struct Choose {
     pub waves: Range<u32>,
     pub limit: usize,
     pub now_ms: u64,
+    /// An agent whose last offer came from one of these rollouts gets no baseline.
+    #[serde(default)]
+    pub regressed: Vec<String>,
 }
 
 /// The progress and recent usage of those of these agents that a partition has.
@@ -72,7 +75,11 @@ impl Query for Choose {
     type Reply = Vec<store::SampledAgent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let chosen: Vec<(Uid, u64, u64)> = {
+        let has_regressed = |row: &Row| {
+            let last = row.delivery.as_deref();
+            last.is_some_and(|last| self.regressed.iter().any(|id| **id == *last.rollout))
+        };
+        let chosen: Vec<(Uid, u64, u64, bool)> = {
             let columns = partition.index().read();
             let members = columns
                 .lists
@@ -98,15 +105,23 @@ impl Query for Choose {
             let connected = rows.filter(|row| row.link == Link::Connected);
             connected
                 .take(self.limit)
-                .map(|row| (row.uid, offered_ms(row), converged_ms(row)))
+                .map(|row| {
+                    (
+                        row.uid,
+                        offered_ms(row),
+                        converged_ms(row),
+                        has_regressed(row),
+                    )
+                })
                 .collect()
         };
-        let sampled = |(uid, offered_ms, converged_ms): (Uid, u64, u64)| {
+        let sampled = |(uid, offered_ms, converged_ms, has_regressed): (Uid, u64, u64, bool)| {
             let usage = partition.usage(uid);
             let since_ms = running_since(&usage, offered_ms, converged_ms);
+            let baseline = Baseline::of(&usage, since_ms, self.now_ms);
             store::SampledAgent {
                 uid: uid.as_bytes().to_vec(),
-                baseline: Baseline::of(&usage, since_ms, self.now_ms).map(baseline_to_store),
+                baseline: baseline.filter(|_| !has_regressed).map(baseline_to_store),
             }
         };
         chosen.into_iter().map(sampled).collect()
@@ -120,7 +135,7 @@ impl Query for Read {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
-        let mut stand = Stand::of(
+        let mut scan = StatusScan::of(
             &self.rollout,
             &snapshot,
             now_ms(),
@@ -147,7 +162,7 @@ impl Query for Read {
                             .as_ref()
                             .map_or(0, |d| d.converged_ms.max(d.offered_ms)),
                     };
-                    match (self.wave, stand.bucket(row, member, || true)) {
+                    match (self.wave, scan.bucket(row, member, true)) {
                         (None, _) => running,
                         (Some(wave), _) if wave != member.wave => Progress::Gone,
                         (_, Bucket::Converged | Bucket::Soaking) => running,

@@ -2,7 +2,7 @@
 
 use fleet::evidence::{Cost, Example, Mean, Report, Symptom};
 use fleet::reasons::{Cause, Waiting};
-use fleet::rollout::{Answer, Check, Verdict};
+use fleet::rollout::{Check, CheckResult, Verdict};
 use proto::api;
 use proto::uid::Uid;
 
@@ -17,8 +17,8 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         examples,
     } = report;
     let outcome = match answer {
-        Answer::Fail(_) if !accepted => api::Outcome::Fail,
-        Answer::Inconclusive(_) if !accepted => api::Outcome::Inconclusive,
+        CheckResult::Fail(_) if !accepted => api::Outcome::Fail,
+        CheckResult::Inconclusive(_) if !accepted => api::Outcome::Inconclusive,
         _ => api::Outcome::Pass,
     };
     api::CheckEvidence {

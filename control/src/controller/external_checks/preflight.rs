@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::rollout::{Answer, Check, Rollout, UNREADABLE};
+use fleet::rollout::{Check, CheckResult, Rollout, UNREADABLE};
 use tokio::sync::Semaphore;
 
 use super::promql::Assertion;
-use super::{CheckRunner, CheckRequest, Wave, prometheus};
+use super::{CheckRequest, CheckRunner, Wave, prometheus};
 
 /// Distinct expressions that one preview evaluates.
 const EXPRESSIONS_MAX: usize = 8;
@@ -61,9 +61,9 @@ impl CheckRunner {
                     .send_with_timeout(&CheckRequest::Expression(expression), &PERMITS)
                     .await
                 {
-                    Answer::Pass => None,
-                    Answer::Fail(why) => Some(format!("check {check} fails now: {why}")),
-                    Answer::Inconclusive(why) => {
+                    CheckResult::Pass => None,
+                    CheckResult::Fail(why) => Some(format!("check {check} fails now: {why}")),
+                    CheckResult::Inconclusive(why) => {
                         Some(format!("check {check} is inconclusive now: {why}"))
                     }
                 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ::http::{Request, StatusCode, Uri};
 use bytes::Bytes;
-use fleet::rollout::Answer;
+use fleet::rollout::CheckResult;
 use http_body_util::Full;
 use serde_json::Value;
 
@@ -40,7 +40,7 @@ pub(super) async fn check(
     http: &Arc<Http>,
     prometheus: Option<&Prometheus>,
     expression: &str,
-) -> Result<Answer, String> {
+) -> Result<CheckResult, String> {
     let prometheus =
         prometheus.ok_or("no Prometheus is configured: start the server with --prometheus URL")?;
     let expression = expression.to_owned();

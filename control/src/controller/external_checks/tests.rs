@@ -58,14 +58,19 @@ fn rollout(state: State, open_waves: u32, checks: &[Check]) -> Rollout {
             open_waves,
             ..Role::default()
         }],
-        roll_back: None,
+        rollback: None,
         inconclusive_ms: 0,
         held: false,
     }
 }
 
 /// Starts the due checks, and waits until this wave has `checks` findings.
-async fn run_checks(runner: &CheckRunner, rollout: &Rollout, wave: u32, checks: usize) -> Vec<Finding> {
+async fn run_checks(
+    runner: &CheckRunner,
+    rollout: &Rollout,
+    wave: u32,
+    checks: usize,
+) -> Vec<Finding> {
     runner.start_due(&stored(), rollout, &Observed::default());
     for _ in 0..500 {
         let mut findings = runner.findings(&stored());
@@ -107,7 +112,7 @@ fn a_failed_check_is_recovered_from_the_stored_cause_of_either_release() {
     for stored in [old, new] {
         assert_eq!(
             recorded_failure(&stored, &key(1)),
-            Some(Answer::Fail("7 errors".into()))
+            Some(CheckResult::Fail("7 errors".into()))
         );
         assert_eq!(recorded_failure(&stored, &key(0)), None);
     }
@@ -174,7 +179,8 @@ async fn a_check_runs_once_per_interval_and_only_for_the_current_wave() {
     run_checks(&runner, &running, 1, 1).await;
     let started = |runner: &CheckRunner| {
         let checks = runner.checks();
-        checks.iter()
+        checks
+            .iter()
             .map(|(key, state)| (key.wave, state.started))
             .collect::<Vec<_>>()
     };
@@ -241,7 +247,7 @@ fn a_manual_approval_is_a_finding_that_never_expires() {
     };
     let findings = CheckRunner::new(Config::default()).findings(&stored);
     let found = &findings[&("agent".to_owned(), 1)];
-    assert_eq!(found[0].check, Check::Person("platform".into()));
+    assert_eq!(found[0].check, Check::Manual("platform".into()));
     assert_eq!(found[0].verdict, Verdict::Pass);
     assert_eq!(
         found[1].verdict.to_string(),
@@ -252,7 +258,7 @@ fn a_manual_approval_is_a_finding_that_never_expires() {
 
 #[test]
 fn an_external_reason_is_truncated() {
-    let Answer::Fail(why) = shortened(Answer::Fail("ä".repeat(400))) else {
+    let CheckResult::Fail(why) = shortened(CheckResult::Fail("ä".repeat(400))) else {
         panic!("it is a failure");
     };
     assert!(why.len() <= REASON_BYTES_MAX + '…'.len_utf8());

@@ -10,7 +10,7 @@ use ::http::uri::Authority;
 use ::http::{Request, StatusCode, Uri};
 use bytes::Bytes;
 use fleet::bucket::{ALL, Counts};
-use fleet::rollout::{Answer, State};
+use fleet::rollout::{CheckResult, State};
 use http_body_util::Full;
 use serde_json::{Map, Value, json};
 
@@ -35,7 +35,7 @@ pub(super) async fn check(
     hosts: &[Host],
     url: &str,
     body: &[u8],
-) -> Result<Answer, String> {
+) -> Result<CheckResult, String> {
     let request = Request::post(allowed(hosts, url)?)
         .header("user-agent", "muster")
         .header("content-type", "application/json")
@@ -118,7 +118,7 @@ pub(super) fn body(wave: &Wave<'_>, state: State, counts: &Counts) -> Vec<u8> {
     payload.to_string().into_bytes()
 }
 
-fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
+fn read(status: StatusCode, body: &[u8]) -> Result<CheckResult, String> {
     if status.is_redirection() {
         return Err(format!(
             "the webhook returned {status}; redirects are not followed"
@@ -137,9 +137,9 @@ fn read(status: StatusCode, body: &[u8]) -> Result<Answer, String> {
     let reason = text("reason").filter(|reason| !reason.is_empty());
     let reason = reason.unwrap_or_else(|| "no reason given".to_owned());
     match text("answer").as_deref() {
-        Some("pass") => Ok(Answer::Pass),
-        Some("fail") => Ok(Answer::Fail(reason)),
-        Some("inconclusive") => Ok(Answer::Inconclusive(reason)),
+        Some("pass") => Ok(CheckResult::Pass),
+        Some("fail") => Ok(CheckResult::Fail(reason)),
+        Some("inconclusive") => Ok(CheckResult::Inconclusive(reason)),
         _ => Err(
             r#"the response is not {"answer": "pass" | "fail" | "inconclusive", "reason": "…"}"#
                 .to_owned(),
@@ -258,14 +258,14 @@ mod tests {
     #[test]
     fn only_a_200_with_a_known_verdict_is_accepted() {
         let ok = |body: &str| read(StatusCode::OK, body.as_bytes());
-        assert_eq!(ok(r#"{"answer":"pass"}"#), Ok(Answer::Pass));
+        assert_eq!(ok(r#"{"answer":"pass"}"#), Ok(CheckResult::Pass));
         assert_eq!(
             ok(r#"{"answer":"fail","reason":"error budget is spent"}"#),
-            Ok(Answer::Fail("error budget is spent".to_owned()))
+            Ok(CheckResult::Fail("error budget is spent".to_owned()))
         );
         assert_eq!(
             ok(r#"{"answer":"inconclusive"}"#),
-            Ok(Answer::Inconclusive("no reason given".to_owned()))
+            Ok(CheckResult::Inconclusive("no reason given".to_owned()))
         );
         for body in [
             "",

@@ -5,9 +5,9 @@ use partition::control::{Doc, Documents, rollout_state};
 use partition::ledger::{ProposeError, act, entry, put, table};
 use proto::store;
 
-use super::{Verb, VerbError, abort, change, is_halted_in_rollback, record_override};
-use crate::Context;
+use super::{Verb, VerbError, abort, change, is_halted_in_rollback};
 use crate::overlays::progress;
+use crate::{Context, failures};
 
 /// The rollout that an order changes. Halting the child of an overlay's rollout halts the parent, and other orders must
 /// name the parent, which a team's role cannot.
@@ -85,7 +85,8 @@ pub(super) fn retry_families(
         accepts_failure |= family.retry && family.skipped_by.is_empty();
     }
     if accepts_failure && verb == Verb::Resume && parent.roll_back.is_none() {
-        record_override(parent, actor, reason);
+        failures::record(parent, "", parent.cause.clone());
+        failures::accept(parent, actor, reason);
     }
 }
 

@@ -165,21 +165,21 @@ async fn a_record_that_changes_during_a_decision_is_decided_again() {
     let transition = || partition::merge::transition(1, "owner resolved", "", "", "");
     let seen = std::sync::Mutex::new(Vec::new());
     let decide = |agent: &mut store::Agent| {
-        let said = agent.delivery.as_ref().unwrap().family.clone();
-        seen.lock().unwrap().push(said.clone());
-        if said == "db" {
+        let output = agent.delivery.as_ref().unwrap().family.clone();
+        seen.lock().unwrap().push(output.clone());
+        if output == "db" {
             let takeover = partition.change_with(uid(1), String::new(), vec![], |agent| {
                 agent.delivery = owned_by("web").delivery;
                 Some(transition())
             });
             assert!(block_in_place(|| Handle::current().block_on(takeover)).unwrap());
         }
-        agent.granted = owner(&said);
+        agent.granted = owner(&output);
         let (transition, acts) = (transition(), vec![]);
         Ok::<_, partition::Error>(Some(partition::Decided {
             transition,
             acts,
-            said,
+            output,
         }))
     };
     let decided = partition.decide(uid(1), String::new(), decide).await;

@@ -59,7 +59,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             return self.unchanged(reason, conditions);
         }
         let rollout = joiner.rollout_without_agent();
-        if let Some(rollout) = rollout.filter(|r| !r.returning && joiner.is_late(r)) {
+        if let Some(rollout) = rollout.filter(|r| !r.rolls_back && joiner.is_late(r)) {
             let rollout = rollout.id.clone();
             conditions.push(Condition::Late { rollout });
         }

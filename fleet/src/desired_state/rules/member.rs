@@ -30,8 +30,7 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         if is_leaving || ownership.blocks_move(rollout, listed_as) {
             return None;
         }
-        let is_returnable = !ownership.blocks_return(rollout, listed_as);
-        let taken_from = assignment.taken_from.filter(|_| is_returnable);
+        let taken_from = wave.taken_from(agent);
         let is_listed_owner = |owner: Owner<'_>| {
             owner.0 == family.name || case.snapshot.is_takeover(&family.name, taken_from, owner)
         };
@@ -144,7 +143,7 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
 // What the rules ask about a member.
 impl<'a, F: Facts> Member<'_, 'a, F> {
     pub(super) fn listed_as(&self) -> Owner<'a> {
-        (&self.family.name, &self.wave.target.name)
+        self.wave.listed_as()
     }
 
     fn is_in_listed_role(&self) -> bool {
@@ -155,18 +154,13 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         self.rollout.running && self.wave.open && !self.wave.covered
     }
 
-    /// Whether this rollout has offered the member anything. A stop replaces the record of that offer, but a member that was
-    /// taken over can only have reached its role through this rollout.
     pub(super) fn was_offered(&self) -> bool {
-        self.agent.offered_by == self.rollout.id
-            || self.taken_from.is_some()
-                && self.agent.was_stopped()
-                && (self.agent.owner.is_none() || self.is_in_listed_role())
+        self.wave.was_offered(self.agent)
     }
 
     /// Whether the rollout began to roll back before it reached the member.
     pub(super) fn is_skipped(&self) -> bool {
-        self.rollout.returning && !self.was_offered()
+        self.rollout.rolls_back && !self.was_offered()
     }
 
     /// A skipped member that runs the target got it from a superseded rollout, so it counts as left behind instead.

@@ -5,7 +5,8 @@
 
 use super::{Case, Claims, Member, Outcome};
 use crate::desired_state::{
-    Desired, Owner, Reason, RevisionNumber, Scope, SnapshotFamily, SnapshotRole, Subject,
+    Desired, Owner, PreviousOwner, Reason, RevisionNumber, RolledBackRollout, Scope,
+    SnapshotFamily, SnapshotRole, Subject,
 };
 use crate::digest::Digest;
 use crate::selector::Facts;
@@ -66,8 +67,11 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         let in_target = |(_, name)| self.family.role(self.rollout.to, name);
         let old_role = self.taken_from.and_then(in_target);
         let role = old_role.unwrap_or(self.wave.target);
-        let kept = self.rollout.kept.get(&role.name);
-        kept.copied().or(self.rollout.rollback_target)
+        // Its old role keeps a superseded revision only until its own turn, and no other agent should get that.
+        let is_temporary = |it: &_| old_role.is_some() && self.rollout.replaced.contains(it);
+        let kept = self.rollout.kept.get(&role.name).copied();
+        let kept = kept.filter(|it| !is_temporary(it));
+        kept.or(self.rollout.rollback_target)
     }
 
     fn destination(&self) -> Destination<'a> {
@@ -103,7 +107,7 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
     pub fn late_rollback(&self) -> Outcome<'a> {
         let (agent, (_, name)) = (self.agent, self.agent.owner?);
         let family = self.owning_family()?;
-        let rollout = family.rollout.as_ref().filter(|r| r.returning)?;
+        let rollout = family.rollout.as_ref().filter(|r| r.rolls_back)?;
         let previous = rollout.from.and_then(|from| family.role(from, name));
         let kept = |role| agent.kept_delivery(family, role);
         let has_row = previous
@@ -111,7 +115,7 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
         if has_row && self.winner == agent.owner {
             return None;
         }
-        let is_due = rollout.roll_back.as_ref()?.scope == Scope::All
+        let is_due = rollout.rollback.as_ref()?.scope == Scope::All
             && (rollout.ended || rollout.is_rolling_back(name));
         if !is_due || agent.resolved.is_some() || !agent.joined_since(rollout.since) {
             return None;
@@ -145,28 +149,50 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
         if agent.ownership().is_overridden_since(rolled_back.since) {
             return None;
         }
+        // A later rollout that has completed may have given the family a lasting claim on the agent.
+        let has_completed = !family.is_unfinished(agent.offered_by);
+        let claim = has_completed.then(|| self.winning_claim()).flatten();
+        let previous_owner = match agent.previous_owner {
+            PreviousOwner::Unknown => self.infer_previous_owner(family, rolled_back, taken_from)?,
+            PreviousOwner::Some(previous) if previous.0 == owner.0 => Some(previous),
+            _ if claim.is_some_and(|claim| claim.0 == owner.0) => claim,
+            PreviousOwner::Some(previous) => Some(previous),
+            PreviousOwner::None => None,
+        };
+        let config = previous_owner.and_then(|(name, role)| {
+            let previous = self.snapshot.family(name)?;
+            if name != owner.0 {
+                return self.return_to(previous, role);
+            }
+            let revision = self.return_revision(family, role)?;
+            let role = family.role(revision, role);
+            let role = role.or_else(|| family.only_role(revision, agent.facts))?;
+            Destination::config(agent, family, revision, role)
+        });
+        let role = family.role(rolled_back.to, owner.1);
+        let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
+        (!destination.is_reached(agent)).then(|| destination.decision(agent.offered_by))
+    }
+
+    /// For offers that were stored without their previous owner. `None` if there is nothing to undo.
+    fn infer_previous_owner(
+        &self,
+        family: &SnapshotFamily,
+        rolled_back: &RolledBackRollout,
+        taken_from: Option<Owner<'a>>,
+    ) -> Option<Option<Owner<'a>>> {
+        let (agent, owner) = (self.agent, self.agent.owner?);
         let other_family = taken_from.filter(|from| from.0 != owner.0);
         let role = family.role(rolled_back.to, owner.1);
         let stable_role = family.stable.and_then(|at| family.role(at, owner.1));
         // The claims on a relabelled agent do not show where it came from, and relabelling must not move it.
         let is_relabelled = (role.zip(stable_role))
             .is_some_and(|(role, stable)| role.selector == stable.selector && !agent.matches(role));
-        let previous_owner = if agent.joined_since(rolled_back.since) && !is_relabelled {
-            other_family.or_else(|| self.winning_claim())
-        } else if other_family.is_none() && family.stable == Some(rolled_back.to) {
-            return None; // The agent runs the stable revision, so there is nothing to undo.
-        } else {
-            taken_from.or(Some(owner))
-        };
-        let config = previous_owner.and_then(|(family, name)| {
-            let family = self.snapshot.family(family)?;
-            let revision = self.return_revision(family, name)?;
-            let role = family.role(revision, name);
-            let role = role.or_else(|| family.only_role(revision, agent.facts))?;
-            Destination::config(agent, family, revision, role)
-        });
-        let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
-        (!destination.is_reached(agent)).then(|| destination.decision(agent.offered_by))
+        if agent.joined_since(rolled_back.since) && !is_relabelled {
+            return Some(other_family.or_else(|| self.winning_claim()));
+        }
+        let runs_stable = other_family.is_none() && family.stable == Some(rolled_back.to);
+        (!runs_stable).then_some(taken_from.or(Some(owner)))
     }
 
     /// Returns an agent to the family that it was taken from, which may have changed its roles since.

@@ -9,14 +9,14 @@ fn taken(from: (&'static str, &'static str)) -> Option<Assignment<'static>> {
     })
 }
 
-fn returning(stable: Option<u64>) -> SnapshotFamily {
+fn rolls_back(stable: Option<u64>) -> SnapshotFamily {
     SnapshotFamily {
         stable: stable.map(RevisionNumber),
         rollout: Some(SnapshotRollout {
             from: stable.map(RevisionNumber),
             running: false,
-            returning: true,
-            roll_back: Some(RollBack {
+            rolls_back: true,
+            rollback: Some(Rollback {
                 scope: Scope::All,
                 open_roles: vec!["agent".into()],
                 halted: false,
@@ -134,8 +134,8 @@ fn late_joiners_keep_the_target_of_a_paused_rollout() {
     );
     // Other roles may depend on the target until the rollback reaches this one.
     let rollout = web.rollout.as_mut().unwrap();
-    rollout.returning = true;
-    rollout.roll_back = Some(RollBack {
+    rollout.rolls_back = true;
+    rollout.rollback = Some(Rollback {
         scope: Scope::All,
         open_roles: vec![],
         halted: false,
@@ -143,7 +143,7 @@ fn late_joiners_keep_the_target_of_a_paused_rollout() {
     let waits = desired(&late, &snapshot(vec![web.clone()]));
     assert_eq!((waits.delivery, waits.offerable), (paused.delivery, false));
     let rollout = web.rollout.as_mut().unwrap();
-    rollout.roll_back.as_mut().unwrap().open_roles = vec!["agent".into()];
+    rollout.rollback.as_mut().unwrap().open_roles = vec!["agent".into()];
     let back = desired(&late, &snapshot(vec![web]));
     assert_eq!((back.delivery, back.offerable), (Some(hash("web 1")), true));
 }
@@ -163,17 +163,17 @@ fn a_rollback_gives_an_agent_back_to_the_role_that_it_had() {
         }
         snapshot(vec![family])
     };
-    let back = desired(&moved, &gateway(returning(Some(1))));
+    let back = desired(&moved, &gateway(rolls_back(Some(1))));
     assert_eq!(back.owner, Some(("web".into(), "gateway".into())));
     assert_eq!(back.delivery, Some(hash("web gw")));
-    let first = desired(&moved, &gateway(returning(None)));
+    let first = desired(&moved, &gateway(rolls_back(None)));
     assert_eq!(first.owner, Some(("web".into(), "gateway".into())));
     assert_eq!(first.delivery, Some(hash("baseline")));
 }
 
 /// Revision 1 selects `env = prod`, and revision 2 selects `app = web`.
 fn widened(stable: Option<u64>) -> Snapshot {
-    let mut web = returning(stable);
+    let mut web = rolls_back(stable);
     web.revisions.insert(
         RevisionNumber(1),
         vec![role("agent", "env = prod", "web 1")],
@@ -269,9 +269,9 @@ fn a_relabelled_late_joiner_is_rolled_back_within_its_family() {
         desired.delivery
     };
     // The selector is unchanged, so the agent would have joined at revision 1.
-    assert_eq!(back("app=db", returning(Some(1))), Some(hash("web 1")));
+    assert_eq!(back("app=db", rolls_back(Some(1))), Some(hash("web 1")));
     // It joined through the new selector, which no longer matches it.
-    let mut narrowed = returning(Some(1));
+    let mut narrowed = rolls_back(Some(1));
     let prod = role("agent", "env = prod", "web 1");
     narrowed.revisions.insert(RevisionNumber(1), vec![prod]);
     assert_eq!(back("app=db", narrowed), Some(hash("baseline")));
@@ -347,8 +347,8 @@ fn an_agent_that_joins_after_a_rollback_keeps_a_config_that_the_rollout_did_not_
 fn a_late_joiner_of_a_superseded_rollout_is_offered_nothing_before_its_wave() {
     let mut snapshot = widened(Some(1));
     let rollout = snapshot.families[0].rollout.as_mut().unwrap();
-    (rollout.since, rollout.running, rollout.returning) = (Epoch(7), true, false);
-    (rollout.roll_back, rollout.open_waves) = (None, BTreeMap::new());
+    (rollout.since, rollout.running, rollout.rolls_back) = (Epoch(7), true, false);
+    (rollout.rollback, rollout.open_waves) = (None, BTreeMap::new());
     let offered = |facts: &str| {
         let facts = labels(facts);
         let late = Subject {
@@ -368,7 +368,7 @@ fn a_late_joiner_of_a_superseded_rollout_is_offered_nothing_before_its_wave() {
 fn a_finished_rollback_releases_the_members_that_it_has_restored() {
     let facts = labels("app=db");
     let after = |ended, delivery, policy| {
-        let (mut web, mut db) = (returning(Some(1)), family("db", 1, "app"));
+        let (mut web, mut db) = (rolls_back(Some(1)), family("db", 1, "app"));
         web.rollout.as_mut().unwrap().ended = ended;
         (web.owner_change, db.owner_change) = (policy, policy);
         let back = Subject {
@@ -414,7 +414,7 @@ fn other_claims_on_a_member_are_reported() {
 
 #[test]
 fn a_stopped_takeover_returns_to_its_family_when_it_is_started() {
-    let snapshot = snapshot(vec![returning(None), family("db", 1, "app")]);
+    let snapshot = snapshot(vec![rolls_back(None), family("db", 1, "app")]);
     let facts = labels("app=web");
     let started = Subject {
         assignment: taken(("db", "agent")),
@@ -441,7 +441,7 @@ fn overridden(facts: &Labels, resolved: u64) -> Subject<'_, Labels> {
 fn a_rollback_respects_a_newer_override() {
     let facts = labels("app=web");
     let back = |subject: &Subject<'_, Labels>, stable| {
-        let snapshot = snapshot(vec![returning(stable), family("db", 1, "app")]);
+        let snapshot = snapshot(vec![rolls_back(stable), family("db", 1, "app")]);
         let found = desired(subject, &snapshot);
         (found.owner.unwrap().0, found.delivery.unwrap())
     };
@@ -587,7 +587,7 @@ fn an_agent_goes_back_to_the_role_that_matches_it_now_where_its_own_is_gone() {
             delivery: Some(hash("web 2")),
             ..subject(&facts, Some("web"))
         };
-        let snapshot = snapshot(vec![returning(Some(1)), renamed("db", 1, "disk")]);
+        let snapshot = snapshot(vec![rolls_back(Some(1)), renamed("db", 1, "disk")]);
         let back = desired(&taken, &snapshot);
         (back.owner.unwrap().1, back.delivery.unwrap())
     };
@@ -671,7 +671,7 @@ fn a_new_host_waits_for_the_family_that_lists_it_and_goes_back_to_the_role_that_
         "it does not join db meanwhile"
     );
     // It joined as `misc`, and its wave has made it an `agent`.
-    let mut split = returning(Some(1));
+    let mut split = rolls_back(Some(1));
     let before = vec![
         role("agent", "app = none", "web 1"),
         role("misc", "app", "misc 1"),

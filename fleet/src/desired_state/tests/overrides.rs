@@ -215,7 +215,7 @@ fn releasing_twice_does_not_move_an_agent_ahead_of_its_wave_or_rollback() {
 fn a_rolled_back_takeover_does_not_delay_an_override() {
     let mut snapshot = takeover(1);
     web(&mut snapshot).stable = Some(RevisionNumber(1));
-    web(&mut snapshot).rollout.as_mut().unwrap().returning = true;
+    web(&mut snapshot).rollout.as_mut().unwrap().rolls_back = true;
     let (kept, text) = resolve(
         &snapshot,
         DB,

@@ -36,15 +36,15 @@ fn third(rows: &[(&str, &str)]) -> Snapshot {
 }
 
 fn rolling_back() -> Snapshot {
-    let roll_back = RollBack {
+    let rollback = Rollback {
         scope: Scope::All,
         open_roles: vec!["agent".into()],
         halted: false,
     };
     sites(Some(SnapshotRollout {
         running: false,
-        returning: true,
-        roll_back: Some(roll_back),
+        rolls_back: true,
+        rollback: Some(rollback),
         ..rollout()
     }))
 }

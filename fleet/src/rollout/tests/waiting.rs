@@ -57,12 +57,12 @@ fn no_wave_starts_during_a_freeze_and_the_soak_is_kept() {
     let mut r = rollout(vec![role("agent", &[], &[1, 10], 1)]);
     r.roles[0].soaked_ms = 60_000;
     let mut observed = seen("agent", vec![counts(&[(Bucket::Converged, 1)])]);
-    observed.freeze = Some(freeze());
+    observed.unauthorised = Some(freeze());
     let next = plan(&r, &observed, 1_000);
     assert_eq!((next.steps.len(), next.inconclusive_ms), (0, 0));
     assert_eq!(next.soaked_ms["agent"], 60_000, "no more than it has to be");
     assert_eq!(next.waiting, [Located::role("agent", freeze())]);
-    observed.freeze = None;
+    observed.unauthorised = None;
     assert_eq!(plan(&r, &observed, 0).steps.len(), 1);
 }
 
@@ -216,7 +216,7 @@ fn a_wave_that_soaks_when_its_deadline_is_over_pauses() {
     // After its soak the wave has passed, even though a freeze delays the next one.
     r.roles[0].soaked_ms = 60_000;
     let frozen = Observed {
-        freeze: Some(freeze()),
+        unauthorised: Some(freeze()),
         ..observed
     };
     assert_eq!(plan(&r, &frozen, 500).steps, []);

@@ -1,7 +1,7 @@
 //! What an agent should run, and whether it is offered that now.
 
 use fleet::desired_state::{
-    Desired, Epoch, Reason, RevisionNumber, Snapshot, Subject, desired, key,
+    Desired, Epoch, PreviousOwner, Reason, RevisionNumber, Snapshot, Subject, desired, key,
 };
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
@@ -15,7 +15,8 @@ use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
 use crate::inventory::upgrade::accepts_packages;
 use crate::inventory::{
-    RecordFacts, is_healthy, old_key, owner, ownership, reported, reverted, store_key,
+    RecordFacts, is_healthy, old_key, owner, ownership, previous_owner, reported, reverted,
+    store_key,
 };
 
 impl Evaluator<'_> {
@@ -36,6 +37,21 @@ impl Evaluator<'_> {
         });
         let last = self.agent.delivery.as_ref().filter(|it| it.family == *name);
         chosen.or_else(|| last?.key.clone())
+    }
+
+    /// The previous owner to store with an offer. Only the offer of a wave has one.
+    pub(super) fn previous_owner_for(&self, desired: &Desired) -> Option<store::Owner> {
+        let Reason::Wave { .. } = desired.reason else {
+            return None;
+        };
+        self.with_subject(|agent, snapshot| match agent.owner_before_wave(snapshot) {
+            PreviousOwner::Unknown => None,
+            PreviousOwner::None => Some(store::Owner::default()),
+            PreviousOwner::Some((family, role)) => Some(store::Owner {
+                family: family.to_owned(),
+                role: role.to_owned(),
+            }),
+        })
     }
 
     /// The `by` to store the agent's present key for without an offer: its key has changed within its row, or a revision
@@ -67,6 +83,7 @@ impl Evaluator<'_> {
         let named = self.agent.components.as_ref();
         let build = named.and_then(|list| (self.ctx.build)(&list.hash));
         let stored = build.as_ref().and_then(|build| build.available());
+        let stored_owner = delivery.and_then(|it| it.previous_owner.as_ref());
         let subject = Subject {
             uid: *self.uid.as_bytes(),
             owned_since: delivery.map(|d| Epoch(d.owned_since)),
@@ -82,6 +99,7 @@ impl Evaluator<'_> {
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),
             revision: delivery.and_then(|d| RevisionNumber::stored(d.revision)),
             offered_by: delivery.map_or("", |d| d.rollout.as_str()),
+            previous_owner: previous_owner(stored_owner.map(|it| (&*it.family, &*it.role))),
             assignment: self.ctx.assignment,
         };
         f(&subject, self.fallback().unwrap_or(self.ctx.snapshot))
@@ -146,7 +164,7 @@ impl Evaluator<'_> {
             duplicate: self.agent.duplicate,
             doubt: self.doubt(),
             changes_owner: changes_owner(owner, desired),
-            has_room: true,
+            has_quota: true,
             proves_not_received: self.proves_not_received(),
         };
         match offer::decide(&situation) {

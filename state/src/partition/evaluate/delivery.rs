@@ -3,10 +3,10 @@
 use fleet::desired_state::{Desired, Reason};
 use fleet::digest::Digest;
 use fleet::family::stop_delivery;
-use fleet::offer::{self, Receipt, Reported, State};
+use fleet::offer::{self, Failure, Receipt, Reported, State, failure_of};
 use fleet::rollout::RESTART_LOOP;
 use proto::sequence::is_fresh;
-use proto::store::{self, DeliveryState, Match};
+use proto::store::{self, DeliveryState, Link, Match};
 
 use super::Evaluator;
 use crate::control::digest;
@@ -17,6 +17,9 @@ use crate::partition::merge::{cut, transition};
 
 /// A restart within this time after a restart command is attributed to the command.
 const ORDERED_RESTART_MS: u64 = 120_000;
+
+/// Some agents report APPLIED before the restart that applies the config. It follows within this time.
+const APPLY_RESTART_MS: u64 = 5_000;
 
 /// How many previously applied hashes a record keeps. A reverted disk snapshot is seldom older.
 pub(super) const EARLIER_MAX: usize = 8;
@@ -34,13 +37,8 @@ impl Evaluator<'_> {
         let Some(mut delivery) = self.agent.delivery.clone() else {
             return;
         };
-        if self.merged.restarted && delivery.state() == DeliveryState::Applied {
-            // A restart that an operator ordered says nothing about the config.
-            let ordered = std::mem::take(&mut self.agent.restart_sent_ms);
-            let is_ordered = ordered != 0 && self.ctx.now_ms < ordered + ORDERED_RESTART_MS;
-            if !is_ordered {
-                count_restart(&mut delivery, self.ctx.now_ms);
-            }
+        if delivery.state() == DeliveryState::Applied {
+            self.note_exit(&mut delivery);
         }
         if let Some(effective) = &self.merged.effective {
             let before = delivery.effective();
@@ -73,6 +71,38 @@ impl Evaluator<'_> {
                 .unwrap_or_default();
             self.set_delivery_state(next, &error);
         }
+    }
+
+    /// Records a restart or a crash of a collector that has applied the delivery.
+    fn note_exit(&mut self, delivery: &mut store::Delivery) {
+        let ordered_ms = match self.merged.restarted {
+            true => std::mem::take(&mut self.agent.restart_sent_ms),
+            false => self.agent.restart_sent_ms,
+        };
+        // A restart that an operator ordered says nothing about the config.
+        if ordered_ms != 0 && self.ctx.now_ms < ordered_ms + ORDERED_RESTART_MS {
+            return;
+        }
+        if self.merged.restarted {
+            count_restart(delivery, self.ctx.now_ms);
+        }
+        if self.has_crashed(delivery) {
+            delivery.crashed_epoch = self.ctx.snapshot.epoch.0;
+        }
+    }
+
+    /// Whether a collector that was running has exited. A Supervisor that stops cleanly reports bad health or disconnects
+    /// first. One that is killed together with its collector reports only a new start time.
+    fn has_crashed(&self, delivery: &store::Delivery) -> bool {
+        let was_running = |before: &store::Agent| is_healthy(before) && before.link() != Link::Left;
+        let health = self.agent.health.as_ref().filter(|it| !it.healthy);
+        let reports_exit = health.is_some_and(|it| failure_of(&it.last_error) == Failure::Crashed);
+        let is_settled = || {
+            self.report.message.as_deref().is_some_and(is_fresh)
+                || self.ctx.now_ms >= delivery.answered_ms + APPLY_RESTART_MS
+        };
+        self.before.is_some_and(was_running)
+            && (reports_exit || self.merged.restarted && is_settled())
     }
 
     /// Adds the start and the end of drift to the agent's history.
@@ -205,7 +235,7 @@ impl Evaluator<'_> {
         let Some((family, role)) = desired.owner.clone() else {
             return;
         };
-        let key = self.key_for(desired);
+        let (key, previous_owner) = (self.key_for(desired), self.previous_owner_for(desired));
         self.set_conflict(None);
         crate::bridge::note_offer(&mut self.agent, self.ctx.snapshot, hash);
         let before = self.agent.delivery.take();
@@ -234,6 +264,7 @@ impl Evaluator<'_> {
             asking: self.poll_digest(),
             connection: self.report.connection,
             key,
+            previous_owner,
             ..carried
         };
         self.note_delivery(&delivery, hash);
@@ -264,6 +295,7 @@ impl Evaluator<'_> {
             offers: same.map_or(0, |b| b.offers) + 1,
             effective: effective.into(),
             converged_ms: same.map_or(0, |b| b.converged_ms),
+            crashed_epoch: same.map_or(0, |b| b.crashed_epoch),
             previous: previous.unwrap_or_default(),
             earlier: before.map_or_else(Vec::new, |b| earlier(b, hash)),
             reoffered: self.is_reoffer || same.is_some_and(|b| b.reoffered),

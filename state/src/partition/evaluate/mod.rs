@@ -29,7 +29,7 @@ pub(super) use decide::changes_owner;
 pub use finish::history_key;
 
 use super::body::{BodyCache, Redacted};
-use super::merge::{Merged, link_name, merge, transition};
+use super::merge::{Merged, Secrets, link_name, merge, transition};
 use super::millis;
 use super::timing::FIRST_LEASE_WAIT;
 use super::withdraw::{is_only_for, undo_attempt};
@@ -81,6 +81,7 @@ pub struct Context<'a> {
     /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
     pub reserve_quota: &'a dyn Fn(&Desired, &dyn Facts, bool) -> bool,
     pub body_cache: &'a BodyCache,
+    pub secrets: Secrets<'a>,
     /// Whether the component list with this hash is stored.
     pub knows_components: &'a dyn Fn(&[u8]) -> bool,
     /// The stored component list with this hash.
@@ -319,17 +320,16 @@ impl<'a> Evaluator<'a> {
         } else if lost || unheard {
             self.ask_full();
         }
-        self.agent.number = message.sequence_num;
-        self.agent.digest = self.report.digest.to_vec();
-        self.agent.last_seen_ms = ctx.now_ms;
-        self.agent.peer.clone_from(&self.report.peer);
-        self.agent.transport = match self.report.transport() {
-            Transport::Websocket => "websocket".to_owned(),
-            _ => "http".to_owned(),
-        };
+        self.record_check_in(message);
         let reported_before = self.reported_hash();
         let agent = &mut self.agent;
-        self.merged = merge(agent, self.uid, message, ctx.body_cache, ctx.now_ms);
+        self.merged = merge(
+            agent,
+            self.uid,
+            message,
+            (ctx.body_cache, ctx.secrets),
+            ctx.now_ms,
+        );
         if let Some(skipped) = ctx.skipped {
             self.recover_skipped(skipped);
         }
@@ -348,6 +348,17 @@ impl<'a> Evaluator<'a> {
         self.note_start(message);
         self.advance_package(message);
         self.advance_delivery();
+    }
+
+    fn record_check_in(&mut self, message: &AgentToServer) {
+        self.agent.number = message.sequence_num;
+        self.agent.digest = self.report.digest.to_vec();
+        self.agent.last_seen_ms = self.ctx.now_ms;
+        self.agent.peer.clone_from(&self.report.peer);
+        self.agent.transport = match self.report.transport() {
+            Transport::Websocket => "websocket".to_owned(),
+            _ => "http".to_owned(),
+        };
     }
 
     /// A repeated request gets the same uid.

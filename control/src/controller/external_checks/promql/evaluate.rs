@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::rollout::Answer;
+use fleet::rollout::CheckResult;
 use promql_parser::parser::LabelModifier;
 use promql_parser::parser::token::{T_EQLC, T_GTE, T_GTR, T_LSS, T_LTE, TokenType};
 
@@ -36,7 +36,7 @@ struct Results<'a> {
 
 impl Assertion {
     /// `samples` has the result of each of [`Assertion::queries`], in order.
-    pub fn evaluate(&self, samples: &[Vec<Sample>]) -> Answer {
+    pub fn evaluate(&self, samples: &[Vec<Sample>]) -> CheckResult {
         let results = Results {
             queries: &self.queries,
             samples,
@@ -46,10 +46,10 @@ impl Assertion {
             .iter()
             .filter(|(_, truth)| matches!(truth, Truth::False(_)));
         match (worst(&outcomes), failing.count()) {
-            (Truth::True, _) => Answer::Pass,
-            (Truth::False(why), 1) => Answer::Fail(why),
-            (Truth::False(why), count) => Answer::Fail(format!("{why} ({count} series fail)")),
-            (Truth::Unknown(why) | Truth::NoData(why), _) => Answer::Inconclusive(why),
+            (Truth::True, _) => CheckResult::Pass,
+            (Truth::False(why), 1) => CheckResult::Fail(why),
+            (Truth::False(why), count) => CheckResult::Fail(format!("{why} ({count} series fail)")),
+            (Truth::Unknown(why) | Truth::NoData(why), _) => CheckResult::Inconclusive(why),
         }
     }
 }

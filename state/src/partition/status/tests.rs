@@ -1,206 +1,110 @@
-//! The look at a million members against its plain definition: everything looked up and every selector asked, each time.
+//! Member status against the last release, and the cache against a full recomputation.
 
-use std::collections::BTreeMap;
+mod released;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::bucket::Counts;
 use fleet::desired_state::{
     Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole, SnapshotRollout, desired,
 };
+use fleet::offer::Failure;
 use prost::Message;
 use proto::uid::Uid;
 
 use super::*;
 use crate::inventory::{Columns, Index, IndexMirror, Interner, chunk};
 use crate::ledger::{Mirror, table};
-use crate::partition::drawn::{
+use crate::partition::arbitrary::{
     Draw, ID, NOW_MS, OTHER_ID, ROLES, agent, hash, member, selector, snapshot,
 };
-use crate::partition::listing::Everybody;
-use crate::partition::stand::verdicts::{Pace, Verdicts};
+use crate::partition::listing::DesiredScan;
+use crate::partition::status::cache::{MemberCache, Pace};
 use crate::partition::{assignment_of, is_quiet};
 
-/// Where a member stands, by the functions of the domain alone.
-fn plainly(
-    rollout: &store::Rollout,
+/// An arbitrary agent, sometimes with one of the histories that only the current rules tell apart.
+fn varied_agent(draw: &mut Draw) -> store::Agent {
+    let mut agent = agent(draw);
+    if let Some(delivery) = &mut agent.delivery {
+        delivery.revision = draw.below(4);
+        delivery.converged_ms = draw.below(2);
+        delivery.offered_ms = draw.of(&[1, NOW_MS - 1]);
+        delivery.crashed_epoch = draw.of(&[0, 0, 0, 0, 0, 0, 1, 12]);
+        if draw.one_in(15) {
+            delivery.hash = stop_delivery().as_bytes().to_vec();
+            (delivery.revision, delivery.rollout) = (0, String::new());
+        }
+    }
+    agent
+}
+
+/// The reason for which the current rules may differ from those of 0.2.0 for this member.
+fn intended_difference(
     snapshot: &Snapshot,
     (row, member): (&Row, &Member),
-    fresh: bool,
-) -> Bucket {
-    let named = snapshot.rollout(&rollout.id);
-    let roles = named.map(|(family, rollout)| family.roles(rollout.to));
-    let role = roles.and_then(|roles| roles.get(member.role as usize));
-    let assignment = role.map(|role| Assignment {
-        rollout: &rollout.id,
-        role: &role.name,
-        wave: member.wave,
-        taken_from: member.taken_from.as_ref().map(|from| (&*from.0, &*from.1)),
-    });
-    let desired = desired(&subject_of(row, assignment), snapshot);
-    let is = |what: fn(&SnapshotRollout, &Assignment<'_>) -> bool| {
-        let there = named.zip(assignment.as_ref());
-        there.is_some_and(|((_, rollout), assignment)| what(rollout, assignment))
-    };
-    let completed = rollout.state() == store::RolloutState::Completed;
-    let delivery = row.delivery.as_deref();
-    let covered = is(SnapshotRollout::covers);
-    let from = member.taken_from.as_ref();
-    let from = from.map(|from| (&*from.0, &*from.1));
-    let is_there = from.is_some() && row.owner() == from;
-    let came_since = delivery.is_some_and(|d| d.owned_since >= rollout.opening_epoch);
-    let is_back = covered && is_there && came_since;
-    let touched = delivery.is_some_and(|d| *d.rollout == *rollout.id) || is_back;
-    let ours = delivery.filter(|d| completed && *d.family == *rollout.family);
-    let brought = ours.filter(|d| d.revision == rollout.to);
-    let brought_to = snapshot.family(&rollout.family);
-    let brought_to = brought_to.map_or(&[][..], |f| f.roles(RevisionNumber(rollout.to)));
-    let target = role
-        .and_then(|role| role.delivery_for(row))
-        .or(brought.map(|d| d.hash));
-    let went_back = covered && touched && delivery.is_some_and(|d| Some(d.hash) != target);
-    let is_pinned = desired.reason == Reason::Pinned;
-    let keeps_target = is_pinned && !desired.offerable && brought.is_some();
-    let next = desired.owner.as_ref().map(|(f, r)| (&**f, &**r));
-    let refuses_next = desired
-        .delivery
-        .and_then(|hash| row.refusal(hash))
-        .is_some();
-    let stays = refuses_next && touched && !covered && next.is_some() && next != row.owner();
-    let (goal, taken_back) = match delivery {
-        Some(d) if went_back => (Some(d.hash), true),
-        Some(d) if stays => (Some(d.hash), is(SnapshotRollout::is_rollback_due)),
-        _ => {
-            let has = brought.map(|d| d.hash);
-            let goal = desired.delivery.filter(|_| !keeps_target).or(has);
-            (goal, is(SnapshotRollout::is_rollback_due))
-        }
-    };
-    let is_held = desired.delivery != target && !keeps_target;
-    let refuses = if taken_back && delivery.is_some() {
-        goal
-    } else {
-        target.or(goal)
-    };
-    let held = matches!(desired.reason, Reason::Wave { .. } | Reason::Waiting { .. });
-    let named_role = role.map(|role| &*role.name);
-    let elsewhere = delivery.is_some_and(|d| {
-        *d.family != *rollout.family || named_role.is_some_and(|role| *d.role != *role)
-    });
-    let slept = completed && !touched && row.link != Link::Connected && is_there;
-    let goes_back = touched && covered;
-    let elsewhere = elsewhere && !(goes_back || held || slept);
-    let excluded = exclusion(&Circumstances {
-        duplicate: row.duplicate,
-        reassigned: row.alias,
-        re_owned: elsewhere,
-        stopped: row.stopped,
-        touched,
-        roles: match roles {
-            Some(roles) if !touched => {
-                let matching = matching(roles, row);
-                let listed = named_role.is_some_and(|role| matching.contains(&role));
-                if listed { matching.len() } else { 0 }
-            }
-            None if completed && !touched && brought_to.len() > member.role as usize => {
-                let matching = matching(brought_to, row);
-                let listed = matching.contains(&brought_to[member.role as usize].name.as_str());
-                if listed { matching.len() } else { 0 }
-            }
-            _ => 1,
-        },
-        accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
-        many_collectors: row.many_collectors(),
-        ..Circumstances::default()
-    });
-    let has_target = delivery.is_some_and(|d| Some(d.hash) == target);
-    let excluded = excluded.filter(|why| !(has_target && *why == Exclusion::Relabelled));
-    bucket(&Sighting {
-        presence: match row.link {
-            Link::Connected => Presence::Connected,
-            Link::Left => Presence::Left,
-            Link::Lost if row.has_converged() => Presence::Departed,
-            Link::Lost | Link::Unspecified => Presence::Lost,
-        },
-        unchanged: member.unchanged,
-        open: completed || is(SnapshotRollout::is_open),
-        touched,
-        covered,
-        taken_back,
-        fresh,
-        excluded,
-        pinned: is_pinned && (is_held || taken_back),
-        target,
-        since: Epoch(match rollout.failures_since {
-            0 => rollout.opening_epoch,
-            since => since,
-        }),
-        refused: refuses.and_then(|hash| row.refusal(hash)),
-        reports_status: row.can(AgentCapabilities::ReportsRemoteConfig),
-        goal,
-        offer: delivery.map(|d| (d.hash, d.state, &*d.error)),
-        unanswered: delivery.map_or(Epoch(0), |d| d.unanswered),
-        reported: row.reported,
-        healthy: row.healthy,
-        health_age_ms: NOW_MS.saturating_sub(row.health_since_ms),
-        stopping_for_ms: row.may_be_stopping().then_some(REPORT_DELAY_MS),
-        was_healthy: delivery.is_some_and(|d| d.was_healthy),
-        contradicts: delivery.is_some_and(|d| d.effective == Match::No),
-        offer_age_ms: delivery.map_or(0, |d| NOW_MS.saturating_sub(d.offered_ms)),
-        proves: delivery.is_some_and(|d| matches!(d.effective, Match::Yes | Match::More)),
-        is_not_upgraded: false,
-    })
+    new: Bucket,
+) -> Option<&'static str> {
+    let last = row.delivery.as_deref()?;
+    if new == Bucket::Failed(Failure::Crashed) && row.crashed().is_some() {
+        return Some("crashed and recovered");
+    }
+    let (_, wave, _) = Listing::of(snapshot, ID)?.decide(row, member);
+    let revision = RevisionNumber::stored(last.revision);
+    if wave?.covered && wave?.is_replaced(&last.family, revision) {
+        return Some("runs a superseded revision during a rollback");
+    }
+    let is_stopped_takeover = member.taken_from.is_some() && last.hash == stop_delivery();
+    is_stopped_takeover.then_some("taken over, then stopped")
 }
 
 #[test]
-fn a_look_at_many_members_finds_each_where_its_plain_definition_does() {
-    let mut draw = Draw(7);
-    let mut interner = Interner::default();
-    let members: Vec<(Row, Member)> = (0..4_000)
+fn the_rules_agree_with_those_of_the_last_release_on_a_million_cases() {
+    let (mut draw, mut interner) = (Draw(7), Interner::default());
+    let members: Vec<(Row, Member)> = (0..5_000)
         .map(|i| {
             let uid = Uid::from_wire(&[1 + (i % 9) as u8; 16]).expect("a uid");
-            let row = Row::new(uid, i, &agent(&mut draw), &mut interner);
+            let row = Row::new(uid, i, &varied_agent(&mut draw), &mut interner);
             (row, member(&mut draw))
         })
         .collect();
-    let snapshots: Vec<Snapshot> = (0..40).map(|_| snapshot(&mut draw)).collect();
-    let mut seen = std::collections::BTreeSet::new();
-    // Each program twice, so that what rows remember is of the same question, and of another one.
-    for snapshot in snapshots.iter().flat_map(|snapshot| [snapshot, snapshot]) {
+    let (mut seen, mut differences) = (BTreeSet::new(), BTreeMap::<_, u64>::new());
+    for _ in 0..200 {
+        let snapshot = &snapshot(&mut draw);
         let state = draw.of(&[store::RolloutState::Running, store::RolloutState::Completed]);
         let rollout = store::Rollout {
             id: ID.into(),
             family: "web".into(),
+            to: 2,
             state: state.into(),
-            opening_epoch: 5,
+            opening_epoch: 10,
             failures_since: draw.of(&[0, 1]),
             ..store::Rollout::default()
         };
-        let mut stand = Stand::of(&rollout, snapshot, NOW_MS, 0);
+        let mut current = StatusScan::of(&rollout, snapshot, NOW_MS, 0);
+        let mut released = released::Stand::of(&rollout, snapshot, NOW_MS, 0);
         for (row, member) in &members {
-            let fresh = !draw.one_in(4);
-            let expected = plainly(&rollout, snapshot, (row, member), fresh);
-            assert_eq!(
-                stand.bucket(row, member, || fresh),
-                expected,
-                "{row:?} {member:?} {snapshot:?}"
-            );
-            seen.insert(expected);
+            let recent = !draw.one_in(4);
+            let new = current.bucket(row, member, recent);
+            let old = released.bucket(row, member, recent);
+            seen.insert(new);
+            if new != old {
+                let why = intended_difference(snapshot, (row, member), new);
+                let why = why.unwrap_or_else(|| {
+                    panic!("{new:?}, was {old:?}: {row:?} {member:?} {rollout:?} {snapshot:?}")
+                });
+                *differences.entry(why).or_default() += 1;
+            }
         }
     }
-    let open = [
-        Bucket::Waiting,
-        Bucket::PendingPickup,
-        Bucket::Converged,
-        Bucket::Excluded,
-    ];
-    assert!(
-        open.iter().all(|bucket| seen.contains(bucket)) && seen.len() > 15,
-        "{seen:?}"
-    );
+    println!("differences: {differences:?}");
+    assert_eq!(differences.len(), 3, "{differences:?}");
+    // Deleted members have no row, and only the controller finds lost flow.
+    assert_eq!(seen.len(), fleet::bucket::ALL.len() - 2, "{seen:?}");
 }
 
 #[test]
-fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
+fn a_member_that_matches_another_role_is_excluded() {
     let role = |name: &str| SnapshotRole {
         name: name.into(),
         selector: selector(&format!("role = {name}")),
@@ -226,14 +130,15 @@ fn who_has_gone_to_another_role_of_its_family_is_excluded_and_not_waited_for() {
             to,
             running: true,
             open_waves: [("agent".to_owned(), 1)].into(),
-            roll_back: None,
+            rollback: None,
             passed: false,
             done: [].into(),
             in_use: [].into(),
             kept: [].into(),
             opened: Epoch(10),
             since: Epoch(10),
-            returning: false,
+            replaced: vec![],
+            rolls_back: false,
             ended: false,
         }),
         rolled_back: vec![],
@@ -271,7 +176,7 @@ fn stands(
 ) -> Bucket {
     let uid = Uid::from_wire(&[1; 16]).expect("a uid");
     let row = Row::new(uid, 1, agent, &mut Interner::default());
-    Stand::of(rollout, snapshot, NOW_MS, 0).bucket(&row, listed, || fresh)
+    StatusScan::of(rollout, snapshot, NOW_MS, 0).bucket(&row, listed, fresh)
 }
 
 /// One that is there, takes remote configuration, and has this label and this delivery.
@@ -345,7 +250,7 @@ fn completed() -> store::Rollout {
 }
 
 #[test]
-fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
+fn a_member_that_missed_a_takeover_is_not_reached() {
     let snapshot = families(&["web"], OwnerChange::Ask);
     let listed = Member {
         role: 0,
@@ -370,7 +275,7 @@ fn who_slept_through_a_takeover_is_not_reached_and_not_somebody_elses() {
 }
 
 #[test]
-fn who_was_relabelled_and_refuses_what_its_next_family_has_for_it_stays_converged() {
+fn a_relabelled_member_that_refuses_its_next_family_stays_converged() {
     let snapshot = families(&["db", "web"], OwnerChange::Auto);
     let listed = Member {
         role: 0,
@@ -423,7 +328,7 @@ fn a_walk_beside_the_lists_finds_what_a_search_for_each_agent_does() {
     }
     for _ in 0..40 {
         let snapshot = snapshot(&mut draw);
-        let mut everybody = Everybody::of(&columns, &snapshot);
+        let mut everybody = DesiredScan::of(&columns, &snapshot);
         // Not everybody is asked for.
         for row in columns.rows.values().filter(|_| !draw.one_in(3)) {
             let assignment = assignment_of(&columns, &snapshot, row.uid, row.ownership());
@@ -444,13 +349,11 @@ fn counted_plainly(
     snapshot: &Snapshot,
     (wall_ms, fresh): (u64, impl Fn(&Row) -> bool),
 ) -> BTreeMap<(u32, u32), Counts> {
-    let mut stand = Stand::of(rollout, snapshot, wall_ms, 0);
+    let mut stand = StatusScan::of(rollout, snapshot, wall_ms, 0);
     let mut counted: BTreeMap<(u32, u32), Counts> = BTreeMap::new();
     for (uid, member) in columns.lists[ID].iter() {
         let row = columns.rows.get(uid);
-        let bucket = row.map_or(Bucket::Deleted, |row| {
-            stand.bucket(row, member, || fresh(row))
-        });
+        let bucket = row.map_or(Bucket::Deleted, |row| stand.bucket(row, member, fresh(row)));
         let wave = counted.entry((member.role, member.wave)).or_default();
         wave.add(bucket);
     }
@@ -458,7 +361,7 @@ fn counted_plainly(
 }
 
 #[test]
-fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
+fn cached_statuses_equal_recomputed_ones() {
     const LIMIT_MS: u64 = 60_000;
     let mut draw = Draw(5);
     let index = Index::default();
@@ -504,8 +407,8 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
         ..store::Rollout::default()
     };
     let mut decides = Arc::new(snapshot(&mut draw));
-    let mut verdicts = Verdicts::default();
-    let (mut now_ms, mut seen) = (100_000, std::collections::BTreeSet::new());
+    let mut verdicts = MemberCache::default();
+    let (mut now_ms, mut seen) = (100_000, BTreeSet::new());
     let mut partial = 0;
     for round in 0..600 {
         match draw.below(8) {
@@ -543,9 +446,9 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
         let share = draw.of(&[usize::MAX, 20, 50]);
         let mut pace = Pace::of(share);
         let times = (now_ms, wall_ms);
-        let due = verdicts.look(&columns, &rollout, &decides, times, 0, &mut pace);
+        let due = verdicts.refresh(&columns, &rollout, &decides, times, 0, &mut pace);
         let at = |uid: &Uid| heard.get(uid).copied().unwrap_or((0, false));
-        verdicts.heard(&due.iter().map(at).collect::<Vec<_>>(), LIMIT_MS);
+        verdicts.set_last_seen(&due.iter().map(at).collect::<Vec<_>>(), LIMIT_MS);
         let fresh = |row: &Row| {
             let (at, open) = at(&row.uid);
             now_ms - at < LIMIT_MS || (open && is_quiet(row))
@@ -558,7 +461,7 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
             .collect();
         let members: u64 = kept.values().map(Counts::members).sum();
         assert_eq!(members, uids.len() as u64, "round {round}: each is in one");
-        if verdicts.is_whole() {
+        if verdicts.is_current() {
             assert_eq!(kept, plain, "round {round}");
         } else {
             assert_ne!(share, usize::MAX, "round {round}");
@@ -579,7 +482,7 @@ fn verdicts_that_are_kept_are_those_that_would_be_found_anew() {
 }
 
 #[test]
-fn a_program_that_changes_at_each_look_is_caught_up_with() {
+fn the_cache_catches_up_with_a_snapshot_that_changes_in_every_pass() {
     let mut draw = Draw(7);
     let index = Index::default();
     let mut mirror = index.mirror();
@@ -599,15 +502,15 @@ fn a_program_that_changes_at_each_look_is_caught_up_with() {
     };
     let decides = Arc::new(snapshot(&mut draw));
     // Of several partitions none is left behind by those that are asked before it.
-    let mut partitions: [Verdicts; 3] = Default::default();
+    let mut partitions: [MemberCache; 3] = Default::default();
     let mut looks = |most: usize| {
         let whole = (1..=most).find(|_| {
             rollout.failures_since += 1;
             let mut pace = Pace::of(10);
             for verdicts in &mut partitions {
-                verdicts.look(&index.read(), &rollout, &decides, (1, NOW_MS), 0, &mut pace);
+                verdicts.refresh(&index.read(), &rollout, &decides, (1, NOW_MS), 0, &mut pace);
             }
-            partitions.iter().all(Verdicts::is_whole)
+            partitions.iter().all(MemberCache::is_current)
         });
         whole.expect("all are found anew in the end")
     };
@@ -665,14 +568,15 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
             to: target,
             running: true,
             open_waves: BTreeMap::from([("agent".to_owned(), 1)]),
-            roll_back: None,
+            rollback: None,
             passed: false,
             done: [].into(),
             in_use: [].into(),
             kept: [].into(),
             opened: Epoch(1),
             since: Epoch(1),
-            returning: false,
+            replaced: vec![],
+            rolls_back: false,
             ended: false,
         }),
         rolled_back: vec![],
@@ -691,10 +595,10 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         state: store::RolloutState::Running.into(),
         ..store::Rollout::default()
     };
-    let mut verdicts = Verdicts::default();
+    let mut verdicts = MemberCache::default();
     let mut stands = || {
-        let mut pace = Pace::whole();
-        verdicts.look(
+        let mut pace = Pace::unlimited();
+        verdicts.refresh(
             &index.read(),
             &rollout,
             &snapshot,

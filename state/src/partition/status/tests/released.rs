@@ -1,44 +1,165 @@
-//! Where a member of a rollout stands: what [`fleet::bucket`] has to know of it, from its row.
-//!
-//! What is the same for all members is found once, and nothing is copied. The controller asks twice a second: what was
-//! found of each is kept in `verdicts`.
+//! Member status as 0.2.0 computed it, for comparison with the current rules. Do not edit.
 
-pub mod verdicts;
-
-use fleet::bucket::{Bucket, Presence, Sighting, bucket};
+use fleet::bucket::{Bucket, DRIFTED_AFTER_MS, UNHEALTHY_AFTER_MS};
 use fleet::desired_state::{
-    Assignment, Condition, Desired, Epoch, Reason, ResolvedAssignment, RevisionNumber, Snapshot,
-    SnapshotRole, desired_borrowed, matching,
+    Condition, Desired, Epoch, Reason, ResolvedAssignment, RevisionNumber, Snapshot, SnapshotRole,
+    desired_borrowed, matching,
 };
 use fleet::digest::Digest;
 use fleet::membership::{Circumstances, Exclusion, exclusion};
-use fleet::reasons::AgentCondition;
+use fleet::offer::{Failure, Reported, State, failure_of};
 use fleet::restored::Doubt;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Match};
 
-use super::listing::Listing;
-use super::subject_of;
 use crate::bridge;
 use crate::control::failures_since;
 use crate::inventory::{Delivery, Member, Row};
+use crate::partition::listing::Listing;
+use crate::partition::subject_of;
 
-/// One look at a rollout's members.
-pub struct Stand<'a> {
-    rollout: &'a store::Rollout,
-    snapshot: &'a Snapshot,
-    /// None: the program does not name it any more.
-    named: Option<Listing<'a>>,
-    now_ms: u64,
-    /// See [`Sighting::stopping_for_ms`].
-    stopping_for_ms: u64,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Presence {
+    Connected,
+    Lost,
+    Departed,
+    Left,
+}
+#[derive(Clone, Debug)]
+struct Sighting<'a> {
+    presence: Presence,
+    unchanged: bool,
+    open: bool,
+    touched: bool,
+    covered: bool,
+    taken_back: bool,
+    fresh: bool,
+    excluded: Option<Exclusion>,
+    pinned: bool,
+    since: Epoch,
+    refused: Option<(Epoch, Failure)>,
+    reports_status: bool,
+    target: Option<Digest>,
+    goal: Option<Digest>,
+    offer: Option<(Digest, State, &'a str)>,
+    unanswered: Epoch,
+    reported: Option<(Digest, Reported)>,
+    healthy: bool,
+    health_age_ms: u64,
+    stopping_for_ms: Option<u64>,
+    was_healthy: bool,
+    contradicts: bool,
+    is_not_upgraded: bool,
+    offer_age_ms: u64,
+    proves: bool,
+}
+fn bucket(s: &Sighting<'_>) -> Bucket {
+    let at_goal = s.goal.is_some() && s.offer.map(|(hash, ..)| hash) == s.goal;
+    if s.taken_back && s.touched {
+        return match progress(s, at_goal) {
+            Bucket::Converged if !s.pinned => Bucket::Returned,
+            Bucket::PendingPickup if s.excluded.is_some() => Bucket::Excluded,
+            Bucket::PendingPickup | Bucket::Converged if s.pinned => Bucket::Pinned,
+            Bucket::PendingPickup if s.refused.is_some() => Bucket::Refused,
+            other => other,
+        };
+    }
+    if s.covered && s.offer.is_none() && s.refused.is_some_and(|(by, _)| by >= s.since) {
+        return Bucket::Returned;
+    }
+    let runs_another_config = matches!(s.excluded, Some(Exclusion::ReOwned | Exclusion::Stopped));
+    if s.unchanged && !s.pinned && !runs_another_config {
+        return Bucket::Unchanged;
+    }
+    if s.pinned {
+        return Bucket::Pinned;
+    }
+    if s.excluded.is_some() {
+        return Bucket::Excluded;
+    }
+    if !s.touched && (s.covered || !s.open) {
+        return Bucket::Waiting;
+    }
+    let has_target = at_goal && s.goal == s.target;
+    if let Some((by, failure)) = s.refused.filter(|_| !has_target) {
+        return match by < s.since {
+            true => Bucket::Refused,
+            false => Bucket::Failed(failure),
+        };
+    }
+    progress(s, has_target)
 }
 
-/// The most that a report's time in the record is earlier than its time in presence.
+fn progress(s: &Sighting<'_>, at_goal: bool) -> Bucket {
+    let Some((_, state, error)) = s.offer.filter(|_| at_goal) else {
+        return match s.presence {
+            Presence::Connected => Bucket::PendingPickup,
+            Presence::Left => Bucket::Left,
+            Presence::Lost | Presence::Departed => Bucket::NotReached,
+        };
+    };
+    let failed = matches!(
+        state,
+        State::Failed | State::RolledBackByAgent | State::NoAnswer
+    );
+    let failed_by = s.refused.map_or(s.unanswered, |(by, _)| by);
+    if failed && !s.touched && failed_by < s.since {
+        return Bucket::Refused;
+    }
+    match (s.presence, state) {
+        (_, State::Failed) => Bucket::Failed(failure_of(error)),
+        (_, State::RolledBackByAgent) => Bucket::Failed(Failure::RolledBackByAgent),
+        (Presence::Left | Presence::Departed, _) => Bucket::Left,
+        (Presence::Lost, State::Withdrawn) => Bucket::NotReached,
+        (Presence::Lost, _) => Bucket::Failed(Failure::Vanished),
+        (_, State::NoAnswer | State::Offered) if !s.reports_status => unverified(s),
+        (_, State::NoAnswer) => Bucket::Failed(Failure::NoAnswer),
+        (_, State::Offered | State::Withdrawn) => Bucket::PendingPickup,
+        (_, State::Applying) => Bucket::Applying,
+        (_, State::Applied) => applied(s),
+    }
+}
+fn applied(s: &Sighting<'_>) -> Bucket {
+    if !s.healthy {
+        let has_checked_in = s
+            .stopping_for_ms
+            .is_none_or(|ms| s.fresh && s.health_age_ms >= ms);
+        let is_lasting = s.health_age_ms >= UNHEALTHY_AFTER_MS;
+        return match (
+            s.was_healthy,
+            is_lasting && (has_checked_in || !s.was_healthy),
+        ) {
+            (_, false) => Bucket::Soaking,
+            (true, true) => Bucket::Failed(Failure::Unhealthy),
+            (false, true) => Bucket::WasUnhealthy,
+        };
+    }
+    let names_it =
+        s.reported.map(|(hash, status)| (Some(hash), status)) == Some((s.goal, Reported::Applied));
+    match (names_it && s.fresh, s.contradicts) {
+        (true, _) if s.is_not_upgraded => Bucket::Drifted,
+        (true, false) => Bucket::Converged,
+        (true, true) if s.offer_age_ms >= DRIFTED_AFTER_MS => Bucket::Drifted,
+        _ => Bucket::Soaking,
+    }
+}
+fn unverified(s: &Sighting<'_>) -> Bucket {
+    match (s.proves, s.healthy && s.fresh) {
+        (true, true) => Bucket::Converged,
+        (true, false) => applied(s),
+        (false, _) => Bucket::Unverifiable,
+    }
+}
+pub(super) struct Stand<'a> {
+    rollout: &'a store::Rollout,
+    snapshot: &'a Snapshot,
+    named: Option<Listing<'a>>,
+    now_ms: u64,
+    stopping_for_ms: u64,
+}
 const REPORT_DELAY_MS: u64 = 10_000;
 
 impl<'a> Stand<'a> {
-    /// `fresh_for_ms`: how long an agent counts as fresh after a check-in.
     pub fn of(
         rollout: &'a store::Rollout,
         snapshot: &'a Snapshot,
@@ -53,17 +174,10 @@ impl<'a> Stand<'a> {
             now_ms,
         }
     }
-
-    /// The one bucket a member is in. Fresh: it was heard within two intervals.
-    pub fn bucket(&mut self, row: &Row, member: &Member, fresh: impl FnOnce() -> bool) -> Bucket {
+    pub fn bucket(&mut self, row: &Row, member: &Member, fresh: bool) -> Bucket {
         let sighting = self.sighting(row, member);
-        bucket(&Sighting {
-            fresh: fresh(),
-            ..sighting
-        })
+        bucket(&Sighting { fresh, ..sighting })
     }
-
-    /// After its end: how many roles of the revision that it has brought match, and 0 where that of the list is not among them.
     fn roles_now(&self, row: &Row, member: &Member) -> usize {
         let family = self.snapshot.family(&self.rollout.family);
         let roles = family.map_or(&[][..], |f| f.roles(RevisionNumber(self.rollout.to)));
@@ -76,9 +190,6 @@ impl<'a> Stand<'a> {
             false => 0,
         }
     }
-
-    /// Whether the rollout changes the collector version of the member's role. Otherwise an agent that could not be
-    /// upgraded earlier counts by its config, so that it holds up no later change.
     fn changes_version(&self, member: &Member) -> bool {
         let Some(family) = self.snapshot.family(&self.rollout.family) else {
             return false;
@@ -90,15 +201,16 @@ impl<'a> Stand<'a> {
             old != new
         })
     }
-
-    /// A member as seen now, but for whether it was heard lately.
     fn sighting<'m>(&mut self, row: &'m Row, member: &'m Member) -> Sighting<'m>
     where
         'a: 'm,
     {
         let rollout = self.rollout;
         let (assigned, desired) = match &mut self.named {
-            Some(listing) => listing.desired(row, member),
+            Some(listing) => {
+                let (_, assigned, desired) = listing.decide(row, member);
+                (assigned, desired)
+            }
             None => (
                 None,
                 desired_borrowed(&subject_of(row, None), self.snapshot),
@@ -106,40 +218,32 @@ impl<'a> Stand<'a> {
         };
         let is = |what: fn(&ResolvedAssignment<'_>) -> bool| assigned.as_ref().is_some_and(what);
         let covered = is(|assigned| assigned.covered);
-        let taken_back = is(|assigned| assigned.taken_back);
-        // A completed rollout has opened every wave; the program names it no more, and people still ask who was missing.
+        let taken_back = is(|assigned| assigned.rollback_due);
         let completed = rollout.state() == store::RolloutState::Completed;
         let open = completed || is(|assigned| assigned.open);
         let delivery = row.delivery.as_deref();
-        // Who was taken over and has gone back may have its owner's own rollout to thank for what it has by now.
         let is_back = || {
             let came_since = delivery.is_some_and(|d| d.owned_since >= rollout.opening_epoch);
             covered && came_since && is_with_owner(row, member)
         };
         let touched = delivery.is_some_and(|d| *d.rollout == *rollout.id) || is_back();
-        // Who was brought to it has it: it is the family's stable revision, until the next rollout. Also who came later.
         let brought = delivery.filter(|d| completed && *d.family == *rollout.family);
         let brought = brought.filter(|d| d.revision == rollout.to);
         let target = assigned.and_then(|assigned| target_of(row, assigned.target, &desired));
         let target = target.or(brought.map(|d| d.hash));
-        // A pin that only holds takes nothing from who has the target.
         let is_pinned = desired.reason == Reason::Pinned;
         let keeps_target = is_pinned && !desired.offerable && brought.is_some();
-        // A rollback that stands still has still given back what it gave back.
         let went_back = covered && touched && delivery.is_some_and(|d| Some(d.hash) != target);
-        // Who is somebody else's by now, and has failed with what that one has for it, stays with what it has.
         let refuses_next = desired.delivery.and_then(|hash| row.refusal(hash));
         let stays = refuses_next.is_some() && touched && !covered && is_anothers(row, &desired);
         let (goal, taken_back) = match delivery {
             Some(d) if went_back => (Some(d.hash), true),
             Some(d) if stays => (Some(d.hash), taken_back),
-            // Who has it keeps it, whatever becomes of its labels, and of pins that only hold.
             _ => {
                 let goal = desired.delivery.filter(|_| !keeps_target);
                 (goal.or(brought.map(|d| d.hash)), taken_back)
             }
         };
-        // What it refuses stays so while the rollout stands still.
         let refuses = if taken_back && delivery.is_some() {
             goal
         } else {
@@ -163,7 +267,6 @@ impl<'a> Stand<'a> {
             ),
             (touched, covered),
             match Held::of(&desired.reason, &desired.conditions) {
-                // It has slept through that it was to be taken over: nobody else has taken it since.
                 Held::Elsewhere if completed && !touched && is_still_there(row, member) => {
                     Held::ByList
                 }
@@ -201,7 +304,6 @@ impl<'a> Stand<'a> {
             goal,
             offer: delivery.map(|d| (d.hash, d.state, &*d.error)),
             unanswered: delivery.map_or(Epoch(0), |d| d.unanswered),
-            // What it said before a restore is no evidence.
             reported: row.reported.filter(|_| doubt != Doubt::Unheard),
             healthy: row.healthy,
             health_age_ms: self.now_ms.saturating_sub(row.health_since_ms),
@@ -214,8 +316,6 @@ impl<'a> Stand<'a> {
         }
     }
 }
-
-/// A member's delivery in the target. One whose key changed after its update keeps the target of its old row.
 fn target_of<S>(row: &Row, role: &SnapshotRole, desired: &Desired<S>) -> Option<Digest> {
     match desired.reason {
         Reason::Wave { .. } => desired.delivery,
@@ -226,8 +326,6 @@ fn target_of<S>(row: &Row, role: &SnapshotRole, desired: &Desired<S>) -> Option<
         }
     }
 }
-
-/// Whether it is a bridge or an SDK that has yet to get its config, and cannot. Until its wave, `target` is what counts.
 fn is_unfit(
     row: &Row,
     snapshot: &Snapshot,
@@ -248,36 +346,23 @@ fn is_unfit(
             }
         }
 }
-
-/// Should it have another owner than it has?
 fn is_anothers(row: &Row, desired: &Desired<&str>) -> bool {
     desired.owner.is_some() && desired.owner != row.owner()
 }
-
-/// Is it away, and still with whom the list was to take it from?
 fn is_still_there(row: &Row, member: &Member) -> bool {
     row.link != Link::Connected && is_with_owner(row, member)
 }
-
-/// Does it have the owner from whom the list takes it?
 fn is_with_owner(row: &Row, member: &Member) -> bool {
     let from = member.taken_from.as_ref();
     let from = from.map(|from| (&*from.0, &*from.1));
     from.is_some() && row.owner() == from
 }
-
-/// Who decides what a listed agent should run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Held {
-    /// The list does.
     ByList,
-    /// It would, but the agent's build lacks a component.
     Lacking,
-    /// It would, but the agent is a bridge that cannot be sent the config.
     Unfit,
-    /// It would, but the agent has no row in the variables, or its key has changed.
     OtherRow,
-    /// Somebody or something else.
     Elsewhere,
 }
 
@@ -294,9 +379,6 @@ impl Held {
         }
     }
 }
-
-/// Why a rollout of this family and role cannot configure an agent that it lists; none: it can. `touched`: it has offered
-/// it something, and, if that goes back or went, `covered`. `roles`: see [`Circumstances::roles`].
 fn excluded(
     row: &Row,
     doubt: Doubt,
@@ -307,18 +389,16 @@ fn excluded(
     target: Option<Digest>,
 ) -> Option<Exclusion> {
     let delivery = row.delivery.as_deref();
-    // What was taken from another family or role goes back to it.
     let here = |d: &Delivery| *d.family == *family && role.is_none_or(|role| *d.role == *role);
     let goes_back = touched && covered;
     let elsewhere = delivery.is_some_and(|d| !here(d)) && !goes_back && held == Held::Elsewhere;
-    // Relabelling takes nothing back from who was touched: its selectors need not be asked.
     let roles = if touched { 1 } else { roles() };
     let excluded = exclusion(&Circumstances {
         duplicate: row.duplicate,
         reassigned: row.alias,
         re_owned: elsewhere,
         stopped: row.stopped,
-        touched,
+        was_offered: touched,
         roles,
         accepts: row.can(AgentCapabilities::AcceptsRemoteConfig),
         many_collectors: held == Held::Unfit,
@@ -326,50 +406,6 @@ fn excluded(
         other_row: held == Held::OtherRow,
         conflict: matches!(doubt, Doubt::Conflict(_)),
     });
-    // It runs the target by its own word: no longer matching its role takes nothing back.
     let has_target = delivery.is_some_and(|d| Some(d.hash) == target);
     excluded.filter(|why| !(has_target && *why == Exclusion::Relabelled))
 }
-
-/// What a restore has left uncertain about an agent.
-pub fn doubt_condition(row: &Row, snapshot: &Snapshot) -> Option<AgentCondition> {
-    match row.last_full_report().doubt(snapshot.epoch.incarnation()) {
-        Doubt::None => None,
-        Doubt::Unheard => Some(AgentCondition::AwaitingReport),
-        Doubt::Conflict(hash) => Some(AgentCondition::Conflict {
-            name: hash.to_hex()[..12].to_owned(),
-        }),
-    }
-}
-
-/// Why the open rollout that lists an agent cannot configure it.
-pub fn excluded_condition(
-    row: &Row,
-    snapshot: &Snapshot,
-    assignment: &Assignment<'_>,
-    desired: &Desired,
-) -> Option<AgentCondition> {
-    let (family, rollout) = snapshot.rollout(assignment.rollout)?;
-    let target = family
-        .role(rollout.to, assignment.role)
-        .and_then(|role| target_of(row, role, desired));
-    let held = Held::of(&desired.reason, &desired.conditions);
-    let touched = row.delivery.as_deref();
-    let touched = touched.is_some_and(|d| *d.rollout == *assignment.rollout);
-    let of = (family.name.as_str(), Some(assignment.role));
-    let state = (touched, rollout.covers(assignment));
-    let doubt = row.last_full_report().doubt(snapshot.epoch.incarnation());
-    let roles = || {
-        let matching = matching(family.roles(rollout.to), row);
-        let listed = matching.contains(&assignment.role);
-        if listed { matching.len() } else { 0 }
-    };
-    let why = excluded(row, doubt, roles, of, state, held, target)?;
-    Some(AgentCondition::Excluded {
-        name: assignment.rollout.to_owned(),
-        detail: why.why().to_owned(),
-    })
-}
-
-#[cfg(test)]
-mod tests;

@@ -1,28 +1,31 @@
-//! Keeps one operator's changes to agents from getting around a family's approvals or a freeze.
+//! Keeps one operator's changes to agents from getting around a family's approvals, overlays or freezes.
 
 use std::sync::Arc;
 
-use control::ops::ownership::check_handover;
-use fleet::desired_state::{Claim, Snapshot};
-use fleet::governance::freeze::{self, Freeze};
+use fleet::desired_state::{Claim, Desired, Snapshot};
+use fleet::governance::actor::Act;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
+use fleet::reasons::Waiting;
 use fleet::selector::Selector;
 use partition::control::Documents;
 use partition::desired_of;
 use partition::ledger::now_ms;
 use proto::opamp::AgentCapabilities;
-use proto::store;
+use proto::store::{self, Link};
 use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 
-use crate::{Actor, Api, teams};
+use crate::Context;
+use crate::authority::{self, Change};
+use crate::ops::Caller;
+use crate::ops::ownership::check_handover;
 
-/// The approval requirements and freezes in force when a call starts.
+/// Judges the changes of one call by the desired state at its start.
 pub(super) struct Guards<'a> {
-    api: &'a Api,
+    pub cx: &'a Context,
+    pub caller: &'a dyn Caller,
     snapshot: Arc<Snapshot>,
-    freezes: Vec<Freeze>,
     guarded: Vec<Guarded>,
 }
 
@@ -43,7 +46,7 @@ pub(super) fn row(agent: &store::Agent) -> Option<Row> {
     Some(Row::new(uid, 0, agent, &mut Interner::default()))
 }
 
-fn guarded(documents: &Documents, caller: &Actor, family: &store::Family) -> Vec<Guarded> {
+fn guarded(documents: &Documents, caller: &dyn Caller, family: &store::Family) -> Vec<Guarded> {
     let mut numbers = vec![family.stable, documents.target(family, "")];
     numbers.dedup();
     let guard = |number| {
@@ -58,7 +61,7 @@ fn guarded(documents: &Documents, caller: &Actor, family: &store::Family) -> Vec
             precedence: documents.precedence(revision),
             roles: revision.roles.iter().map(role).collect(),
             is_target: number != family.stable,
-            is_own: teams::owns_family(documents, caller.teams.as_ref(), &family.name),
+            is_own: caller.owns_family(documents, &family.name),
         })
     };
     numbers.into_iter().filter_map(guard).collect()
@@ -87,14 +90,14 @@ impl Guarded {
 }
 
 impl<'a> Guards<'a> {
-    pub fn new(api: &'a Api, caller: &Actor) -> Self {
-        let snapshot = api.node.snapshot();
-        let documents = api.node.control.read();
+    pub fn new(cx: &'a Context, caller: &'a dyn Caller) -> Self {
+        let snapshot = cx.snapshot();
+        let documents = cx.control.read();
         let families = documents.families.values();
         Guards {
-            api,
+            cx,
+            caller,
             snapshot,
-            freezes: documents.live_freezes(now_ms()),
             guarded: families
                 .flat_map(|family| guarded(&documents, caller, &family.value))
                 .collect(),
@@ -102,7 +105,7 @@ impl<'a> Guards<'a> {
     }
 
     /// Refuses a label change that would exempt an agent from the rollouts of a family that requires approvals.
-    pub fn check_approvals(&self, before: &Row, after: &Row) -> Result<(), String> {
+    pub fn check_escape(&self, before: &Row, after: &Row) -> Result<(), String> {
         let concerned = |it: &&Guarded| it.owns(before) || it.is_target || before.owner().is_none();
         for guarded in self.guarded.iter().filter(concerned) {
             let family = &guarded.family;
@@ -134,7 +137,7 @@ impl<'a> Guards<'a> {
         claim.is_some_and(|(to, _)| {
             from.owns(row)
                 && to != from.family
-                && check_handover(&self.api.node.control.read(), &from.family, to).is_ok()
+                && check_handover(&self.cx.control.read(), &from.family, to).is_ok()
         })
     }
 
@@ -155,25 +158,93 @@ impl<'a> Guards<'a> {
         }
     }
 
-    /// Refuses a change that would immediately move an agent of a frozen family to another family or role.
-    pub fn check_freeze(&self, before: &Row, after: &Row) -> Result<(), String> {
-        let Some(owner) = before.owner() else {
+    /// Refuses a change after which an owned agent would be offered another config at once, unless that has authority.
+    pub fn check_move(&self, before: &Row, after: &Row) -> Result<(), String> {
+        let (Some((from, _)), Some(to)) = (before.owner(), self.new_config(before, after)) else {
             return Ok(());
         };
-        let Some(freeze) = freeze::on_family(&self.freezes, owner.0, now_ms()) else {
-            return Ok(());
+        let documents = self.cx.control.read();
+        let (family, role) = to.owner.unwrap_or_default();
+        let revision = to.revision.and_then(|it| documents.revision(&family, it.0));
+        let Some(revision) = revision else {
+            return Ok(()); // a baseline or a stop, which only a rollback or another command brings about
         };
-        let moves_to = |row: &Row| {
+        let mut change = Change::of_move(&documents, from, &revision.value);
+        // An admin must be able to move an agent to a family that an overlay excludes, which no rollout can.
+        change.exempt.overlays = self.caller.role().may(Act::BreakGlass);
+        let effect = match before.owner() == Some((&family, &role)) {
+            true => format!("it would get another config of {family}/{role}"),
+            false => format!("it would move to {family}/{role}"),
+        };
+        let missing = authority::missing(&documents, &change).pop();
+        missing.map_or(Ok(()), |it| Err(refusal(&effect, from, &it)))
+    }
+
+    /// What the agent is due to be offered after the change and was not before.
+    fn new_config(&self, before: &Row, after: &Row) -> Option<Desired> {
+        let last = before.delivery.as_ref()?;
+        let offered = |row: &Row| {
             let desired = desired_of(row, None, &self.snapshot);
-            let next = desired.owner.filter(|_| desired.offerable);
-            next.filter(|(family, role)| (family.as_str(), role.as_str()) != owner)
+            let owner = desired.owner.as_ref().map(|it| (&*it.0, &*it.1));
+            let is_new = owner != before.owner() || desired.delivery != Some(last.hash);
+            (desired.offerable && is_new).then_some(desired)
         };
-        match moves_to(after).filter(|to| moves_to(before).as_ref() != Some(to)) {
-            None => Ok(()),
-            Some((family, role)) => Err(format!(
-                "it would move to {family}/{role} during freeze {freeze} on its family {}: wait until the freeze ends",
-                owner.0
-            )),
+        let is_same = |one: &Desired, other: &Desired| {
+            (&one.owner, one.delivery) == (&other.owner, other.delivery)
+        };
+        offered(after).filter(|to| offered(before).is_none_or(|it| !is_same(&it, to)))
+    }
+
+    /// A forgotten agent that is still running registers again, without its owner and its operator's labels.
+    pub fn check_forget(&self, uid: Uid, agent: &store::Agent) -> Result<(), String> {
+        let enrolled = store::Agent {
+            uid: agent.uid.clone(),
+            attributes: agent.attributes.clone(),
+            token_labels: agent.token_labels.clone(),
+            capabilities: agent.capabilities,
+            ..store::Agent::default()
+        };
+        let (Some(last), Some(before), Some(after)) = (&agent.delivery, row(agent), row(&enrolled))
+        else {
+            return Ok(());
+        };
+        let (family, is_connected) = (&last.family, agent.link() == Link::Connected);
+        if is_connected && self.cx.control.read().asked_for(family) > 0 {
+            return Err(format!(
+                "agent {uid} is connected and belongs to family {family}, which requires approval: forget it \
+                 after it disconnects, or have a rollout of another family take it over"
+            ));
         }
+        // An absent agent is most likely gone. It matters only if it could return to another family.
+        let is_harmless = || {
+            let next = self.new_config(&before, &after).and_then(|it| it.owner);
+            self.caller.role().may(Act::BreakGlass) || next.is_none_or(|it| it.0 == *family)
+        };
+        if !is_connected && is_harmless() {
+            return Ok(());
+        }
+        self.check_move(&before, &after)
+            .map_err(|why| format!("agent {uid} would enrol again, and {why}"))
+    }
+}
+
+fn refusal(effect: &str, family: &str, missing: &Waiting) -> String {
+    match missing {
+        Waiting::Freeze {
+            name,
+            detail,
+            until_ms,
+            ..
+        } => format!(
+            "{effect} during freeze {name} ({detail}, {} minutes left) on its family {family}: wait until the freeze ends",
+            until_ms.saturating_sub(now_ms()).div_ceil(60_000)
+        ),
+        Waiting::LacksOverlay { name, .. } => format!(
+            "{effect}, which lacks overlay {name} of its family {family}: have a fleet-wide role roll the overlay out \
+             there first, or ask an admin"
+        ),
+        _ => format!(
+            "{effect}, which has fewer approvals than its family {family} requires: have an approved rollout take it over"
+        ),
     }
 }

@@ -1,0 +1,61 @@
+//! Deletes agents' records.
+
+use futures::StreamExt;
+use partition::chain;
+use partition::client::Located;
+use partition::client::agents::{GetRecord, HasDone};
+use partition::ledger::{Fatal, act, once};
+use proto::api::ChangedAgents;
+
+use super::each::CONCURRENT_CHANGES;
+use super::guards::Guards;
+use crate::Context;
+use crate::ops::{Caller, Conflict, NotFound, Refused, Result};
+
+pub async fn forget(cx: &Context, agent: Located, caller: &dyn Caller, key: &str) -> Result<()> {
+    remove(&Guards::new(cx, caller), (agent, None), key).await
+}
+
+/// Each agent comes with the version of its record that was selected, and is kept if that has changed.
+pub async fn forget_all(
+    cx: &Context,
+    selected: Vec<(Located, u64)>,
+    caller: &dyn Caller,
+    key: &str,
+) -> ChangedAgents {
+    let guards = &Guards::new(cx, caller);
+    let forget = |(agent, version): (Located, u64)| async move {
+        (agent.1, remove(guards, (agent, Some(version)), key).await)
+    };
+    let results = futures::stream::iter(selected).map(forget);
+    let mut results = results.buffered(CONCURRENT_CHANGES);
+    let mut response = ChangedAgents::default();
+    while let Some((uid, result)) = results.next().await {
+        match result {
+            Ok(()) => response.changed += 1,
+            Err(error) => response.refused.push(format!("{uid}: {}", chain(&error))),
+        }
+    }
+    response
+}
+
+async fn remove(
+    guards: &Guards<'_>,
+    ((partition, uid), selected): (Located, Option<u64>),
+    key: &str,
+) -> Result<()> {
+    let partition = guards.cx.client(partition);
+    let key = once("agent.forget", &uid.to_string(), key);
+    if !key.is_empty() && (partition.fetch(&HasDone(key.clone())).await?).map_err(Fatal::from)? {
+        return Ok(());
+    }
+    let stored = partition.fetch(&GetRecord(uid)).await?;
+    let (version, agent) = stored.map_err(Fatal::from)?.ok_or(NotFound::Agent(uid))?;
+    if selected.is_some_and(|selected| selected != version) {
+        return Err(Conflict::Agent.into());
+    }
+    guards.check_forget(uid, &agent).map_err(Refused::Agent)?;
+    let (actor, object) = (guards.caller.name(), format!("agent/{uid}"));
+    let event = act(actor, "agent.forget", object, String::new());
+    Ok(partition.remove(uid, (version, agent), event, key).await?)
+}

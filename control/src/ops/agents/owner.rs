@@ -1,0 +1,84 @@
+//! Writes ownership overrides, and counts the agents that no family configures any more.
+
+use std::collections::BTreeMap;
+
+use fleet::family::stop_delivery;
+use partition::client::Located;
+use partition::client::agents::GetRow;
+use partition::ledger::now_ms;
+use partition::merge;
+use proto::{api, store};
+
+use super::each::{Change, Order, decide_each};
+use super::guards::{self, Guards};
+use crate::Context;
+use crate::ops::ownership::{self, Overrides};
+use crate::ops::transaction::with_reason;
+use crate::ops::{Caller, Result, pins};
+
+/// `unreadable` is the result of [`ownership::sync`], which must have run before the agents were selected.
+pub async fn resolve(
+    cx: &Context,
+    (agents, mut unreadable): (&[Located], Vec<String>),
+    request: &api::ResolveOwnerRequest,
+    caller: &dyn Caller,
+    team_of: pins::TeamOf,
+) -> Result<api::ChangedAgents> {
+    let actor = caller.name();
+    // An older release, or a failure after a relabelling, may have left such a pin.
+    if pins::end_outside_team(cx, agents, actor, team_of).await? {
+        unreadable = ownership::sync(cx).await?;
+    }
+    let guards = Guards::new(cx, caller);
+    let overrides = Overrides::new(cx, agents, request.keep, unreadable);
+    let decide = |located: Located, agent: &mut store::Agent| {
+        let before = guards::row(agent);
+        let Some(words) = overrides.write(located, agent)? else {
+            return Ok(None);
+        };
+        if let Some((before, after)) = before.zip(guards::row(agent)) {
+            guards.check_override(&after)?;
+            guards.check_move(&before, &after)?;
+        }
+        let detail = with_reason(words.clone(), &request.reason);
+        let transition = merge::transition(now_ms(), "owner resolved", "", "", &detail);
+        Ok(Some(Change {
+            transition,
+            detail,
+            words,
+        }))
+    };
+    let order = Order {
+        actor,
+        action: "agent.owner",
+        detail: "",
+        key: &request.idempotency_key,
+    };
+    Ok(decide_each(cx, agents, order, decide).await)
+}
+
+/// Counts the stopped agents that a start leaves without a config, because their family has no stable revision.
+pub(super) fn without_config(cx: &Context, agents: &[Located]) -> Vec<api::Decided> {
+    let queries: Vec<_> = agents.iter().map(|(at, uid)| (*at, GetRow(*uid))).collect();
+    let snapshot = cx.snapshot();
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    for row in cx.scatter(&queries).into_iter().flatten().flatten() {
+        if let Some(delivery) = &row.delivery
+            && let Some((owner, _)) = row.owner()
+            && delivery.hash == stop_delivery()
+            && snapshot
+                .family(owner)
+                .is_none_or(|it| it.stable.is_none() && it.rollout.is_none())
+        {
+            *counts.entry(owner.to_owned()).or_default() += 1;
+        }
+    }
+    let describe = |(family, agents)| api::Decided {
+        what: format!(
+            "still without a config, since family {family} is deleted or deactivated: they start when a rollout \
+             of a matching family reaches them"
+        ),
+        agents,
+    };
+    counts.into_iter().map(describe).collect()
+}

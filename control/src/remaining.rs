@@ -1,0 +1,128 @@
+//! Finds the agents that may still run a bad revision after a rollback, or after a return to an earlier revision.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::desired_state::Deliveries;
+use fleet::digest::Digest;
+use fleet::offer::State;
+use partition::Partition;
+use partition::client::Query;
+use partition::control::{Documents, snapshot_roles};
+use proto::api;
+use proto::store::{self, Link, Match, RolloutState};
+use proto::uid::Uid;
+use state::inventory::{Columns, Delivery, Row};
+
+use crate::Context;
+use crate::overlays::progress::listed;
+
+const EXAMPLES: usize = 10;
+
+/// Scans every agent. `None` if there is no such agent, or the rollout did not end by going back.
+pub fn of(cx: &Context, rollout: &store::Rollout) -> Option<api::RemainingAgents> {
+    went_back(rollout).then_some(())?;
+    let mut query = Remaining::default();
+    {
+        let documents = cx.control.read();
+        let children = listed(rollout).iter().map(|it| it.child.as_str());
+        for id in children.chain([rollout.id.as_str()]) {
+            let found = documents.rollouts.get(id).map(|it| &*it.value);
+            found.into_iter().for_each(|it| query.add(&documents, it));
+        }
+    }
+    (!query.bad.is_empty()).then_some(())?;
+    let mut all = api::RemainingAgents::default();
+    for (agents, examples) in cx.gather(&query) {
+        all.agents += agents;
+        all.examples.extend(examples.iter().map(Uid::to_string));
+    }
+    all.examples.truncate(EXAMPLES);
+    (all.agents > 0).then_some(all)
+}
+
+fn went_back(rollout: &store::Rollout) -> bool {
+    let state = rollout.state();
+    state == RolloutState::RolledBack || state == RolloutState::Completed && rollout.back
+}
+
+/// Replies with the number of agents and some examples.
+#[derive(Default, serde::Serialize, serde::Deserialize)]
+struct Remaining {
+    rollouts: BTreeSet<String>,
+    /// By family, the deliveries that those rollouts took away.
+    bad: BTreeMap<String, BTreeSet<Digest>>,
+}
+
+partition::client::register!(Remaining, "remaining");
+
+impl Remaining {
+    /// Ignores a rollout once a later one has opened in its family, since that decides what the agents run.
+    fn add(&mut self, documents: &Documents, rollout: &store::Rollout) {
+        let mut opened = documents.of_family(&rollout.family);
+        let newest = opened.find(|it| it.value.prepared).map(|it| &it.value.id);
+        if newest != Some(&rollout.id) || !went_back(rollout) || rollout.overlay.is_some() {
+            return;
+        }
+        let (bad, good) = match rollout.state() {
+            RolloutState::Completed => (rollout.from, vec![rollout.to]),
+            _ => {
+                let by_role = rollout.roles.iter().map(|role| role.way_back);
+                let good = by_role.chain([rollout.from, rollout.way_back]);
+                (rollout.to, good.collect())
+            }
+        };
+        let bad = rollout.replaced.iter().map(|it| it.to).chain([bad]);
+        let [bad, good] = [bad.collect(), good].map(|it| deliveries(documents, rollout, it));
+        self.rollouts.insert(rollout.id.clone());
+        self.bad.insert(rollout.family.clone(), &bad - &good);
+    }
+
+    fn includes(&self, columns: &Columns, row: &Row, last: &Delivery) -> bool {
+        let is_bad = |bad: &BTreeSet<Digest>| bad.contains(&last.hash);
+        let is_confirmed = match last.effective {
+            Match::Unknown => last.state == State::Applied,
+            effective => effective != Match::No,
+        };
+        let is_unconfirmed = || !is_confirmed && self.rollouts.contains(&*last.rollout);
+        // A lost agent may still be running, unless it has been replaced.
+        let is_replaced = |id: &String| {
+            let member = columns.lists.get(id).and_then(|list| list.get(&row.uid));
+            member.is_some_and(|member| !member.is_counted(Some(row)))
+        };
+        (self.bad.get(&*last.family).is_some_and(is_bad) || is_unconfirmed())
+            && match row.link {
+                Link::Connected => true,
+                Link::Left => false,
+                _ => !row.has_stopped_cleanly() && !self.rollouts.iter().any(is_replaced),
+            }
+    }
+}
+
+fn deliveries(
+    documents: &Documents,
+    rollout: &store::Rollout,
+    numbers: Vec<u64>,
+) -> BTreeSet<Digest> {
+    let revision = |number| documents.revisions.get(&(rollout.family.clone(), number));
+    let revisions = numbers.into_iter().filter_map(revision);
+    let roles = revisions.flat_map(|it| snapshot_roles(&it.value));
+    let hashes = roles.flat_map(|role| match role.delivery {
+        Deliveries::One(hash) => vec![hash],
+        Deliveries::ByRow(rows) => rows.all().iter().map(|(_, hash)| *hash).collect(),
+    });
+    hashes.collect()
+}
+
+impl Query for Remaining {
+    type Reply = (u64, Vec<Uid>);
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let mut rows = columns.rows.values().filter(|row| {
+            let last = row.delivery.as_deref();
+            last.is_some_and(|last| !row.alias && self.includes(&columns, row, last))
+        });
+        let examples: Vec<Uid> = rows.by_ref().take(EXAMPLES).map(|row| row.uid).collect();
+        ((examples.len() + rows.count()) as u64, examples)
+    }
+}

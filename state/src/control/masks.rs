@@ -1,0 +1,115 @@
+//! The secret values of stored revisions, for hiding them in rendered configs and in what agents report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use fleet::desired_state::Snapshot;
+use fleet::value::Value;
+use fleet::variables::{Mask, Secrets};
+use proto::store;
+
+use super::{Documents, variables};
+use crate::inventory::RecordFacts;
+
+/// How many of a family's newest revisions an agent may still report values of. Drift is traced as far back.
+const RECENT_MAX: usize = 9;
+
+/// The cache is emptied when it has this many revisions.
+const CACHED_MAX: usize = 4_096;
+
+/// By revision hash, because finding the secrets of 1,000 rows is slow.
+static CACHE: Mutex<BTreeMap<Vec<u8>, Arc<Masks>>> = Mutex::new(BTreeMap::new());
+
+/// The kind of text in which secrets are hidden.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Text {
+    /// Redaction finds its literal secrets, so only the values of secret variables need a mask.
+    Config,
+    /// It can quote any secret.
+    Error,
+}
+
+struct Masks {
+    variables: Mask,
+    literals: Mask,
+}
+
+fn masks(revision: &store::Revision) -> Arc<Masks> {
+    let cache = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let hash = revision.hash.as_slice();
+    if let Some(masks) = cache().get(hash) {
+        return masks.clone();
+    }
+    let files = revision.roles.iter().flat_map(|role| role.config.values());
+    let configs: Vec<Value> = files.flat_map(|it| proto::yaml::parse(&it.body)).collect();
+    let mut literals = Mask::default();
+    (configs.iter()).for_each(|config| literals.extend(&Mask::of_literals(config)));
+    let variables = variables::of(revision).map(|it| Mask::of(&it, &Secrets::of(&configs)));
+    let masks = Arc::new(Masks {
+        variables: variables.unwrap_or_default(),
+        literals,
+    });
+    if !hash.is_empty() {
+        let mut cache = cache();
+        if cache.len() >= CACHED_MAX {
+            cache.clear();
+        }
+        cache.insert(hash.to_vec(), masks.clone());
+    }
+    masks
+}
+
+/// The values of the revision's secret variables.
+pub fn of_revision(revision: &store::Revision) -> Mask {
+    match revision.variables {
+        Some(_) => masks(revision).variables.clone(),
+        None => Mask::default(),
+    }
+}
+
+/// As [`of_revision`], for revision `number`, the newest revisions, and those that the family's agents normally run.
+pub fn of_family(documents: &Documents, family: &str, number: u64) -> Mask {
+    of_revisions(&recent(documents, family, number), Text::Config)
+}
+
+pub fn of_revisions(revisions: &[Arc<store::Revision>], text: Text) -> Mask {
+    let mut mask = Mask::default();
+    for revision in revisions {
+        mask.extend(&of_revision(revision));
+        if text == Text::Error {
+            mask.extend(&masks(revision).literals);
+        }
+    }
+    mask
+}
+
+/// The revisions whose secrets an agent may report: those of its owner and its previous owner. An agent without an owner
+/// may have been forgotten, and still run the config of a family that claims it.
+pub fn known_to(
+    documents: &Documents,
+    snapshot: &Snapshot,
+    agent: &store::Agent,
+) -> Vec<Arc<store::Revision>> {
+    let Some(last) = &agent.delivery else {
+        let claims = snapshot.claims(&RecordFacts(agent)).into_iter();
+        return claims
+            .flat_map(|it| recent(documents, it.family, 0))
+            .collect();
+    };
+    let previous = last.previous_owner.iter().map(|it| &it.family);
+    let previous = previous.filter(|name| **name != last.family);
+    let mut revisions = recent(documents, &last.family, last.revision);
+    revisions.extend(previous.flat_map(|name| recent(documents, name, 0)));
+    revisions
+}
+
+fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store::Revision>> {
+    let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
+    let head = documents.families.get(family).map(|head| &head.value);
+    let mut older = BTreeSet::from([number]);
+    older.extend(head.into_iter().flat_map(|it| [it.stable, it.target]));
+    older.extend(documents.superseded(family).map(|it| it.0));
+    let newest_first = documents.revisions.range(all).rev().enumerate();
+    let wanted = newest_first.filter(|(at, (key, _))| *at < RECENT_MAX || older.contains(&key.1));
+    wanted.map(|(_, (_, it))| it.value.clone()).collect()
+}
