@@ -70,17 +70,17 @@ impl NodeRoute {
         }
     }
 
-    /// Who has a say in what arrives from this node.
+    /// The nodes that messages from `node` pass through: the relay, if any, and then that node.
     pub fn nodes(&self, node: u64) -> impl Iterator<Item = u64> {
         self.by.into_iter().chain([node])
     }
 
-    /// For calls, each of which has to be [marked](Way::mark).
+    /// Each call on it must be [marked](NodeRoute::mark).
     pub fn channel(&self) -> Channel {
         self.channel.clone()
     }
 
-    /// Says for whom a call is.
+    /// Adds the header that tells a relay which node the call is for.
     pub fn mark(&self, headers: &mut http::HeaderMap) {
         if let Some(node) = self.beyond {
             headers.insert(FOR_NODE_HEADER, node.into());

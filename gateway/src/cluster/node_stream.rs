@@ -29,8 +29,8 @@ const SILENT: Duration = Duration::from_secs(4);
 const AGAIN: Duration = Duration::from_millis(50);
 const AGAIN_MAX: Duration = Duration::from_secs(2);
 
-/// A line is made anew after this, with up to a quarter more by chance, on a new connection: so both ends show their
-/// certificates again. Well before a node ends it for its age.
+/// A stream reconnects after this long, plus up to 25% jitter, so that both ends present their certificates again. It must
+/// be well below the age at which a node closes the stream.
 const RENEW: Duration = Duration::from_secs(3600);
 const RENEWED: &str = "periodic reconnect";
 const DIRECT: &str = "the node is directly reachable again";
@@ -62,7 +62,7 @@ pub struct NodeStream {
 
 #[derive(Default)]
 struct State {
-    /// Whom it reaches.
+    /// ID of the node at the other end.
     node: u64,
     up: Option<Up>,
     asked: HashMap<u64, oneshot::Sender<answered::Result>>,
@@ -287,7 +287,7 @@ impl NodeStream {
         self.heard_ms.swap(0, Ordering::Relaxed) > 0
     }
 
-    /// Connects and holds the line until it breaks or is to be made anew; answers why.
+    /// Connects, and serves the stream until it breaks or is due to reconnect. Returns the reason.
     async fn hold(&self, cluster: &Cluster, node_route: NodeRoute, renew: Duration) -> String {
         let (up, said) = mpsc::channel(WAITING);
         let id = cluster.id();
@@ -409,7 +409,7 @@ impl NodeStream {
         }
     }
 
-    /// Waits for nobody: answers are behind. Err: the line has to be made anew, and why.
+    /// Handles one message without blocking, since responses queue behind it. An error is the reason to reconnect.
     fn take(&self, cluster: &Cluster, what: downward::What, to: &Up) -> Result<(), String> {
         match what {
             downward::What::Answers(answers) => {
@@ -422,7 +422,7 @@ impl NodeStream {
                 }
             }
             downward::What::Notices(notices) => {
-                // What is missed here is lost; of a new line the node says everything that is pending anew.
+                // A dropped notice is not resent, but on a new stream the node announces all pending work again.
                 if let Err(TrySendError::Full(_)) = cluster.notices.try_send(notices.notices) {
                     return Err("this gateway fell behind on notices".to_owned());
                 }
@@ -463,7 +463,7 @@ impl NodeStream {
     }
 }
 
-/// An ask that nobody waits for any more is forgotten.
+/// Removes a pending request when its caller stops waiting.
 struct Forget<'a> {
     node_stream: &'a NodeStream,
     id: u64,

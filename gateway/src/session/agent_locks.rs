@@ -65,7 +65,7 @@ impl<W> AgentLocks<W> {
         }
     }
 
-    /// Ends a turn. The next in line has it from now on, or nobody.
+    /// Releases the agent's lock. Returns the next waiter, which now holds it.
     pub fn end(&mut self, uid: &Uid) -> Option<W> {
         let turn = self.taken.get_mut(uid)?;
         let next = turn.waiting.pop_front();

@@ -279,7 +279,8 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
         let those = rollout.roles.iter().filter(|role| which(role));
         those.map(|role| role.name.clone()).collect()
     };
-    // A role may be done without a wave, where pins hold all who would get something. Whom they let go comes last.
+    // A role whose members are all pinned finishes without opening a wave. One counts as open, so that a member whose pin
+    // ends still gets the target.
     let open = |r: &store::RoleProgress| match r.done {
         true => r.open_waves.max(1),
         false => r.open_waves,

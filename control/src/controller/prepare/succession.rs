@@ -40,7 +40,7 @@ pub(super) fn inherit(
     }
 }
 
-/// The superseded rollouts whose revisions are unproven. That of a return to an earlier revision is not.
+/// The superseded rollouts whose revisions are unproven. A `rollout back` is left out, since its target was once stable.
 fn replaced(open: &store::Rollout, stable: u64) -> Vec<store::ReplacedRollout> {
     let own = (!open.back).then(|| store::ReplacedRollout {
         id: open.id.clone(),

@@ -202,7 +202,7 @@ fn applied(family: &str, revision: u64) -> store::Delivery {
     }
 }
 
-/// Families whose stable revision 2 is for whoever is labelled "agent", the first before the others.
+/// Families whose stable revision 2 selects agents labelled "agent". The first has the highest precedence.
 fn families(names: &[&str], owner_change: OwnerChange) -> Snapshot {
     let family = |(precedence, name): (i64, &&str)| SnapshotFamily {
         name: (*name).into(),
@@ -342,7 +342,7 @@ fn a_walk_beside_the_lists_finds_what_a_search_for_each_agent_does() {
     }
 }
 
-/// Members by role and wave, each found anew.
+/// Counts members by role and wave, without the cache.
 fn counted_plainly(
     columns: &Columns,
     rollout: &store::Rollout,
