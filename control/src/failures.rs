@@ -14,6 +14,9 @@ use partition::merged_config;
 use proto::api;
 use proto::store::{self, GateOverride, RolloutState};
 
+use crate::controller::evidence::regressed_roles;
+use crate::ops::Refused;
+
 /// A rollout keeps its earliest failures and its latest. The audit log has all of them.
 const FAILURES_MAX: usize = 32;
 
@@ -76,7 +79,10 @@ pub(crate) fn accept(stored: &mut store::Rollout, actor: &str, reason: &str) {
 pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RecordedFailure> {
     let mut all = Vec::new();
     let mut next = rollout;
-    for (earlier, same) in earlier_attempts(documents, rollout) {
+    // Every view of a rollout gets here, and most have no failure to compare configs for.
+    let has_failed = since_stable(documents, rollout).any(|it| !it.overrides.is_empty());
+    let attempts = has_failed.then(|| earlier_attempts(documents, rollout));
+    for (earlier, same) in attempts.unwrap_or_default() {
         let failures = earlier.overrides.iter().rev();
         let failures = failures.filter(|it| it.role.is_empty() || same.contains(&it.role));
         all.extend(failures.map(|it| match it.by.as_str() {
@@ -104,21 +110,67 @@ fn view(rollout: &store::Rollout, failure: &GateOverride) -> api::RecordedFailur
     }
 }
 
+/// A role without members passes untested, which must not get a config past a failure that no operator has accepted.
+pub(crate) fn check_empty_roles(
+    documents: &Documents,
+    rollout: &store::Rollout,
+    empty: &[&String],
+) -> Result<(), Refused> {
+    if empty.is_empty() || rollout.back {
+        return Ok(());
+    }
+    let unchanged = same_roles(documents, &rollout.family, rollout.to, rollout.from);
+    for (earlier, same) in earlier_attempts(documents, rollout) {
+        let failures = earlier.overrides.iter().filter(|it| it.by.is_empty());
+        let mut roles = failures.map(|it| &it.role);
+        let is_untested = |it: &&String| empty.contains(it) && !unchanged.contains(it);
+        if let Some(role) = roles.find(|it| same.contains(it) && is_untested(it)) {
+            let earlier = earlier.id.clone();
+            return Err(Refused::FailedWithoutAgents(earlier, role.clone()));
+        }
+    }
+    Ok(())
+}
+
+/// A collector does not restart for a config that it runs already, so the flow and resource checks would find no new
+/// process to judge.
+pub(crate) fn check_retestable(
+    documents: &Documents,
+    open: &store::Rollout,
+    next: &store::Rollout,
+) -> Result<(), Refused> {
+    if open.state() != RolloutState::Halted || open.roll_back.is_some() || next.back {
+        return Ok(());
+    }
+    let same = same_roles(documents, &open.family, open.to, next.to);
+    match regressed_roles(open).find(|role| same.iter().any(|it| it == role)) {
+        Some(role) => Err(Refused::SameRegression(open.id.clone(), role.to_owned())),
+        None => Ok(()),
+    }
+}
+
 /// The rollouts since another revision last became stable that gave some role a config which this one delivers too.
 /// Newest first, each with those of its roles.
 pub(crate) fn earlier_attempts<'d>(
     documents: &'d Documents,
     rollout: &store::Rollout,
 ) -> Vec<(&'d store::Rollout, Vec<String>)> {
-    let all = documents.of_family(&rollout.family).map(|it| &*it.value);
-    let earlier = all.filter(|it| it.id < rollout.id && it.prepared);
-    let since =
-        earlier.take_while(|it| it.state() != RolloutState::Completed || it.to == rollout.to);
-    let attempts = since.take(EARLIER_MAX).map(|earlier| {
+    let attempts = since_stable(documents, rollout).map(|earlier| {
         let same = same_roles(documents, &rollout.family, earlier.to, rollout.to);
         (earlier, same)
     });
     attempts.filter(|(_, same)| !same.is_empty()).collect()
+}
+
+fn since_stable<'d>(
+    documents: &'d Documents,
+    rollout: &store::Rollout,
+) -> impl Iterator<Item = &'d store::Rollout> {
+    let all = documents.of_family(&rollout.family).map(|it| &*it.value);
+    let earlier = all.filter(|it| it.id < rollout.id && it.prepared);
+    let since =
+        earlier.take_while(|it| it.state() != RolloutState::Completed || it.to == rollout.to);
+    since.take(EARLIER_MAX)
 }
 
 /// The roles of revision `number` that deliver what some role of revision `other` does, comments and formatting aside.
@@ -133,19 +185,19 @@ pub(crate) fn same_roles(
         return vec![];
     };
     let (ones, others) = (snapshot_roles(one), snapshot_roles(other));
-    let is_same = |at: &usize| {
-        let role = &one.roles[*at];
+    let is_same = |role: &&store::Role| {
         let is_reformatted = |it: &store::Role| {
             it.collector == role.collector
                 && one.variables == other.variables
                 && content(it) == content(role)
         };
-        let delivery = ones.get(*at).map(|it| &it.delivery);
+        let resolved = ones.iter().find(|it| it.name.as_str() == role.name);
+        let delivery = resolved.map(|it| &it.delivery);
         others.iter().any(|it| Some(&it.delivery) == delivery)
             || other.roles.iter().any(is_reformatted)
     };
-    let same = (0..one.roles.len()).filter(is_same);
-    same.map(|at| one.roles[at].name.clone()).collect()
+    let same = one.roles.iter().filter(is_same);
+    same.map(|role| role.name.clone()).collect()
 }
 
 /// A hash of the parsed config. It is cached, since every view of a rollout needs it.
@@ -153,10 +205,16 @@ fn content(role: &store::Role) -> Digest {
     static CACHE: Mutex<BTreeMap<Digest, Digest>> = Mutex::new(BTreeMap::new());
     let config = config_map(&role.config);
     let written = delivery_hash(&config);
-    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    let lock = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = lock().get(&written) {
+        return *known;
+    }
+    let hash = |value: Value| Digest::of("muster.content.v1", &[value.to_string().as_bytes()]);
+    let content = merged_config(&config).map_or(written, hash);
+    let mut cache = lock();
     if cache.len() >= CACHED_MAX {
         cache.clear();
     }
-    let hash = |value: Value| Digest::of("muster.content.v1", &[value.to_string().as_bytes()]);
-    *(cache.entry(written)).or_insert_with(|| merged_config(&config).map_or(written, hash))
+    cache.insert(written, content);
+    content
 }

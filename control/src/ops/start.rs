@@ -22,9 +22,8 @@ use super::transaction::Transaction;
 use super::{Caller, lookup, overlays, regions, validation};
 use crate::Context;
 use crate::approvals::{check_approvals, demanded};
-use crate::controller::evidence::regressed_roles;
 use crate::controller::prepare::supersede_with;
-use crate::failures::{earlier_attempts, same_roles};
+use crate::failures::{check_empty_roles, check_retestable};
 use crate::overlays::revisions::deliverable;
 use crate::preview::{self, Preview, plan_of, short_id};
 
@@ -320,7 +319,9 @@ impl Start<'_> {
         rollout.start_key.clone_from(&key);
         self.require_approvals(documents, revision, &mut rollout)?;
         self.replace_open(&mut tx, &mut rollout)?;
-        self.check_failed_roles(documents, &rollout)?;
+        let empty = self.preview.shown.roles.iter().filter(|it| it.matched == 0);
+        let empty: Vec<_> = empty.map(|it| &it.role).collect();
+        check_empty_roles(documents, &rollout, &empty)?;
         // `Family::rollout` keeps naming the previous rollout until this one has its member lists.
         tx.put(&store::Family {
             target: rollout.to,
@@ -486,7 +487,7 @@ impl Start<'_> {
             match supersede::check(family, &open.value.id, state, self.supersede)? {
                 None => {}
                 Some(State::Superseded) => {
-                    self.check_retestable(documents, &open.value)?;
+                    check_retestable(documents, &open.value, rollout)?;
                     rollout.supersedes.clone_from(&open.value.id);
                 }
                 Some(next) => {
@@ -497,53 +498,6 @@ impl Start<'_> {
             }
         }
         Ok(())
-    }
-
-    /// A role without members passes untested, which must not get a config past a failure that no operator has accepted.
-    fn check_failed_roles(
-        &self,
-        documents: &Documents,
-        rollout: &store::Rollout,
-    ) -> Result<(), Refused> {
-        let (family, roles) = (&rollout.family, self.preview.shown.roles.iter());
-        let empty: Vec<_> = roles
-            .filter(|it| it.matched == 0 && !rollout.back)
-            .collect();
-        let unchanged = same_roles(documents, family, rollout.to, rollout.from);
-        for (earlier, same) in earlier_attempts(documents, rollout) {
-            let failures = earlier.overrides.iter().filter(|it| it.by.is_empty());
-            let mut roles = failures
-                .map(|it| &it.role)
-                .filter(|it| same.contains(it) && !unchanged.contains(it));
-            if let Some(role) = roles.find(|role| empty.iter().any(|it| it.role == **role)) {
-                return Err(Refused::FailedWithoutAgents(
-                    earlier.id.clone(),
-                    role.clone(),
-                ));
-            }
-        }
-        Ok(())
-    }
-
-    /// A collector does not restart for a config that it runs already, so the flow and resource checks would find no new
-    /// process to judge.
-    fn check_retestable(
-        &self,
-        documents: &Documents,
-        open: &store::Rollout,
-    ) -> Result<(), Refused> {
-        let is_halted = open.state() == RolloutState::Halted && open.roll_back.is_none();
-        let same = same_roles(
-            documents,
-            &open.family,
-            open.to,
-            self.preview.shown.revision,
-        );
-        let mut regressed = regressed_roles(open).filter(|_| is_halted && !self.request.back);
-        match regressed.find(|role| same.iter().any(|it| it == role)) {
-            Some(role) => Err(Refused::SameRegression(open.id.clone(), role.to_owned())),
-            None => Ok(()),
-        }
     }
 
     fn audit_detail(&self, rollout: &store::Rollout) -> String {
