@@ -24,15 +24,17 @@ help: ## list the targets
 setup: ## install the build dependencies, or name what is missing
 	@scripts/setup build
 
-build: setup ## build muster and muster-loadtest for development, without jemalloc
-	@scripts/cargo build -p muster -p muster-loadtest --no-default-features --features muster/server
+# Tuned for a first build. Set CARGO_INCREMENTAL=1 if you build again after each edit.
+build: setup ## build muster and muster-loadtest quickly, without optimisation or jemalloc
+	@scripts/cargo build -p muster -p muster-loadtest --no-default-features --features muster/server $(if $(CI),--timings) \
+		$(foreach setting,incremental debug-assertions overflow-checks,--config profile.dev.$(setting)=false)
 
 # Selecting a test gives the dependencies the features that all tests need, so that they are compiled once.
 test-server: setup ## build both for the test suites, unless MUSTER_BIN names a server
 	@$(if $(MUSTER_BIN),true,scripts/cargo build --profile testing --workspace --bins --test system $(if $(CI),--timings))
 
 release-lite: setup ## build both with optimisation
-	@scripts/cargo build --profile release-lite -p muster -p muster-loadtest
+	@scripts/cargo build --profile release-lite -p muster -p muster-loadtest $(if $(CI),--timings)
 
 release: setup ## build both with link-time optimisation as well
 	@scripts/cargo build --release -p muster -p muster-loadtest
@@ -103,7 +105,7 @@ kubernetes: test-server ## test the images, the Compose file and the Helm charts
 lint: setup ## check formatting, clippy, shell scripts, licences and API compatibility
 	@scripts/lint $(RELEASED)
 
-simulate: setup ## run each simulation on WORLDS=300 seeds, starting at FROM=0
+simulate: setup ## run each simulation on WORLDS=300 seeds, starting at FROM=0, and test the checkers
 	@MUSTER_SIM_WORLDS=$(or $(WORLDS),300) MUSTER_SIM_FROM=$(or $(FROM),0) scripts/test simulate
 
 coverage: ## measure the line coverage of the fleet crate; fails below LEAST=95 percent
