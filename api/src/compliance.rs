@@ -56,6 +56,7 @@ fn page(report: Report, size: usize, cursor: &Cursor) -> api::Compliance {
         violating: report.violating,
         unknown: report.unknown,
         absent: report.absent,
+        unaffected: report.unaffected,
         groups: report.groups.into_api(),
         violations: listed.flat_map(violations).collect(),
         next_page_token: next.unwrap_or_default(),

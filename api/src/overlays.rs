@@ -83,7 +83,8 @@ fn policy_view(stored: &store::FleetPolicy) -> api::Policy {
         tests: policy
             .tests
             .into_iter()
-            .map(|it| it.never_exports)
+            .filter(|it| !it.keeps)
+            .map(|it| it.value)
             .collect(),
         name: policy.name,
         owner: policy.owner,
@@ -121,9 +122,15 @@ impl OverlayService for Api {
         let head = lookup::head(documents, &name).map_err(status)?;
         let version = lookup::revision(documents, &name, number).map_err(status)?;
         let families = heavy::run(|| adoptions(documents, head, own.as_ref()));
+        let shown = documents.overlay(&name, version.number);
         Ok(Response::new(api::OverlayDetail {
             overlay: Some(overlay_view(documents, head, &families)),
             manifest: redacted_manifest(documents, &name, version.number),
+            generated: shown
+                .as_ref()
+                .map(|it| manifest::generated_manifest(&head.owner, it))
+                .unwrap_or_default(),
+            outdated: shown.as_ref().is_some_and(manifest::is_outdated),
             versions: summaries(documents, &name, with_caveats),
             families,
         }))

@@ -96,3 +96,13 @@ test('one overlay takes two families from a violation to a certificate', async (
     await expect(unredacted(0)).toBeVisible()
   })
 })
+
+test('an overlay of patterns shows what it generated on request', async ({ page, server }) => {
+  await server.apply(await readFile(new URL('personal-data.yaml', SHIPPED), 'utf8'))
+  await page.goto('/overlays')
+  await signIn(page, await server.operatorToken('viewer'))
+  await link(page, 'personal-data').click()
+  await expect(page.getByRole('textbox', { name: 'Overlay manifest' })).toContainText('sensitive:')
+  await page.getByText('Generated processor and tests').click()
+  await expect(page.getByRole('textbox', { name: 'Generated manifest' })).toContainText('transform/personal-data')
+})

@@ -140,7 +140,8 @@ async fn run_role(
     }
     if runs.is_empty() {
         let not_tested = |test: &LeakTest| LeakTestResult {
-            value: test.never_exports.clone(),
+            value: test.value.clone(),
+            keeps: test.keeps,
             outcome: TestOutcome::NotTested.into(),
             detail: missing.to_owned(),
             ..LeakTestResult::default()
@@ -259,8 +260,13 @@ fn failure(result: &LeakTestResult) -> String {
     let mut message = format!("the leak test of {origin} failed");
     if let Some(api::Leak { exporter, fields }) = result.leaks.first() {
         let (named, others) = fields.split_at(fields.len().min(FIELDS_NAMED_MAX));
+        let verb = if result.keeps {
+            "is changed before"
+        } else {
+            "reaches"
+        };
         message += &format!(
-            ": {value:?} reaches exporter {exporter} in {}",
+            ": {value:?} {verb} exporter {exporter} in {}",
             named.join(", ")
         );
         if !others.is_empty() {
@@ -296,7 +302,8 @@ mod tests {
             tests: &'a [LeakTest],
         ) -> BoxFuture<'a, Vec<Vec<LeakTestResult>>> {
             let failed = |test: &LeakTest| LeakTestResult {
-                value: test.never_exports.clone(),
+                value: test.value.clone(),
+                keeps: test.keeps,
                 outcome: TestOutcome::Failed.into(),
                 leaks: vec![api::Leak {
                     exporter: "otlp".into(),
@@ -313,7 +320,7 @@ mod tests {
         let tests = |value: &str| {
             vec![store::LeakTest {
                 never_exports: value.into(),
-                except: vec![],
+                ..Default::default()
             }]
         };
         let mut documents = Documents::default();

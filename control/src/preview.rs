@@ -31,11 +31,14 @@ use prost::Message;
 use proto::{api, store};
 
 use crate::{Context, overlays, regions};
+
 pub use assignment::{Assignment, Unassignable, assign, mark_ahead};
+pub(crate) use findings::impossible_checks;
 use groups::Comparer;
 pub use kept::{KEPT_MS, differences, is_shown, keep, kept, shown, shown_bytes};
 pub use lost::lost_before;
 pub use matrix::{candidates, lacking};
+pub(crate) use telemetry::own_metrics_check;
 
 /// How many agents are named for each group.
 const EXAMPLES: usize = 3;

@@ -192,7 +192,8 @@ impl Delivery<'_> {
         blocking
             .map(|(origin, test)| api::StableTest {
                 origin,
-                never_exports: test.never_exports,
+                never_exports: test.value,
+                keeps: test.keeps,
                 except: test.except,
             })
             .collect()

@@ -1,5 +1,5 @@
-# Masks email addresses in the logs, traces and metrics of every family. Tested with collector 0.158.0; older
-# releases may lack the `exemplar` context and `stringify_all`.
+# Masks plain ASCII email addresses in the logs, traces and metrics of every family. It is an example of a hand-written
+# overlay: personal-data.yaml finds more spellings, and damages less other data.
 #
 #   muster test -f mask-emails.yaml --otelcol /usr/bin/otelcol-contrib
 #   muster apply -f mask-emails.yaml
@@ -11,6 +11,8 @@ metadata:
   owner: security
 spec:
   families: ["*"]
+  # For the `exemplar` context.
+  minVersion: 0.156.0
   config: |
     processors:
       # Attribute values and log bodies. A map or array attribute that holds an address becomes a JSON string.

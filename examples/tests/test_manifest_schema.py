@@ -108,6 +108,18 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.tests", [[{"neverExports": "jane@example.com"}]], [[{}]]),
     ("Overlay.spec.families", [["pay-*", "w?b"]], [[], ["Pay"], "web"]),
     ("Overlay.spec.exclude", [["web"]], [["w*"]]),
+    ("Overlay.spec.minVersion", ["0.150.0"], [0.15, "latest"]),
+    (
+        "Overlay.spec",
+        [
+            {"sensitive": {"action": "mask", "patterns": ["email", {"name": "id", "regex": "E1", "examples": ["E1"]}]}},
+            {"sensitive": {"action": "mask", "patterns": ["card"]}, "tests": [{"alwaysKeeps": "order-1"}]},
+        ],
+        [
+            {"sensitive": {"action": "mask", "patterns": ["phone"]}},
+            {"sensitive": {"action": "mask", "patterns": ["card"]}, "minVersion": "0.150.0"},
+        ],
+    ),
     ("Overlay.spec.approvals", [10], [11]),
     ("Overlay.spec.config", [], [{"processors": {"batch/all": {}}}, ABSENT]),
     ("Overlay.spec.insert", [], [[], [{}], ABSENT]),

@@ -5,8 +5,8 @@
 //! A type counts as used when it is defined, also without a pipeline: a collector refuses to start on an unknown type
 //! wherever it stands. An agent that reports nothing of a kind is *unknown* there, which is neither present nor missing.
 
-use crate::selector::Facts;
-use crate::telemetry::{FIRST_RELEASE, is_too_old};
+use crate::selector::{Facts, Version};
+use crate::telemetry::{FIRST_RELEASE, is_before, is_too_old};
 use crate::value::{Map, Value};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -48,6 +48,9 @@ pub struct Used {
     pub connectors: BTreeSet<String>,
     /// The config has the reader that `spec.telemetry` generates.
     pub own_metrics: bool,
+    /// The oldest collector that its overlays support.
+    #[serde(default)]
+    pub min_version: Option<Version>,
 }
 
 /// The component types that an agent reports; `None` where it reports none, which says nothing.
@@ -86,7 +89,7 @@ pub fn lacking(used: &Used, available: &Available) -> Option<String> {
     (!lacks.is_empty()).then(|| names.collect::<Vec<_>>().join(", "))
 }
 
-/// What keeps an agent from running a config, in words: a collector that is too old for `telemetry`, or else
+/// What keeps an agent from running a config, in words: a collector that is too old for it, or else
 /// [`lacking`] components. What the agent does not report is no obstacle.
 pub fn unmet(used: &Used, available: Option<&Available>, agent: &impl Facts) -> Option<String> {
     too_old(used, agent).or_else(|| lacking(used, available?))
@@ -94,8 +97,16 @@ pub fn unmet(used: &Used, available: Option<&Available>, agent: &impl Facts) -> 
 
 /// The part of [`unmet`] that does not depend on the agent's component list.
 pub fn too_old(used: &Used, agent: &impl Facts) -> Option<String> {
+    let version = || agent.get("service.version");
+    if let Some(first) = &used.min_version
+        && version().is_some_and(|it| is_before(it, first.release()))
+    {
+        return Some(format!(
+            "support for an overlay (collector {first} or newer)"
+        ));
+    }
     let (major, minor) = FIRST_RELEASE;
-    (used.own_metrics && agent.get("service.version").is_some_and(is_too_old))
+    (used.own_metrics && version().is_some_and(is_too_old))
         .then(|| format!("support for `telemetry` (collector {major}.{minor} or newer)"))
 }
 
@@ -175,6 +186,7 @@ impl Used {
             extensions: types(Kind::Extension),
             connectors: types(Kind::Connector),
             own_metrics: false,
+            min_version: None,
         }
     }
 

@@ -1,12 +1,14 @@
 //! Why an agent does not follow an overlay or a policy. [`Demand`] decides whether it does.
 
 mod demand;
+mod settings;
 #[cfg(test)]
 mod tests;
 
 use serde::{Deserialize, Serialize};
 
 pub use demand::{Demand, OverlayVersion, Verdict};
+pub use settings::added_settings;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Cause {

@@ -1,4 +1,4 @@
-//! Leak tests: a value that must never be exported, and the OTLP fields in which it is sent.
+//! Leak tests: a value that must never be exported, or never be changed, and the OTLP fields in which it is sent.
 
 use std::fmt;
 
@@ -41,11 +41,15 @@ const METRIC: &[(&str, bool)] = &[
     ("exemplar.attributes", true),
 ];
 
-/// A value that no exporter may receive.
+/// A value that no exporter may receive, or that every exporter must receive unchanged.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct LeakTest {
-    pub never_exports: String,
-    /// Fields in which the value may be exported. A name covers the fields below it: `span.link` covers
+    #[serde(rename = "never_exports")]
+    pub value: String,
+    /// `alwaysKeeps`, and not `neverExports`.
+    #[serde(default)]
+    pub keeps: bool,
+    /// Fields that the test does not hold for. A name covers the fields below it: `span.link` covers
     /// `span.link.attributes.map`.
     pub except: Vec<String>,
 }
@@ -64,6 +68,9 @@ pub enum Shape {
     Map,
     Array,
     Key,
+    /// Only for a value that is an integer.
+    Number,
+    Bytes,
 }
 
 /// One text field of OTLP. It displays as the name that `except` takes, such as `log.attributes.map`.
@@ -80,15 +87,14 @@ impl LeakTest {
     ///
     /// A sentence that says what is wrong with the test.
     pub fn check(&self) -> Result<(), String> {
-        if self.never_exports.trim().is_empty() {
-            return Err(
-                "neverExports is empty; give a sample value, such as jane@example.com".into(),
-            );
-        }
-        if self.never_exports.len() > VALUE_BYTES_MAX {
+        let key = self.key();
+        if self.value.trim().is_empty() {
             return Err(format!(
-                "neverExports is longer than {VALUE_BYTES_MAX} bytes"
+                "{key} is empty; give a sample value, such as jane@example.com"
             ));
+        }
+        if self.value.len() > VALUE_BYTES_MAX {
+            return Err(format!("{key} is longer than {VALUE_BYTES_MAX} bytes"));
         }
         if self.except.len() > EXCEPTIONS_MAX {
             return Err(format!("except has more than {EXCEPTIONS_MAX} entries"));
@@ -101,17 +107,39 @@ impl LeakTest {
                  span.link.attributes, or a whole signal: log, span or metric"
             ));
         }
-        if fields().all(|field| self.accepts(field)) {
+        if fields().all(|field| !self.sends(field) || self.accepts(field)) {
             return Err("except covers every field, so the test could never fail".into());
         }
         Ok(())
     }
 
-    /// Whether `except` covers the field.
+    /// The manifest's key for the value.
+    pub fn key(&self) -> &'static str {
+        if self.keeps {
+            "alwaysKeeps"
+        } else {
+            "neverExports"
+        }
+    }
+
+    pub fn sends(&self, field: Field) -> bool {
+        match field.shape {
+            Shape::Number => is_integer(&self.value),
+            Shape::Bytes => !self.keeps,
+            _ => true,
+        }
+    }
+
+    /// Whether `except` covers the field. No stock processor searches bytes, so they are reported but never fail a test.
     pub fn accepts(&self, field: Field) -> bool {
         let name = field.to_string();
-        self.except.iter().any(|entry| covers(entry, &name))
+        field.shape == Shape::Bytes || self.except.iter().any(|entry| covers(entry, &name))
     }
+}
+
+/// Whether an application could record the text as an integer without changing it.
+pub fn is_integer(text: &str) -> bool {
+    text.parse::<i64>().is_ok_and(|it| it.to_string() == text)
 }
 
 fn covers(entry: &str, name: &str) -> bool {
@@ -119,7 +147,7 @@ fn covers(entry: &str, name: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Every field that a leak test sends.
+/// Every field that a leak test can send.
 pub fn fields() -> impl Iterator<Item = Field> {
     Signal::ALL.into_iter().flat_map(Signal::fields)
 }
@@ -144,7 +172,14 @@ impl Signal {
         };
         own.iter().chain(COMMON).flat_map(move |&(place, nests)| {
             let shapes: &[Shape] = if nests {
-                &[Shape::Text, Shape::Map, Shape::Array, Shape::Key]
+                &[
+                    Shape::Text,
+                    Shape::Map,
+                    Shape::Array,
+                    Shape::Key,
+                    Shape::Number,
+                    Shape::Bytes,
+                ]
             } else {
                 &[Shape::Text]
             };
@@ -169,6 +204,8 @@ impl fmt::Display for Field {
             Shape::Map => ".map",
             Shape::Array => ".array",
             Shape::Key => ".key",
+            Shape::Number => ".number",
+            Shape::Bytes => ".bytes",
         };
         write!(f, "{record}.{}{shape}", self.place)
     }
@@ -180,7 +217,8 @@ mod tests {
 
     fn test(value: &str, except: &[&str]) -> LeakTest {
         LeakTest {
-            never_exports: value.to_owned(),
+            value: value.to_owned(),
+            keeps: false,
             except: except.iter().map(|name| (*name).to_owned()).collect(),
         }
     }
@@ -189,7 +227,8 @@ mod tests {
     fn an_exception_covers_the_fields_below_it() {
         let test = test("x", &["span.link.attributes", "log.body.key"]);
         assert_eq!(test.check(), Ok(()));
-        let accepted = fields().filter(|field| test.accepts(*field));
+        let sent = fields().filter(|it| test.sends(*it) && it.shape != Shape::Bytes);
+        let accepted = sent.filter(|field| test.accepts(*field));
         assert_eq!(
             accepted.map(|it| it.to_string()).collect::<Vec<_>>(),
             [

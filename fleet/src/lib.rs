@@ -25,6 +25,7 @@ pub mod overlay;
 pub mod policy;
 pub mod redact;
 pub mod search;
+pub mod sensitive;
 mod spelling;
 pub mod validate;
 pub mod value;

@@ -7,13 +7,19 @@ mod tests;
 
 use crate::components::{Kind, type_of};
 use crate::digest::Digest;
+use crate::family::ConfigMap;
 use crate::leak_test::LeakTest;
+use crate::selector::Version;
+use crate::sensitive::{Pattern, Sensitive};
 use crate::value::{Map, Value};
 
 pub use compose::{Error, compose, verify};
 
 /// The config file that composition adds to a role. Its name sorts after those that teams use, so it is merged last.
 pub const FILE: &str = "~muster-overlays.yaml";
+
+/// Begins the line of [`FILE`] that names the oldest collector that can run it.
+pub const NEEDS: &str = "# Needs collector ";
 
 /// Before an overlay's name wherever a family's name is accepted. No family's name has a slash.
 pub const PREFIX: &str = "overlay/";
@@ -36,6 +42,12 @@ pub struct Overlay {
     pub config: String,
     pub insert: Vec<Insertion>,
     pub tests: Vec<LeakTest>,
+    /// Older collectors are left out.
+    #[serde(default)]
+    pub min_version: Option<Version>,
+    /// The patterns from which `config` and `insert` were generated.
+    #[serde(default)]
+    pub sensitive: Option<Sensitive>,
 }
 
 /// Where a component goes.
@@ -52,6 +64,12 @@ pub struct Insertion {
 /// The name under which an overlay's versions and rollouts are stored.
 pub fn qualified(name: &str) -> String {
     format!("{PREFIX}{}", name.strip_prefix(PREFIX).unwrap_or(name))
+}
+
+/// The oldest collector that the overlays of a config support.
+pub fn min_version(config: &ConfigMap) -> Option<Version> {
+    let line = config.get(FILE)?.body.lines().nth(1)?;
+    Version::parse(line.strip_prefix(NEEDS)?)
 }
 
 impl Overlay {
@@ -82,17 +100,81 @@ impl Overlay {
         let mut gaps = Vec::new();
         for (id, pipeline) in config.at(&["service", "pipelines"])?.as_map()? {
             for insertion in &self.insert {
-                if insertion.targets(config, id, pipeline).ok()?
-                    && !ids(pipeline, insertion.kind)
-                        .ok()?
-                        .contains(&&*insertion.id)
-                {
-                    let (kind, component) = (insertion.kind, &insertion.id);
+                if !insertion.targets(config, id, pipeline).ok()? {
+                    continue;
+                }
+                let (kind, component) = (insertion.kind, &insertion.id);
+                let list = ids(pipeline, kind).ok()?;
+                let mut reached = list.iter().take_while(|it| !ends_pipeline(kind, it));
+                if !reached.any(|it| it == component) {
                     gaps.push(format!("pipeline {id} lacks {kind} {component}"));
                 }
             }
         }
         Some(gaps)
+    }
+
+    /// Whether it inserts anything into a config. False if a reference hides that.
+    pub fn selects_a_pipeline(&self, config: &Value) -> bool {
+        let selects = |(id, pipeline): (&String, &Value)| {
+            let mut all = self.insert.iter();
+            all.any(|it| it.targets(config, id, pipeline).unwrap_or(false))
+        };
+        pipelines(config).any(selects)
+    }
+
+    /// A pipeline that it selects by ID in `before`, and that none of `after` has, although they still export its signal
+    /// without the component. Renaming a pipeline would otherwise take the overlay out of it.
+    pub fn lost_pipeline(&self, before: &Value, after: &[&Value]) -> Option<&str> {
+        let is_lost = |insertion: &Insertion, id: &str| {
+            let anywhere = Insertion {
+                pipelines: vec![type_of(id).to_owned()],
+                ..insertion.clone()
+            };
+            let escapes = |config: &&Value| {
+                pipelines(config).any(|(other, pipeline)| {
+                    let targets =
+                        |it: &Insertion| it.targets(config, other, pipeline).unwrap_or(false);
+                    targets(&anywhere) && !targets(insertion)
+                })
+            };
+            let has = |config: &Value| config.at(&["service", "pipelines", id]).is_some();
+            has(before) && !after.iter().any(|it| has(it)) && after.iter().any(escapes)
+        };
+        let named = self
+            .insert
+            .iter()
+            .flat_map(|it| it.pipelines.iter().map(move |id| (it, id.as_str())));
+        let mut named = named.filter(|(_, id)| id.contains('/'));
+        named
+            .find(|(insertion, id)| is_lost(insertion, id))
+            .map(|(_, id)| id)
+    }
+
+    /// What a generated overlay cannot reach. `None` for one that was written by hand.
+    pub fn unmasked(&self) -> Option<String> {
+        self.sensitive.as_ref()?;
+        self.min_version.as_ref().map(crate::sensitive::unmasked)
+    }
+
+    /// The tests that its author wrote.
+    pub fn written_tests(&self) -> &[LeakTest] {
+        let generated = self.sensitive.as_ref().map_or(0, |it| it.generated_tests);
+        self.tests.get(generated..).unwrap_or_default()
+    }
+
+    /// Takes what was generated for a stored version with the same patterns, so that upgrading Muster changes no overlay.
+    pub fn keep_generated(&mut self, stored: &Overlay) {
+        let (Some(own), Some(other)) = (&self.sensitive, &stored.sensitive) else {
+            return;
+        };
+        if (&own.patterns, &self.min_version) == (&other.patterns, &stored.min_version) {
+            let generated = stored.tests.iter().take(other.generated_tests);
+            self.tests = generated.chain(self.written_tests()).cloned().collect();
+            self.config.clone_from(&stored.config);
+            self.insert.clone_from(&stored.insert);
+            self.sensitive.clone_from(&stored.sensitive);
+        }
     }
 
     /// Approvals are bound to it. These bytes are a stored format.
@@ -102,9 +184,10 @@ impl Overlay {
             let (kind, id) = (Value::from(it.kind.section()), Value::from(&*it.id));
             Value::List(vec![kind, id, list(&it.pipelines), Value::Bool(it.first)])
         });
-        let tests = self.tests.iter();
-        let tests =
-            tests.map(|it| Value::List(vec![Value::from(&*it.never_exports), list(&it.except)]));
+        let tests = self.tests.iter().map(|it| {
+            let parts = [Value::from(&*it.value), list(&it.except)].into_iter();
+            Value::List(parts.chain(it.keeps.then_some(Value::Bool(true))).collect())
+        });
         let mut all = vec![
             list(&self.families),
             list(&self.exclude),
@@ -115,6 +198,20 @@ impl Overlay {
             Value::List(tests.collect()),
         ];
         all.extend((!self.owners.is_empty()).then(|| list(&self.owners)));
+        all.extend(self.min_version.iter().map(|it| it.to_string().into()));
+        let pattern = |it: &Pattern| {
+            Value::List(vec![
+                (&*it.name).into(),
+                (&*it.regex).into(),
+                list(&it.examples),
+            ])
+        };
+        all.extend(
+            self.sensitive
+                .iter()
+                .flat_map(|it| &it.patterns)
+                .map(pattern),
+        );
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }
@@ -147,6 +244,16 @@ impl Insertion {
                 .iter()
                 .any(|id| config.at(&["connectors", id]).is_none()))
     }
+}
+
+/// The `routing` processor exports by itself, so nothing after it runs.
+fn ends_pipeline(kind: Kind, id: &str) -> bool {
+    kind == Kind::Processor && type_of(id) == "routing"
+}
+
+fn pipelines(config: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    let all = config.at(&["service", "pipelines"]).and_then(Value::as_map);
+    all.into_iter().flatten()
 }
 
 fn ids(pipeline: &Value, kind: Kind) -> Result<Vec<&str>, Hidden> {

@@ -24,8 +24,13 @@ const FIRST_WITH_OPAMP: (u64, u64) = (0, 80);
 
 /// Whether a collector that reports this `service.version` is known to be too old for the reader.
 pub fn is_too_old(version: &str) -> bool {
+    is_before(version, FIRST_RELEASE)
+}
+
+/// Whether a collector that reports this `service.version` is known to predate an upstream release.
+pub fn is_before(version: &str, first: (u64, u64)) -> bool {
     let release = Version::parse(version).map(|version| version.release());
-    release.is_some_and(|release| (FIRST_WITH_OPAMP..FIRST_RELEASE).contains(&release))
+    release.is_some_and(|release| (FIRST_WITH_OPAMP..first).contains(&release))
 }
 
 /// Name of the generated file. It sorts after ordinary names, so the Supervisor merges it over them.

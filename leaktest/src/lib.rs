@@ -8,6 +8,7 @@
 
 mod case;
 mod collector;
+mod finder;
 mod loopback;
 mod otlp;
 mod readiness;

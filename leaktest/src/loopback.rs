@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::records;
+use crate::finder::Finder;
 
 /// A request is a few KiB, unless a processor inflates it.
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -47,10 +47,10 @@ pub struct Sink {
 
 #[derive(Default)]
 struct State {
-    value: String,
+    finder: Option<Finder>,
     /// By pipeline.
     arrivals: BTreeMap<u8, Arrivals>,
-    /// Set if exports are kept, instead of being searched for `value`.
+    /// Set if exports are kept, instead of being searched.
     capture: Option<Capture>,
 }
 
@@ -82,8 +82,8 @@ impl Sink {
         })
     }
 
-    pub fn look_for(&self, value: &str) {
-        value.clone_into(&mut lock(&self.state).value);
+    pub fn look_for(&self, finder: Finder) {
+        lock(&self.state).finder = Some(finder);
     }
 
     /// Keeps every export from now on, up to [`CAPTURE_BYTES_MAX`].
@@ -165,7 +165,7 @@ async fn receive(
             Some(export) if export.as_object().is_some_and(|it| it.is_empty()) => {}
             Some(export) => {
                 arrivals.exports += 1;
-                arrivals.has_value |= records::contains(&export, &state.value);
+                arrivals.has_value |= state.finder.as_ref().is_some_and(|it| it.is_in(&export));
             }
             None => arrivals.unreadable = true,
         }

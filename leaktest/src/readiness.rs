@@ -69,7 +69,8 @@ impl Candidate {
 
     async fn test(&self, config: &ConfigMap, tests: &[StableTest]) -> Outcome {
         let leak_test = |it: &StableTest| LeakTest {
-            never_exports: it.never_exports.clone(),
+            value: it.never_exports.clone(),
+            keeps: it.keeps,
             except: it.except.clone(),
         };
         let leak_tests: Vec<_> = tests.iter().map(leak_test).collect();
@@ -140,8 +141,13 @@ fn of_test(test: &StableTest, result: &LeakTestResult) -> Outcome {
         (TestOutcome::Passed, _) => Outcome::new(Readiness::Ready, String::new()),
         (TestOutcome::Failed, Some(leak)) => {
             let fields = leak.fields[..leak.fields.len().min(FIELDS_MAX)].join(", ");
+            let verb = if test.keeps {
+                "is changed before"
+            } else {
+                "reaches"
+            };
             let message = format!(
-                "{name} fails: the value reaches exporter {} in {fields}",
+                "{name} fails: the value {verb} exporter {} in {fields}",
                 leak.exporter
             );
             Outcome::new(Readiness::Blocked, message)

@@ -1,6 +1,8 @@
-//! The OTLP JSON requests that a test sends, and the search for the value in what is exported.
+//! The OTLP JSON requests that a test sends.
 
-use fleet::leak_test::{Field, Shape, Signal};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use fleet::leak_test::{Field, Shape, Signal, is_integer};
 use serde_json::{Value, json};
 
 use crate::otlp::{self, METRIC_TYPES};
@@ -17,6 +19,8 @@ pub struct Records {
 /// One resource with one record, which has `text` in `field`.
 struct Record<'a> {
     field: Option<Field>,
+    /// Under which the field has the text, if it has keys.
+    key: &'a str,
     text: &'a str,
     time: String,
 }
@@ -24,34 +28,52 @@ struct Record<'a> {
 impl Records {
     /// A request without the value.
     pub fn control(&self, signal: Signal) -> Value {
-        self.request(signal, None, &[HARMLESS], METRIC_TYPES[1])
+        self.request(signal, None, &[(HARMLESS, HARMLESS)], METRIC_TYPES[1])
     }
 
-    /// Requests with the value in one field: alone, and within other text, which an anchored pattern misses.
-    pub fn probes(&self, field: Field, value: &str) -> Vec<Value> {
+    /// Requests with each of the texts in one field.
+    pub fn probes(&self, field: Field, texts: &[&str]) -> Vec<Value> {
         // Processors have separate code for each type of data point. Summaries have no exemplars.
         let types = match field.place {
             "datapoint.attributes" => &METRIC_TYPES[..],
             "exemplar.attributes" => &METRIC_TYPES[..4],
             _ => &METRIC_TYPES[1..2],
         };
-        let texts = [value, &format!("before {value} after")];
+        let entries: Vec<_> = texts.iter().map(|text| (HARMLESS, *text)).collect();
         let request =
-            |metric_type: &&str| self.request(field.signal, Some(field), &texts, metric_type);
+            |metric_type: &&str| self.request(field.signal, Some(field), &entries, metric_type);
         types.iter().map(request).collect()
     }
 
+    /// One request with the value under each of the keys. `None` if the field has no keys, or is one.
+    pub fn under_keys(&self, field: Field, value: &str, keys: &[String]) -> Option<Value> {
+        let has_keys = match field.shape {
+            Shape::Key | Shape::Bytes => false,
+            shape if field.place == "body" => shape == Shape::Map,
+            _ => field.place.ends_with("attributes") || field.place == "metadata",
+        };
+        let entries: Vec<_> = keys.iter().map(|key| (key.as_str(), value)).collect();
+        (has_keys && !keys.is_empty())
+            .then(|| self.request(field.signal, Some(field), &entries, METRIC_TYPES[1]))
+    }
+
+    /// Has a record for each key and text of `entries`. An integer is also sent as one, within maps and arrays.
     fn request(
         &self,
         signal: Signal,
         field: Option<Field>,
-        texts: &[&str],
+        entries: &[(&str, &str)],
         metric_type: &str,
     ) -> Value {
         let [resources, scopes, records] = otlp::keys(signal);
-        let resource = |text: &&str| {
+        let resource = |&(key, text): &(&str, &str)| {
             let time = format!("{}000000000", self.now_seconds);
-            let it = Record { field, text, time };
+            let it = Record {
+                field,
+                key,
+                text,
+                time,
+            };
             let record = match signal {
                 Signal::Logs => it.log(),
                 Signal::Traces => it.span(),
@@ -71,7 +93,7 @@ impl Records {
                 }],
             })
         };
-        json!({resources: texts.iter().map(resource).collect::<Vec<_>>()})
+        json!({resources: entries.iter().map(resource).collect::<Vec<_>>()})
     }
 }
 
@@ -156,12 +178,24 @@ impl Record<'_> {
 
     fn any(&self, place: &str) -> Value {
         let text = json!({"stringValue": self.text});
-        let map =
-            |value: Value| json!({"kvlistValue": {"values": [{"key": HARMLESS, "value": value}]}});
+        let number = is_integer(self.text).then(|| json!({"intValue": self.text}));
+        let map = |value: Value| {
+            let beside = number
+                .iter()
+                .map(|it| json!({"key": "number", "value": it}));
+            let entries = [json!({"key": self.key, "value": value})]
+                .into_iter()
+                .chain(beside);
+            json!({"kvlistValue": {"values": entries.collect::<Vec<_>>()}})
+        };
         match self.shape(place) {
             Some(Shape::Text) => text,
             Some(Shape::Map) => map(map(text)),
-            Some(Shape::Array) => json!({"arrayValue": {"values": [text]}}),
+            Some(Shape::Array) => {
+                json!({"arrayValue": {"values": Vec::from_iter([text].into_iter().chain(number))}})
+            }
+            Some(Shape::Number) => number.unwrap_or(text),
+            Some(Shape::Bytes) => json!({"bytesValue": STANDARD.encode(self.text)}),
             Some(Shape::Key) | None => json!({"stringValue": HARMLESS}),
         }
     }
@@ -169,39 +203,10 @@ impl Record<'_> {
     fn attributes(&self, place: &str) -> Value {
         let key = match self.shape(place) {
             Some(Shape::Key) => self.text,
-            _ => HARMLESS,
+            Some(_) => self.key,
+            None => HARMLESS,
         };
         json!([{"key": key, "value": self.any(place)}])
-    }
-}
-
-/// Whether any text of a request contains the value, as [`finder`] judges it.
-pub fn contains(request: &Value, value: &str) -> bool {
-    any_text(request, &finder(value))
-}
-
-/// Finds the value in any case, or escaped as in a map that became a JSON string.
-pub fn finder(value: &str) -> impl Fn(&str) -> bool + use<> {
-    let plain = value.to_lowercase();
-    let quoted = Value::from(plain.as_str()).to_string();
-    let escaped = quoted[1..quoted.len() - 1].to_owned();
-    let by_go = escaped
-        .replace('<', "\\u003c")
-        .replace('>', "\\u003e")
-        .replace('&', "\\u0026");
-    let forms = [plain, escaped, by_go];
-    move |text| {
-        let text = text.to_lowercase();
-        forms.iter().any(|form| text.contains(form))
-    }
-}
-
-fn any_text(value: &Value, matches: &impl Fn(&str) -> bool) -> bool {
-    match value {
-        Value::String(text) => matches(text),
-        Value::Array(items) => items.iter().any(|it| any_text(it, matches)),
-        Value::Object(map) => map.values().any(|it| any_text(it, matches)),
-        _ => false,
     }
 }
 
@@ -213,30 +218,14 @@ mod tests {
 
     #[test]
     fn each_field_has_the_value_in_a_place_of_its_own() {
-        let (records, value) = (Records { now_seconds: 1 }, "jane@example.com");
-        let mut seen = BTreeSet::new();
+        let (records, value) = (Records { now_seconds: 1 }, "4111111111111111");
+        let (finder, mut seen) = (crate::finder::Finder::any_form(value), BTreeSet::new());
         for field in fleet::leak_test::fields() {
-            assert!(!contains(&records.control(field.signal), value));
-            for probe in records.probes(field, value) {
-                let text = probe.to_string();
-                assert_eq!(text.matches(value).count(), 2, "{field}: {text}");
-                assert!(seen.insert(text), "{field}");
+            assert!(!finder.is_in(&records.control(field.signal)));
+            for probe in records.probes(field, &[value]) {
+                assert!(finder.is_in(&probe), "{field}: {probe}");
+                assert!(seen.insert(probe.to_string()), "{field}");
             }
         }
-    }
-
-    #[test]
-    fn the_value_is_found_in_another_case_and_in_json_strings() {
-        for text in [
-            "to \"JANE\" <j>",
-            r#"{"to":"\"Jane\" <j>"}"#,
-            r#"["\"Jane\" \u003cj\u003e"]"#,
-        ] {
-            assert!(
-                contains(&json!({"a": [{"b": text}]}), "\"Jane\" <j>"),
-                "{text}"
-            );
-        }
-        assert!(!contains(&json!({"body": "****"}), "body"));
     }
 }

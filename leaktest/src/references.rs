@@ -5,14 +5,22 @@ use fleet::value::Value;
 /// Stands in for a reference that has no default.
 const STAND_IN: &str = "unresolved";
 
+/// The `redaction` processor refuses a shorter key. Its value has no effect on a result.
+const HMAC_KEY_BYTES: usize = 64;
+
 /// The settings with each reference replaced by its default or a stand-in. Sets `found` if there was a reference.
 pub fn remove(value: &Value, found: &mut bool) -> Value {
     match value {
         Value::String(text) if text.contains('$') => scalar(text, found),
         Value::List(list) => Value::List(list.iter().map(|it| remove(it, found)).collect()),
         Value::Map(map) => {
-            let entries = map.iter().map(|(k, v)| (defuse(k), remove(v, found)));
-            Value::Map(entries.collect())
+            let entry = |(key, value): (&String, &Value)| match remove(value, found) {
+                Value::String(text) if key == "hmac_key" && text.contains(STAND_IN) => {
+                    (key.clone(), format!("{text:-<HMAC_KEY_BYTES$}").into())
+                }
+                value => (defuse(key), value),
+            };
+            Value::Map(map.iter().map(entry).collect())
         }
         other => other.clone(),
     }

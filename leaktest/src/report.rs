@@ -13,8 +13,10 @@ const NAMES_MAX: usize = 20;
 #[derive(Default)]
 pub(crate) struct Observed {
     pub sent: BTreeSet<Field>,
-    /// For each exporter, the fields whose value reached it.
+    /// For each exporter, the fields whose value reached it. For `alwaysKeeps`, those whose value did not.
     pub exported: BTreeMap<String, BTreeSet<Field>>,
+    /// A key of the config's settings under which the value leaked from a field that was otherwise safe.
+    pub key: Option<String>,
     /// Why the absence of a leak would prove nothing.
     pub doubt: Option<String>,
 }
@@ -22,7 +24,8 @@ pub(crate) struct Observed {
 /// The results of tests that could not run.
 pub fn inconclusive(tests: &[LeakTest], detail: &str) -> Vec<LeakTestResult> {
     let result = |test: &LeakTest| LeakTestResult {
-        value: test.never_exports.clone(),
+        value: test.value.clone(),
+        keeps: test.keeps,
         outcome: TestOutcome::Inconclusive.into(),
         detail: detail.to_owned(),
         ..LeakTestResult::default()
@@ -42,6 +45,11 @@ impl Observed {
         let leaks: Vec<Leak> = leaks.filter(|it| !it.fields.is_empty()).collect();
         let sent = self.sent.len();
         let tested = self.sent.iter().filter(|it| !test.accepts(**it)).count();
+        let verb = if test.keeps {
+            "was changed before"
+        } else {
+            "reached"
+        };
         let (outcome, mut detail) = match (leaks.as_slice(), self.doubt) {
             ([first, others @ ..], _) => {
                 let exporters = match others.len() {
@@ -51,15 +59,23 @@ impl Observed {
                 (
                     TestOutcome::Failed,
                     format!(
-                        "The value reached {exporters} in {} of {sent} fields",
+                        "The value {verb} {exporters} in {} of {sent} fields",
                         leaked.len()
                     ),
                 )
             }
             ([], Some(doubt)) => (TestOutcome::Inconclusive, doubt),
+            ([], None) if tested == 0 && test.keeps => (
+                TestOutcome::Inconclusive,
+                "The config exports none of the tested fields, whatever their value".to_owned(),
+            ),
             ([], None) if tested == 0 => (
                 TestOutcome::Passed,
                 "The test accepts every field of this config's signals".to_owned(),
+            ),
+            ([], None) if test.keeps => (
+                TestOutcome::Passed,
+                format!("The value arrived unchanged in {sent} fields"),
             ),
             ([], None) if accepted.is_empty() => (
                 TestOutcome::Passed,
@@ -73,6 +89,9 @@ impl Observed {
                 ),
             ),
         };
+        if let Some(key) = self.key {
+            detail += &format!("; it leaks under the key {key:?}");
+        }
         if !rig.unresolved.is_empty() {
             detail += &format!(
                 "; references were not resolved in {}",
@@ -80,7 +99,8 @@ impl Observed {
             );
         }
         LeakTestResult {
-            value: test.never_exports.clone(),
+            value: test.value.clone(),
+            keeps: test.keeps,
             outcome: outcome.into(),
             detail,
             leaks: leaks.into_iter().take(NAMES_MAX).collect(),

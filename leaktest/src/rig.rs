@@ -1,6 +1,8 @@
 //! Rewrites a config into one that is safe to run: its processors between loopback receivers and exporters.
 
 mod allowed;
+mod filters;
+mod keys;
 mod render;
 mod sample;
 
@@ -35,6 +37,8 @@ pub(crate) struct Pipeline {
     pub signal: Signal,
     receivers: Ends,
     processors: Vec<String>,
+    /// A processor that could run but for a setting that is not known here. It may be the one that masks.
+    unknown: Option<String>,
     exporters: Ends,
 }
 
@@ -81,7 +85,11 @@ impl Rig {
             rig.add_pipeline(&config, id, stages)?;
         }
         if !(0..rig.pipelines.len()).any(|at| rig.exporters(at).next().is_some()) {
-            return Err("No pipeline has an exporter, so no control record can arrive".to_owned());
+            let has_profiles = pipelines.keys().any(|id| type_of(id) == "profiles");
+            return Err(match has_profiles {
+                true => "The config exports only profiles, which are not tested".to_owned(),
+                false => "No pipeline has an exporter, so no control record can arrive".to_owned(),
+            });
         }
         Ok(rig)
     }
@@ -97,10 +105,12 @@ impl Rig {
             self.bypassed.insert(format!("pipeline {id}"));
             return Ok(());
         };
-        let mut kept = vec![];
+        let (mut kept, mut unknown) = (vec![], None);
         for processor in processors {
             if self.add_processor(config, processor)? {
                 kept.push(processor.to_owned());
+            } else if allowed::settings(type_of(processor)).is_some() {
+                unknown = Some(processor.to_owned());
             }
         }
         let pipeline = Pipeline {
@@ -108,6 +118,7 @@ impl Rig {
             signal,
             receivers: self.ends(config, &receivers),
             processors: kept,
+            unknown,
             exporters: self.ends(config, &exporters),
         };
         self.pipelines.push(pipeline);
@@ -135,8 +146,11 @@ impl Rig {
             return Ok(false);
         }
         let mut found = false;
-        self.processors
-            .insert(id.to_owned(), references::remove(settings, &mut found));
+        let mut settings = references::remove(settings, &mut found);
+        if let Value::Map(settings) = &mut settings {
+            settings.retain(|key, _| !allowed::only_regroups(key));
+        }
+        self.processors.insert(id.to_owned(), settings);
         if found {
             self.unresolved.insert(id.to_owned());
         }
@@ -204,9 +218,25 @@ impl Rig {
     /// The pipelines from which data can get to an exporter.
     pub(crate) fn exporting(&self) -> BTreeSet<usize> {
         let all = 0..self.pipelines.len();
-        let mut found: BTreeSet<usize> = all
-            .filter(|at| self.exporters(*at).next().is_some())
-            .collect();
+        self.with_sources(
+            all.filter(|at| self.exporters(*at).next().is_some())
+                .collect(),
+        )
+    }
+
+    /// A processor on the way to the end of this pipeline that does not run because of an unknown setting.
+    pub(crate) fn unknown_before(&self, pipeline: usize) -> Option<&str> {
+        let mut all = self.with_sources([pipeline].into()).into_iter();
+        all.find_map(|at| self.pipelines[at].unknown.as_deref())
+    }
+
+    /// The attribute keys that the processors' settings name.
+    pub(crate) fn named_keys(&self) -> Vec<String> {
+        keys::named(&Value::Map(self.processors.clone()))
+    }
+
+    /// These pipelines, and all from which data can get to them.
+    fn with_sources(&self, mut found: BTreeSet<usize>) -> BTreeSet<usize> {
         let mut pending: Vec<usize> = found.iter().copied().collect();
         while let Some(to) = pending.pop().map(|at| &self.pipelines[at]) {
             for (at, from) in self.pipelines.iter().enumerate() {

@@ -29,8 +29,13 @@ impl FamilySpec {
         }
         let test = |it: &LeakTest| {
             format!(
-                "never exports {} except {}",
-                yaml(&it.never_exports),
+                "{} {} except {}",
+                if it.keeps {
+                    "always keeps"
+                } else {
+                    "never exports"
+                },
+                yaml(&it.value),
                 it.except.join(" ")
             )
         };

@@ -20,10 +20,18 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
     let test = |(index, value): (usize, &Value)| {
         let at = format!("spec.tests[{index}]");
         let fields = reader.map(value, &at)?;
-        reader.known(fields, &at, &["neverExports", "except"]);
+        reader.known(fields, &at, &["neverExports", "alwaysKeeps", "except"]);
+        let keeps = fields.contains_key("alwaysKeeps");
+        if keeps && fields.contains_key("neverExports") {
+            reader.mistake(format!(
+                "{at} has both neverExports and alwaysKeeps: make two tests"
+            ));
+        }
+        let key = if keeps { "alwaysKeeps" } else { "neverExports" };
         let test = LeakTest {
             except: reader.words(fields, &at, "except"),
-            never_exports: reader.text(fields, &at, "neverExports")?,
+            value: reader.text(fields, &at, key)?,
+            keeps,
         };
         if let Err(why) = test.check() {
             reader.mistake(format!("{at}: {why}"));
@@ -35,7 +43,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
 
 pub(super) fn write(tests: &[LeakTest]) -> Option<(String, Value)> {
     let test = |test: &LeakTest| {
-        let mut fields = map([("neverExports", text(&test.never_exports))]);
+        let mut fields = map([(test.key(), text(&test.value))]);
         fields.extend(texts("except", &test.except));
         Value::Map(fields)
     };

@@ -15,6 +15,7 @@ mod policy;
 mod reader;
 mod safeguards;
 mod scalar;
+mod sensitive;
 mod settings;
 mod telemetry;
 pub mod text_diff;
@@ -39,6 +40,7 @@ pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
 pub use plan::size_text;
 pub use safeguards::{weakened, weakened_plan};
+pub use sensitive::{generated_manifest, is_outdated};
 pub use settings::{
     drift_name, missing_name, owner_change_name, settings_change, settings_text, versions_text,
 };

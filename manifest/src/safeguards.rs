@@ -44,12 +44,9 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         .map(|policy| format!("the policy \"{policy}\" is removed"))
         .collect();
     let removed = tests.iter().filter(|test| !after.tests.contains(test));
-    found.extend(removed.map(|test| {
-        format!(
-            "the leak test for `{}` is removed or changed",
-            test.never_exports
-        )
-    }));
+    found.extend(
+        removed.map(|test| format!("the leak test for `{}` is removed or changed", test.value)),
+    );
     if after.approvals < *approvals {
         found.push(format!(
             "required approvals drop from {approvals} to {}",

@@ -11,6 +11,7 @@ fn leak_tests() -> Vec<store::LeakTest> {
     vec![store::LeakTest {
         never_exports: "a".into(),
         except: texts("b"),
+        keeps: false,
     }]
 }
 
@@ -31,6 +32,8 @@ fn versions_and_compositions_are_frozen() {
             families: texts("e"),
             exclude: texts("f"),
             owners: vec![],
+            min_version: String::new(),
+            sensitive: None,
             roles: texts("g"),
             config: "h".into(),
             insert: vec![store::Insertion {
@@ -94,4 +97,30 @@ fn a_policy_is_frozen() {
         hex::encode(policy.encode_to_vec()),
         "0a0161120162180122031a01632a016432060a01611201623a0165"
     );
+}
+
+#[test]
+fn patterns_and_kept_values_are_frozen() {
+    let pattern = store::SensitivePattern {
+        name: "b".into(),
+        regex: "c".into(),
+        examples: texts("d"),
+    };
+    let spec = store::OverlaySpec {
+        min_version: "a".into(),
+        sensitive: Some(store::Sensitive {
+            patterns: vec![pattern],
+            generated_tests: 1,
+        }),
+        ..store::OverlaySpec::default()
+    };
+    assert_eq!(
+        hex::encode(spec.encode_to_vec()),
+        "3a0161420d0a090a01621201631a01641001"
+    );
+    let test = store::LeakTest {
+        keeps: true,
+        ..store::LeakTest::default()
+    };
+    assert_eq!(hex::encode(test.encode_to_vec()), "1801");
 }

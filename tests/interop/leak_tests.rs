@@ -17,7 +17,14 @@ processors:
   k8sattributes:
   redaction: {allow_all_keys: true, redact_all_types: true, blocked_values: ['\w+@[\w.]+']}
   redaction/empty: {allow_all_keys: true}
+  redaction/strings: {allow_all_keys: true, blocked_values: ['4\d{15}']}
+  redaction/types: {allow_all_keys: true, redact_all_types: true, blocked_values: ['4\d{15}']}
+  redaction/allowlist: {allowed_keys: [user.email]}
+  redaction/hmac: {allow_all_keys: true, redact_all_types: true, blocked_values: ['\w+@[\w.]+'], hash_function: hmac-sha512, hmac_key: "${env:KEY}"}
+  redaction/new: {allow_all_keys: true, setting_of_next_year: true}
   filter/all: {logs: {log_record: ["true"]}}
+  filter/allowlist: {logs: {log_record: ['attributes["team"] != "web"']}}
+  filter/harmless: {logs: {log_record: ['severity_text == "DEBUG"']}}
   transform/save: {log_statements: ['set(log.event_name, log.body) where IsString(log.body)']}
   transform/restore: {log_statements: ['set(log.attributes["original"], log.event_name)']}
   transform/clear: {log_statements: ['set(log.event_name, "")']}
@@ -68,10 +75,15 @@ fn family(home: &Home, pipelines: &str, tests: Value) -> PathBuf {
 
 /// Tests pipelines in the fields that `redaction` reads, and expects this exit code.
 fn expect(code: i32, pipelines: &str) -> Value {
-    let (home, tests) = (
-        Home::new(),
-        json!([{"neverExports": EMAIL, "except": UNREAD}]),
-    );
+    expect_of(
+        json!({"neverExports": EMAIL, "except": UNREAD}),
+        code,
+        pipelines,
+    )
+}
+
+fn expect_of(spec: Value, code: i32, pipelines: &str) -> Value {
+    let (home, tests) = (Home::new(), json!([spec]));
     let (actual, mut results) = test(&[&family(&home, pipelines, tests)]);
     assert_eq!(
         (actual, results.len()),
@@ -93,13 +105,19 @@ fn leaking_exporters(result: &Value) -> Vec<&Value> {
 #[test]
 fn a_redactor_passes_with_a_pattern_and_fails_without() {
     let passed = expect(0, &logs("k8sattributes, redaction, batch"));
-    assert_eq!(passed["accepted"], json!(UNREAD));
+    let accepted = passed["accepted"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|it| it.as_str().unwrap());
+    let (bytes, others): (Vec<_>, Vec<_>) = accepted.partition(|it| it.ends_with(".bytes"));
+    assert_eq!((bytes.len(), others), (4, UNREAD.to_vec()));
     assert_eq!(passed["bypassed"], json!(["processor k8sattributes"]));
 
     let failed = expect(9, &logs("redaction/empty, batch"));
     assert_eq!(
         failed["detail"],
-        "The value reached exporter debug in 12 of 22 fields"
+        "The value reached exporter debug in 12 of 26 fields"
     );
 }
 
@@ -148,17 +166,105 @@ fn a_connector_hides_no_path_even_if_it_does_not_run() {
 }
 
 #[test]
-fn a_filter_that_drops_everything_is_inconclusive() {
-    let dropping = "logs/none: {receivers: [otlp], processors: [filter/all], exporters: [debug]}";
-    // Another pipeline's control record does not count for this one.
-    for pipelines in [
-        dropping.to_owned(),
-        format!("{}, {dropping}", logs("redaction")),
-    ] {
-        let result = expect(10, &pipelines);
+fn a_filter_that_drops_the_test_records_is_bypassed_by_name() {
+    for filter in ["filter/all", "filter/allowlist"] {
+        let passed = expect(0, &logs(&format!("filter/harmless, {filter}, redaction")));
         assert_eq!(
-            result["detail"],
-            "The control record did not get through pipeline logs/none"
+            passed["bypassed"],
+            json!([format!("processor {filter} (it drops the test's logs)")])
+        );
+        // Another pipeline's control record does not count for this one.
+        let filtered = format!(
+            "logs/some: {{receivers: [otlp], processors: [{filter}], exporters: [debug/second]}}"
+        );
+        let failed = expect(9, &format!("{}, {filtered}", logs("redaction")));
+        assert_eq!(leaking_exporters(&failed), ["debug/second"]);
+    }
+}
+
+#[test]
+fn an_integer_is_also_sent_as_one() {
+    let except = [
+        "log.attributes.key",
+        "log.attributes.map",
+        "log.attributes.array",
+        "log.body",
+        "log.event_name",
+        "log.severity_text",
+        "log.scope",
+        "log.resource",
+    ];
+    let spec = json!({"neverExports": "4111111111111111", "except": except});
+    let failed = expect_of(spec.clone(), 9, &logs("redaction/strings"));
+    assert_eq!(
+        failed["leaks"][0]["fields"],
+        json!(["log.attributes.number"])
+    );
+    expect_of(spec, 0, &logs("redaction/types"));
+}
+
+#[test]
+fn the_value_is_also_sent_under_the_keys_that_the_config_names() {
+    let failed = expect(9, &logs("redaction/allowlist"));
+    assert!(
+        failed["detail"]
+            .as_str()
+            .unwrap()
+            .ends_with("under the key \"user.email\""),
+        "{failed}"
+    );
+    expect(0, &logs("redaction/allowlist, redaction"));
+}
+
+#[test]
+fn a_key_from_the_environment_does_not_keep_a_test_from_running() {
+    expect(0, &logs("redaction/hmac"));
+}
+
+#[test]
+fn a_leak_behind_a_processor_with_an_unknown_setting_is_inconclusive() {
+    let result = expect(10, &logs("redaction/new"));
+    assert!(
+        result["detail"]
+            .as_str()
+            .unwrap()
+            .contains("redaction/new did not run"),
+        "{result}"
+    );
+    let raw = "logs/raw: {receivers: [otlp], exporters: [debug/second]}";
+    let result = expect(9, &format!("{}, {raw}", logs("redaction/new")));
+    assert_eq!(leaking_exporters(&result), ["debug/second"]);
+}
+
+#[test]
+fn a_value_that_must_be_kept_fails_only_where_others_arrive() {
+    let spec = json!({"alwaysKeeps": "getty@tty1.service"});
+    let failed = expect_of(spec.clone(), 9, &logs("redaction"));
+    assert_eq!(
+        failed["detail"],
+        "The value was changed before exporter debug in 12 of 22 fields"
+    );
+    let passed = expect_of(spec, 0, &logs("transform/clear"));
+    assert_eq!(passed["detail"], "The value arrived unchanged in 21 fields");
+}
+
+#[test]
+fn the_generated_overlay_passes_its_own_tests_for_every_oldest_version() {
+    let shipped =
+        std::fs::read_to_string(shipped_overlay().with_file_name("personal-data.yaml")).unwrap();
+    for (oldest, accepted) in [("0.156.0", 19), ("0.140.0", 23)] {
+        let home = Home::new();
+        let path = home.path().join("overlay.yaml");
+        let more =
+            format!("    minVersion: {oldest}\n  tests: [{{alwaysKeeps: getty@tty1.service}}]\n");
+        std::fs::write(&path, shipped.clone() + &more).unwrap();
+        let (code, results) = test(&[&path]);
+        assert_eq!((code, results.len()), (0, 7), "{results:#?}");
+        assert_eq!(
+            results[0]["accepted"].as_array().unwrap().len(),
+            accepted,
+            "{:#}",
+            results[0]
         );
     }
 }
@@ -174,12 +280,12 @@ fn a_config_that_the_collector_refuses_is_inconclusive() {
 }
 
 #[test]
-fn the_shipped_overlay_leaves_only_span_links_unmasked() {
+fn the_shipped_overlay_leaves_only_span_links_and_bytes_unmasked() {
     let (code, results) = test(&[&shipped_overlay()]);
     assert_eq!((code, results.len()), (0, 1), "{results:#?}");
     assert_eq!(
         results[0]["detail"],
-        "The value was exported only in accepted fields (5 of 78)"
+        "The value was exported only in accepted fields (19 of 92)"
     );
     let binary = &results[0]["binary"];
     assert_eq!(binary["version"], "otelcol-test version 0.158.0");

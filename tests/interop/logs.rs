@@ -25,10 +25,16 @@ const PACE: Duration = Duration::from_millis(100);
 pub fn send(collector: SocketAddr, mark: &str) {
     let [mail, card] = PERSONAL;
     let text = |value: &str| json!({"stringValue": value});
-    let records = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": [{
+    let record = json!({
         "body": text(&format!("{mark}: {mail} paid with {card}")),
         "attributes": [{"key": "user", "value": text(mail)}],
-    }]}]}]});
+    });
+    send_records(collector, &[record]);
+}
+
+/// Sends log records in OTLP JSON, as soon as the collector takes them.
+pub fn send_records(collector: SocketAddr, records: &[serde_json::Value]) {
+    let records = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]});
     eventually_blocking(SOON, &format!("{collector} to take a record"), || {
         let status = post(collector, &records.to_string()).map_err(|error| error.to_string())?;
         holds(status == 200, status)

@@ -31,6 +31,7 @@ mod restarts;
 mod s3;
 mod samples;
 mod secure;
+mod sensitive;
 mod startup;
 mod stopped;
 mod trouble;

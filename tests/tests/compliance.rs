@@ -41,7 +41,7 @@ fn pin(scene: &Scene, agent: usize) {
 }
 
 /// Connects an agent that runs `running` whatever it is sent. If it `applies`, it reports the offer as applied.
-async fn connect(scene: &Scene, mut agent: Script, running: Option<&str>, applies: bool) {
+pub async fn connect(scene: &Scene, mut agent: Script, running: Option<&str>, applies: bool) {
     let mut http = Http::connect(scene.server.opamp).await;
     let first = AgentToServer {
         effective_config: running.filter(|_| !applies).map(effective),

@@ -2,6 +2,7 @@
 
 mod control;
 mod exceptions;
+mod fit;
 mod keeping;
 mod policies;
 mod staging;

@@ -49,6 +49,9 @@ pub struct ApplyArgs {
     /// Store revisions that fail validation as drafts, which cannot be rolled out
     #[arg(long, conflicts_with = "activate")]
     pub draft: bool,
+    /// Generate overlays with `sensitive` again, with the server's current built-in patterns
+    #[arg(long)]
+    pub refresh_patterns: bool,
     /// Note to store with the new revisions
     #[arg(long, default_value = "", hide_default_value = true)]
     pub note: String,
@@ -109,6 +112,7 @@ pub async fn run(
         commit: args.commit,
         activate: args.activate,
         draft: args.draft,
+        refresh_patterns: args.refresh_patterns,
         ..Default::default()
     };
     let apply = async |families: &mut Families, request: api::ApplyRequest| match families

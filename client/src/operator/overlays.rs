@@ -3,7 +3,7 @@
 use clap::Subcommand;
 use proto::api;
 
-use crate::exit::Failure;
+use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Overlays, idempotency_key};
 use crate::operator::export;
 use crate::operator::list_watch::{self, WatchOption};
@@ -11,7 +11,7 @@ use crate::operator::moment::revision;
 use crate::operator::object::Kind;
 use crate::output::{DeleteOptions, Output, confirm, notice};
 use crate::render::overlays::{self as render, PREFIX};
-use crate::render::text::clean;
+use crate::render::text::{clean, clean_lines};
 
 pub const EXAMPLES: &str = "\
 Store an overlay with `muster apply`. The commands preview, approve, reject and rollout take
@@ -54,6 +54,9 @@ pub enum Command {
         /// Version to print [default: the latest]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
+        /// Print the processors and tests that `sensitive` generated, in place of its patterns
+        #[arg(long)]
+        generated: bool,
     },
     /// Prepare the removal of an overlay; a rollout then takes it out of every family
     #[command(after_help = DELETE_EXAMPLES)]
@@ -81,9 +84,24 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             }
         }
         Command::Get { overlay } => out.show(&read(&overlay, 0, client).await?, render::detail),
-        Command::Export { overlay, revision } => {
-            export::one(Kind::Overlay.named(overlay), revision, client, out).await
+        Command::Export {
+            overlay,
+            revision,
+            generated: true,
+        } => {
+            let detail = read(&overlay, revision, client).await?;
+            if detail.generated.is_empty() {
+                let what = format!(
+                    "overlay {} has no `sensitive`, so nothing is generated",
+                    clean(&overlay)
+                );
+                return Err(Failure::new(Code::NotFound, what));
+            }
+            out.show(&detail, |it, _| clean_lines(&it.generated))
         }
+        Command::Export {
+            overlay, revision, ..
+        } => export::one(Kind::Overlay.named(overlay), revision, client, out).await,
         Command::Delete { overlay, options } => delete(overlay, options, client, out).await,
     }
 }

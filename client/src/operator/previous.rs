@@ -71,7 +71,16 @@ pub async fn stable(family: &str, client: &Client) -> Result<u64, Failure> {
             0 => format!("{name} has no stable revision"),
             stable => format!("no rollout of {name} shows a stable revision before r{stable}"),
         };
-        Failure::new(Code::Conflict, what).hint(name_one)
+        let hint = match family.strip_prefix("overlay/") {
+            Some(overlay) if history.stable == 1 => {
+                format!(
+                    "remove it with `muster overlays delete {}`, then roll that out",
+                    shell_quote(overlay)
+                )
+            }
+            _ => name_one,
+        };
+        Failure::new(Code::Conflict, what).hint(hint)
     })
 }
 

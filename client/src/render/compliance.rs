@@ -18,12 +18,19 @@ pub fn report(report: &api::Compliance, style: &Style) -> String {
         let tone = if agents == 0 { Tone::Quiet } else { tone };
         style.paint(tone, &format!("{} {what}", thousands(agents)))
     };
-    let absent = match report.absent {
-        0 => String::new(),
-        absent => format!("; {} absent and not judged", thousands(absent)),
-    };
+    let others = [
+        (
+            report.unaffected,
+            "more with no pipeline that an overlay selects",
+        ),
+        (report.absent, "absent and not judged"),
+    ];
+    let others = others.iter().filter(|(agents, _)| *agents > 0);
+    let others: String = others
+        .map(|(agents, what)| format!("; {} {what}", thousands(*agents)))
+        .collect();
     let summary = format!(
-        "{}: {}, {}, {}{absent}\nRules: {}\n",
+        "{}: {}, {}, {}{others}\nRules: {}\n",
         plural(report.agents, "connected agent"),
         count(report.compliant, Tone::Good, "compliant"),
         count(report.violating, Tone::Bad, "violating"),

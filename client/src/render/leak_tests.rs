@@ -24,7 +24,8 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
     let (shown, hidden) = sorted.split_at(sorted.len().min(limit(ROWS_MAX, style)));
     let row = |it: &&LeakTestResult| {
         let (_, name, tone) = outcome(it.outcome());
-        let cells = [&it.family, &it.role, &it.origin, &it.value].map(|text| or_dash(text).into());
+        let value = format!("{}{}", if it.keeps { "keeps " } else { "" }, it.value);
+        let cells = [&it.family, &it.role, &it.origin, &value].map(|text| or_dash(text).into());
         cells.into_iter().chain([style.cell(tone, name)]).collect()
     };
     let mut text = table(

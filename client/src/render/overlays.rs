@@ -56,6 +56,9 @@ pub fn list(response: &api::ListOverlaysResponse, _: &Style) -> String {
 pub fn detail(response: &api::OverlayDetail, style: &Style) -> String {
     let overlay = response.overlay.clone().unwrap_or_default();
     let families = format!("{} selected, {} adopted", overlay.selected, overlay.adopted);
+    let outdated = response
+        .outdated
+        .then_some("newer ones are available: muster apply --refresh-patterns");
     let head = facts([
         ("Overlay", style.paint(Tone::Title, &clean(&overlay.name))),
         ("Owner", clean(&overlay.owner)),
@@ -64,6 +67,7 @@ pub fn detail(response: &api::OverlayDetail, style: &Style) -> String {
         ("Latest", latest(&overlay)),
         ("Families", families),
         ("Rollout", clean(&overlay.rollout)),
+        ("Patterns", outdated.unwrap_or_default().to_owned()),
     ]);
     head + &style.sections([
         ("Versions", versions(&response.versions, style)),

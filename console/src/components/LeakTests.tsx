@@ -15,13 +15,13 @@ const COLUMNS: Column<LeakTestResult>[] = [
   { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
   { header: 'Role', cell: ({ role }) => role },
   {
-    header: 'Never exports',
+    header: 'Value',
     layout: 'wrap',
-    cell: ({ value, origin }) => (
+    cell: ({ value, origin, keeps }) => (
       <>
         <code className="block">{value}</code>
         <small>
-          <RuleLink rule={origin} />
+          {keeps ? 'Always kept' : 'Never exported'}, by <RuleLink rule={origin} />
         </small>
       </>
     ),

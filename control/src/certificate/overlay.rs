@@ -48,6 +48,10 @@ pub(super) fn complete(
         families,
     };
     let mut found = family_caveats(&overlay, planned);
+    found.extend(
+        spec.unmasked()
+            .map(|it| caveat(NOT_VERIFIED, "sensitive data".to_owned(), &it)),
+    );
     found.extend(test_caveats(&overlay));
     found.append(&mut statement.caveats);
     found.extend(of_children(cx, documents, rollout)?);
@@ -182,6 +186,7 @@ fn test(result: LeakTestResult, is_current: bool) -> Test {
         bypassed: result.bypassed,
         configs: vec![],
         detail: redact_text(&detail),
+        keeps: result.keeps,
         origin: result.origin,
         outcome: outcome.to_owned(),
         value: result.value,

@@ -128,6 +128,7 @@ impl Survey {
             }
             // No other cause applies, so the effective config decides.
             (Cause::LocalPipeline, Verdict::Met) => (Kind::Member, APPLIED),
+            (Cause::LocalPipeline, Verdict::Unaffected) => (Kind::LeftOut, "no selected pipeline"),
             (Cause::LocalPipeline, Verdict::Unknown(_)) => {
                 (Kind::Exception, Cause::UnknownConfig.name())
             }
@@ -152,8 +153,10 @@ fn detail(agent: &Agent<'_>, cause: Cause, verdict: &Verdict) -> String {
     let missing = (cause == Cause::MissingComponent).then(|| agent.missing_components());
     match (missing.flatten(), cause, verdict) {
         (Some(components), ..) => format!("its build lacks {components}"),
-        (_, Cause::Drifted, Verdict::Met) => "it runs other settings than it was sent".to_owned(),
-        (_, Cause::Pinned | Cause::NotApplied, Verdict::Met) => {
+        (_, Cause::Drifted, Verdict::Unaffected | Verdict::Met) => {
+            "it runs other settings than it was sent".to_owned()
+        }
+        (_, Cause::Pinned | Cause::NotApplied, Verdict::Unaffected | Verdict::Met) => {
             "it does not report its family's stable revision as applied".to_owned()
         }
         _ => verdict.detail().to_owned(),

@@ -75,7 +75,10 @@ async fn check<F: Future<Output = Findings>>(
 ) -> Result<(Vec<Manifest>, Findings)> {
     let (manifests, changed, trials) = block_in_place(|| -> Result<_> {
         let documents = cx.control.read().clone();
-        let manifests = validation::parse(&documents, &request.manifests)?;
+        let mut manifests = validation::parse(&documents, &request.manifests)?;
+        if !request.refresh_patterns {
+            overlays::keep_generated(&documents, &mut manifests);
+        }
         caller.check_apply(&documents, &request.source, &manifests)?;
         overlays::check_supported(&documents, &manifests)?;
         let families = objects::families(&manifests);

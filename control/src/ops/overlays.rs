@@ -1,6 +1,7 @@
 //! Stores overlays and fleet-wide policies, and skips families in an overlay's rollout.
 
 use fleet::family::Role;
+use fleet::leak_test::LeakTest;
 use fleet::overlay::stages::Status;
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
@@ -39,10 +40,18 @@ pub(super) fn check_supported(
         Manifest::Plan { spec, .. } => spec.group_by().is_some(),
         Manifest::Budget(_) => false,
     };
-    let has_owners =
-        |it: &Manifest| matches!(it, Manifest::Overlay { spec, .. } if !spec.owners.is_empty());
-    if manifests.iter().any(has_owners) {
-        return check_release(documents, "0.3.0", "`spec.owners` in overlays");
+    let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
+    let is_newer = |manifest: &Manifest| match manifest {
+        Manifest::Overlay { spec, .. } => {
+            !spec.owners.is_empty() || spec.min_version.is_some() || keeps(&spec.tests)
+        }
+        Manifest::Family(family) => keeps(&family.tests),
+        Manifest::Policy(policy) => keeps(&policy.tests),
+        Manifest::Plan { .. } | Manifest::Budget(_) => false,
+    };
+    if manifests.iter().any(is_newer) {
+        let features = "`alwaysKeeps`, or `owners`, `minVersion` and `sensitive` in overlays";
+        return check_release(documents, "0.3.0", features);
     }
     match manifests.iter().any(is_new) {
         true => check_upgraded(documents),
@@ -66,6 +75,18 @@ fn check_release(documents: &Documents, first: &str, what: &'static str) -> Resu
             what,
         )),
         None => Ok(()),
+    }
+}
+
+/// Gives each overlay what was generated for its latest version, if its patterns are the same.
+pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) {
+    for manifest in manifests {
+        if let Manifest::Overlay { spec, .. } = manifest
+            && let Some(head) = documents.head(&qualified(&spec.name))
+            && let Some(latest) = documents.overlay(&spec.name, head.value.latest)
+        {
+            spec.keep_generated(&latest);
+        }
     }
 }
 
@@ -167,6 +188,13 @@ pub(super) fn stage(
     if !is_same {
         add_version(tx, &mut head, overlay, (&request.note, &request.commit));
         outcome.findings = unmatched(tx.documents, overlay);
+    }
+    if manifest::is_outdated(overlay) {
+        let message =
+            "this server has newer built-in patterns: apply with --refresh-patterns to use them";
+        outcome
+            .findings
+            .push(checks::warning("", message.to_owned()));
     }
     outcome.revision = head.latest;
     if outcome.change == "unchanged" {

@@ -253,7 +253,17 @@ pub(super) fn by_itself(
     family: &FamilySpec,
 ) -> Vec<Finding> {
     let error = match compose_spec(documents, family) {
-        Ok((composed, _)) => return checks::by_itself(precedences, &composed),
+        Ok((composed, _)) => {
+            let mut findings = checks::by_itself(precedences, &composed);
+            if is_needed(documents, family) {
+                findings.extend(revisions::lost_pipeline(
+                    documents,
+                    &family.name,
+                    &composed.roles,
+                ));
+            }
+            return findings;
+        }
         Err(error) => error,
     };
     let mut findings = checks::by_itself(precedences, family);

@@ -3,22 +3,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::components::Policy;
 use fleet::digest::Digest;
 use fleet::membership::reach_limit;
 use fleet::overlay::{Overlay, stages};
 use fleet::rollout::PlanSpec;
+use fleet::selector::Version;
 use fleet::value::Value;
-use fleet::wording::plural;
-use partition::control::{
-    Documents, config_map, digest, plan_to_store, revision_settings, rollout_state, variables,
-};
+use partition::control::{Documents, config_map, digest, plan_to_store, rollout_state, variables};
 use partition::ledger::now_ms;
 use partition::merged_config;
 use prost::Message;
 use proto::api::{self, FamilyPreview};
 use proto::store::{self, OverlayFamily};
 
+use super::fit;
 use super::progress::{Progress, is_urgent, listed};
 use super::revisions::{roles, with_version};
 use crate::preview::{Error, Preview, short_id};
@@ -30,6 +28,8 @@ pub struct Planned {
     pub families: Vec<OverlayFamily>,
     /// The composed revisions, by family.
     revisions: BTreeMap<String, store::Revision>,
+    /// The oldest collector that would get it, unless the overlay states which it supports.
+    oldest: Option<Version>,
 }
 
 pub(crate) fn compute(
@@ -53,10 +53,12 @@ pub(crate) fn compute(
         .filter_map(|it| Some((it.stored.family.clone(), it.revision.clone()?)));
     let revisions: BTreeMap<_, _> = revisions.collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
-    let (mut findings, mut effects) = (Vec::new(), typed::Effects::default());
+    let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
+    let (oldest, mut effects) = (fit::oldest(&overlay, &reach), typed::Effects::default());
     for family in &mut families {
         family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
         family.count(documents, &reach, request.back);
+        family.check_plan(cx, documents, &plan, request.back);
         family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
@@ -79,6 +81,7 @@ pub(crate) fn compute(
         overlay: Some(Planned {
             families: stored,
             revisions,
+            oldest,
         }),
         revision: version,
         shown,
@@ -278,14 +281,15 @@ impl Candidate {
         self.stored.agents = counts.agents;
         self.stored.changes =
             counts.changed > 0 && counts.agents > counts.lacking && !self.shown.roles.is_empty();
-        let blocks = |it: &partition::control::Doc<store::Family>| {
-            revision_settings(&it.value, revision).missing == Policy::Block
-        };
-        if counts.lacking > 0 && !back && documents.families.get(name).is_some_and(blocks) {
-            let agents = plural(counts.lacking, "agent");
-            self.shown.blocked = format!(
-                "family {name} has missingComponents: block, and {agents} cannot run the overlay"
-            );
+        if !back && !self.shown.roles.is_empty() {
+            self.shown.blocked = fit::obstacle(documents, revision, counts).unwrap_or_default();
+        }
+    }
+
+    fn check_plan(&mut self, cx: &Context, documents: &Documents, plan: &PlanSpec, back: bool) {
+        let will_run = self.stored.changes && self.shown.blocked.is_empty();
+        if let Some(revision) = self.revision.as_ref().filter(|_| will_run && !back) {
+            self.shown.blocked = fit::misfit(cx, documents, revision, plan).unwrap_or_default();
         }
     }
 
@@ -392,6 +396,9 @@ pub(crate) async fn add_tests(
         }
         shown.tests.extend(results);
     }
+    shown
+        .findings
+        .extend(fit::untested_version(planned.oldest.as_ref(), &shown.tests));
 }
 
 /// The results for one composed revision, and why they block it. Only the overlay's own tests do: another test that fails

@@ -11,8 +11,11 @@ use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
 use partition::control::overlays::{authored_hash, original_number, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::ledger::now_ms;
+use partition::merged_config;
 use proto::api;
 use proto::store::{self, OverlayUse, RevisionState};
+
+use crate::checks;
 
 /// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
 fn required(
@@ -173,6 +176,46 @@ fn with_overlays(
         }),
         ..original.clone()
     })
+}
+
+/// An error if these roles would take an overlay out of a pipeline that has it in the family's stable revision.
+pub(crate) fn lost_pipeline(
+    documents: &Documents,
+    family: &str,
+    next: &[Role],
+) -> Option<api::Finding> {
+    let stable = documents.stable_revision(family)?;
+    let mut overlays = documents.overlays_of(stable);
+    overlays.retain(|(_, it)| {
+        it.insert
+            .iter()
+            .flat_map(|it| &it.pipelines)
+            .any(|id| id.contains('/'))
+    });
+    let merged = |role: &Role| merged_config(&role.config).unwrap_or_default();
+    for (used, overlay) in overlays {
+        for old in roles(stable)
+            .iter()
+            .filter(|it| !used.exempt_roles.contains(&it.name))
+        {
+            // The agents of a renamed role could be in any of the new ones.
+            let is_kept = next.iter().any(|it| it.name == old.name);
+            let after: Vec<_> = next
+                .iter()
+                .filter(|it| !is_kept || it.name == old.name)
+                .map(merged)
+                .collect();
+            if let Some(pipeline) = overlay.lost_pipeline(&merged(old), &Vec::from_iter(&after)) {
+                let message = format!(
+                    "renaming or removing pipeline {pipeline} would take overlay {} out of it: keep the name, or have the \
+                     overlay changed first",
+                    overlay.name
+                );
+                return Some(checks::error(&old.name, message));
+            }
+        }
+    }
+    None
 }
 
 /// An overlay with literal secrets that a family without a stable revision would get because of its name alone, and that no

@@ -16,7 +16,8 @@ use proto::uid::Uid;
 
 use super::{Inputs, settings, telemetry};
 use crate::checks::{self, warning};
-use crate::{drift, packages, typed};
+use crate::overlays::revisions::lost_pipeline;
+use crate::{Context, drift, packages, typed};
 
 impl Inputs<'_> {
     /// Adds the changed settings, the members' collector versions, and warnings about both and about the plan.
@@ -36,7 +37,7 @@ impl Inputs<'_> {
         findings.extend(self.unreported_components());
         findings.extend(drift::outside(cx, family, &new.versions, &members));
         findings.extend(self.changed_settings());
-        findings.extend(self.impossible_checks(plan));
+        findings.extend(impossible_checks(cx, plan));
         findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));
         findings.extend(self.refusing_members());
         findings.extend(self.unused_rows());
@@ -61,6 +62,7 @@ impl Inputs<'_> {
             family,
             &self.roles,
         ));
+        findings.extend(lost_pipeline(&self.documents, family, &self.roles));
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));
@@ -108,20 +110,6 @@ impl Inputs<'_> {
         (!change.is_empty()).then(|| warning("", message))
     }
 
-    /// One warning for each distinct check that this server cannot run.
-    fn impossible_checks(&self, plan: &PlanSpec) -> Vec<Finding> {
-        let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
-        let checks = checks.filter(|spec| !spec.observe);
-        let message = |check: &Check| {
-            let why = self.cx.check_runner.missing_option(check)?;
-            Some(format!(
-                "check {check} of the plan never passes here: {why}"
-            ))
-        };
-        let messages: BTreeSet<String> = checks.filter_map(|spec| message(&spec.check)).collect();
-        messages.into_iter().map(|it| warning("", it)).collect()
-    }
-
     /// A mistyped key would otherwise go unnoticed, because its agents get the default row.
     fn unused_rows(&self) -> Option<Finding> {
         let mut roles = self.revision.roles.iter();
@@ -156,6 +144,20 @@ impl Inputs<'_> {
         );
         (members > 0).then(|| warning("", message))
     }
+}
+
+/// One warning for each distinct check that this server cannot run.
+pub(crate) fn impossible_checks(cx: &Context, plan: &PlanSpec) -> Vec<Finding> {
+    let checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+    let checks = checks.filter(|spec| !spec.observe);
+    let message = |check: &Check| {
+        let why = cx.check_runner.missing_option(check)?;
+        Some(format!(
+            "check {check} of the plan never passes here: {why}"
+        ))
+    };
+    let messages: BTreeSet<String> = checks.filter_map(|spec| message(&spec.check)).collect();
+    messages.into_iter().map(|it| warning("", it)).collect()
 }
 
 /// Counts the agents of a family that match none of these roles.

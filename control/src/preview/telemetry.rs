@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::rollout::PlanSpec;
+use fleet::rollout::{Check, PlanSpec};
 use fleet::selector::Facts;
 use fleet::telemetry::{READY_ATTRIBUTE, Telemetry};
 use fleet::wording::plural;
@@ -41,6 +41,13 @@ impl Query for Unprepared {
     }
 }
 
+/// A check of the plan that cannot pass without `telemetry`.
+pub(crate) fn own_metrics_check(plan: &PlanSpec) -> Option<&Check> {
+    let mut checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+    let spec = checks.find(|spec| spec.check.uses_own_metrics() && !spec.observe)?;
+    Some(&spec.check)
+}
+
 pub(super) fn warning_for(
     cx: &Context,
     telemetry: Option<&Telemetry>,
@@ -49,11 +56,9 @@ pub(super) fn warning_for(
 ) -> Option<Finding> {
     let message = match telemetry {
         None => {
-            let mut checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
-            let spec = checks.find(|spec| spec.check.uses_own_metrics() && !spec.observe)?;
             format!(
                 "check {} of the plan needs the collectors' own metrics: set `telemetry: true` in the family",
-                spec.check
+                own_metrics_check(plan)?
             )
         }
         Some(Telemetry {

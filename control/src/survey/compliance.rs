@@ -40,6 +40,8 @@ pub struct Report {
     pub violating: u64,
     pub unknown: u64,
     pub absent: u64,
+    #[serde(default)]
+    pub unaffected: u64,
     pub groups: Groups,
     /// The first agents that are not compliant, by name and uid.
     pub listed: BTreeMap<(String, Uid), Violator>,
@@ -80,6 +82,7 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
         report.violating += part.violating;
         report.unknown += part.unknown;
         report.absent += part.absent;
+        report.unaffected += part.unaffected;
         report.groups.merge(part.groups);
         report.listed.extend(part.listed);
         while report.listed.len() > query.request.limit {
@@ -157,8 +160,15 @@ impl Query for Compliance {
                     }
                     let agent = self.scope.agent(row, &snapshot);
                     // An agent that the requested rule does not cover must not count as following it.
-                    let is_covered = (0..self.scope.checks.len()).any(|at| agent.is_subject_to(at));
+                    let mut covering =
+                        (0..self.scope.checks.len()).filter(|at| agent.is_subject_to(*at));
+                    let is_covered = covering.clone().next().is_some();
                     if !is_covered && !self.request.rule.is_empty() {
+                        continue;
+                    }
+                    if is_covered && covering.all(|at| verdicts.of(row)[at] == Verdict::Unaffected)
+                    {
+                        report.unaffected += 1;
                         continue;
                     }
                     let gaps = self.gaps(&agent, verdicts.of(row));
@@ -193,7 +203,7 @@ impl Compliance {
         for (at, check) in self.scope.checks.iter().enumerate() {
             let verdict = agent.verdict(at, &verdicts[at]);
             let cause = match *verdict {
-                Verdict::Met => continue,
+                Verdict::Unaffected | Verdict::Met => continue,
                 _ if !agent.is_subject_to(at) => continue,
                 Verdict::Unknown(_) => Cause::UnknownConfig,
                 Verdict::Altered(_) | Verdict::Broken(_) => cause(Situation {

@@ -6,9 +6,12 @@ use fleet::components::{Used, unmet};
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::digest::Digest;
 use fleet::family::delivery_hash;
-use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict};
+use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
 use fleet::governance::pin;
 use fleet::overlay::{Overlay, qualified};
+use fleet::selector::{Facts, Version};
+use fleet::telemetry::is_before;
+use fleet::value::Value;
 use partition::client::Query;
 use partition::control::Documents;
 use partition::{Partition, desired_of, merged_config};
@@ -19,9 +22,9 @@ use state::control::overlays::uses;
 use state::control::{config_map, needs, variables};
 use state::inventory::Row;
 
-use super::Groups;
 use super::scope::{Owner, runs_no_collector, selects_all};
 use super::verdicts::Judge;
+use super::{Groups, short};
 use crate::Context;
 
 #[derive(Clone, Debug, Default)]
@@ -32,7 +35,7 @@ pub struct Reach {
     pub escapes: Vec<api::GapGroup>,
 }
 
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct FamilyReach {
     /// Connected agents that the family owns.
     pub agents: u64,
@@ -40,6 +43,38 @@ pub struct FamilyReach {
     pub changed: u64,
     /// Those whose build lacks a component of the new config.
     pub lacking: u64,
+    /// Agents, connected or not, that would lose processors which a local file gives them.
+    #[serde(default)]
+    pub losing: u64,
+    /// What one of those would lose.
+    #[serde(default)]
+    pub loss: String,
+    /// The oldest collector among the changed agents, if it has an upstream version.
+    #[serde(default)]
+    pub oldest: Option<Version>,
+}
+
+impl FamilyReach {
+    fn note_version(&mut self, row: &Row) {
+        let oldest = self.oldest.as_ref().map_or((u64::MAX, 0), Version::release);
+        if let Some(older) = row
+            .get("service.version")
+            .filter(|it| is_before(it, oldest))
+        {
+            self.oldest = Version::parse(older);
+        }
+    }
+
+    fn add(&mut self, other: FamilyReach) {
+        self.agents += other.agents;
+        self.changed += other.changed;
+        self.lacking += other.lacking;
+        self.losing += other.losing;
+        if self.loss.is_empty() {
+            self.loss = other.loss;
+        }
+        self.oldest = self.oldest.take().into_iter().chain(other.oldest).min();
+    }
 }
 
 /// `revisions` are the composed revisions by family. Blocks like any read of the partitions.
@@ -69,10 +104,7 @@ pub fn preview(
     let mut escapes = Groups::default();
     for part in cx.gather(&query) {
         for (name, counted) in part.families {
-            let family = families.entry(name).or_default();
-            family.agents += counted.agents;
-            family.changed += counted.changed;
-            family.lacking += counted.lacking;
+            families.entry(name).or_default().add(counted);
         }
         escapes.merge(part.escapes);
     }
@@ -92,6 +124,9 @@ struct Target {
     has_overlay: bool,
     /// The gaps of the stable config, which composition closes. Any other gap comes from a local file.
     closes: BTreeSet<String>,
+    /// Pipelines that get their first list of processors. It would replace one that a local file sets.
+    #[serde(default)]
+    replaces: BTreeSet<String>,
 }
 
 impl Target {
@@ -104,7 +139,12 @@ impl Target {
         let config = config_map(&role.config);
         let delivery = delivery_hash(&config);
         let before = stable.and_then(|it| it.roles.iter().find(|it| it.name == role.name));
-        let gaps = before.and_then(|it| overlay.gaps(&merged_config(&config_map(&it.config))?));
+        let before = before
+            .and_then(|it| merged_config(&config_map(&it.config)))
+            .unwrap_or_default();
+        let after = merged_config(&config).unwrap_or_default();
+        let components = proto::yaml::parse(&overlay.config).unwrap_or_default();
+        let gaps = overlay.gaps(&before).into_iter().flatten();
         let mut uses = uses(composed).iter();
         let rendered = variables::rendered(composed, role);
         let rows = rendered.iter().flat_map(|it| it.rows.all());
@@ -114,10 +154,22 @@ impl Target {
             needs: Used::clone(&needs(delivery, &config)),
             has_overlay: uses
                 .any(|it| it.name == overlay.name && !it.exempt_roles.contains(&role.name)),
-            closes: gaps.into_iter().flatten().collect(),
+            closes: gaps.chain(added_settings(&components, &before)).collect(),
+            replaces: &with_processors(&after) - &with_processors(&before),
             delivery,
         }
     }
+}
+
+/// The pipelines for which a config sets a list of processors.
+fn with_processors(config: &Value) -> BTreeSet<String> {
+    let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
+    let has_list = |pipeline: &Value| pipeline.at(&["processors"]).is_some_and(|it| !it.is_null());
+    let listed = pipelines
+        .into_iter()
+        .flatten()
+        .filter(|(_, it)| has_list(it));
+    listed.map(|(id, _)| id.clone()).collect()
 }
 
 #[derive(Serialize, Deserialize)]
@@ -143,19 +195,44 @@ impl Query for Survey {
         let (snapshot, rule) = (partition.snapshot(), qualified(&self.overlay.name));
         let overlay = self.overlay.clone();
         let demand = Demand::Overlay(vec![OverlayVersion { number: 0, overlay }]);
-        let is_there = |row: &Row| !row.alias && row.link == Link::Connected;
-        Judge::new(vec![&demand]).scan(partition, is_there, |columns, verdicts| {
+        let replaced: BTreeSet<&String> = self
+            .targets
+            .values()
+            .flatten()
+            .flat_map(|it| &it.replaces)
+            .collect();
+        let lists: Vec<_> = replaced
+            .iter()
+            .map(|it| Demand::NoProcessors((*it).clone()))
+            .collect();
+        let is_there =
+            |row: &Row| !row.alias && (row.link == Link::Connected || has_local_settings(row));
+        let judge = Judge::new([&demand].into_iter().chain(&lists).collect());
+        judge.scan(partition, is_there, |columns, verdicts| {
             let mut families: BTreeMap<&String, FamilyReach> = BTreeMap::new();
             let mut escapes = Groups::default();
             for row in columns.rows.values().filter(|row| is_there(row)) {
                 let owner = Owner::of(row, &snapshot);
+                let is_connected = row.link == Link::Connected;
                 let escape = match self.targets.get_key_value(&*owner.family) {
                     Some((family, targets)) => {
                         let target = targets.iter().find(|it| it.role == owner.role);
-                        let reach = families.entry(family).or_default();
-                        count(reach, row, &owner, target, &snapshot, &verdicts.of(row)[0])
+                        let (reach, verdicts) =
+                            (families.entry(family).or_default(), verdicts.of(row));
+                        count_loss(
+                            reach,
+                            row,
+                            target,
+                            replaced.iter().copied().zip(&verdicts[1..]),
+                        );
+                        is_connected
+                            .then(|| count(reach, row, &owner, target, &snapshot, &verdicts[0]))
+                            .flatten()
                     }
-                    None if self.active.contains(&*owner.family) || !selects_all(&self.overlay) => {
+                    None if self.active.contains(&*owner.family)
+                        || !selects_all(&self.overlay)
+                        || !is_connected =>
+                    {
                         None
                     }
                     None => Some((Cause::Unassigned, "no active family manages it".to_owned())),
@@ -183,6 +260,36 @@ fn other_row(row: &Row, snapshot: &Snapshot) -> Option<&'static str> {
         Condition::KeyChanged { .. } => Some("its key has changed, and awaits a decision"),
         _ => None,
     })
+}
+
+/// Whether its effective config may have more than it was sent.
+fn has_local_settings(row: &Row) -> bool {
+    row.delivery
+        .as_ref()
+        .is_some_and(|it| it.effective != Match::Yes)
+}
+
+/// `lists` has pipelines, each with the verdict on the agent's processors in it.
+fn count_loss<'a>(
+    reach: &mut FamilyReach,
+    row: &Row,
+    target: Option<&Target>,
+    mut lists: impl Iterator<Item = (&'a String, &'a Verdict)>,
+) {
+    let Some(target) = target.filter(|_| has_local_settings(row)) else {
+        return;
+    };
+    let lost = lists.find_map(|(pipeline, verdict)| match verdict {
+        Verdict::Broken(ids) if target.replaces.contains(pipeline) => Some((pipeline, ids)),
+        _ => None,
+    });
+    if let Some((pipeline, ids)) = lost {
+        reach.losing += 1;
+        if reach.loss.is_empty() {
+            let (ids, name) = (ids.join(", "), row.name_text());
+            reach.loss = format!("{} in pipeline {pipeline} of {}", short(&ids), short(&name));
+        }
+    }
 }
 
 /// Counts an agent of a family in the preview. Returns why it would escape the overlay, if it would.
@@ -229,12 +336,18 @@ fn count(
             return Some(missing(components));
         }
         reach.changed += 1;
+        reach.note_version(row);
     }
+    local_gap(delivery.effective, target, verdict)
+}
+
+/// What a local file keeps from the overlay on an agent that gets the target.
+fn local_gap(effective: Match, target: &Target, verdict: &Verdict) -> Option<(Cause, String)> {
     match verdict {
         _ if !target.has_overlay => None,
         Verdict::Unknown(why) => Some((Cause::UnknownConfig, why.clone())),
         // With a full match, an unexpected pipeline comes from an earlier revision, which the rollout replaces.
-        Verdict::Broken(gaps) if delivery.effective != Match::Yes => {
+        Verdict::Broken(gaps) if effective != Match::Yes => {
             let local = gaps.iter().find(|gap| !target.closes.contains(*gap))?;
             Some((Cause::LocalPipeline, local.clone()))
         }

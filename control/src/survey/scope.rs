@@ -143,7 +143,7 @@ impl Check {
     fn overlays(&self) -> impl Iterator<Item = &Overlay> {
         let versions = match &self.demand {
             Demand::Overlay(versions) => &versions[..],
-            Demand::Rule(_) | Demand::Destinations(_) => &[],
+            _ => &[],
         };
         versions.iter().map(|it| &it.overlay)
     }
@@ -206,7 +206,7 @@ fn role_configs(
             Demand::Overlay(versions) => !versions
                 .iter()
                 .any(|it| overlays.get(&it.overlay.name) == Some(&it.number)),
-            Demand::Rule(_) | Demand::Destinations(_) => verdicts
+            _ => verdicts
                 .as_ref()
                 .is_some_and(|all| matches!(all[*at], Verdict::Broken(_))),
         };
@@ -377,7 +377,7 @@ impl Agent<'_> {
         self.intended.filter(|it| it.fails.contains(&at))?;
         Some(match self.scope.checks[at].demand {
             Demand::Overlay(_) => Cause::Skipped,
-            Demand::Rule(_) | Demand::Destinations(_) => Cause::FamilyConfig,
+            _ => Cause::FamilyConfig,
         })
     }
 

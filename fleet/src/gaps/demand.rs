@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::settings::{added_settings, missing_setting};
 use crate::overlay::Overlay;
 use crate::search::{Allowlist, Topology};
 use crate::spelling::is_unresolved;
@@ -15,6 +16,8 @@ pub enum Demand {
     Destinations(Vec<String>),
     /// Any of these versions will do: the stable one, then one that is being rolled out.
     Overlay(Vec<OverlayVersion>),
+    /// This pipeline has no processors. A broken verdict lists their IDs.
+    NoProcessors(String),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -26,6 +29,8 @@ pub struct OverlayVersion {
 /// From best to worst. The texts are sentences for display.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
+    /// The overlay selects none of the config's pipelines.
+    Unaffected,
     Met,
     Unknown(String),
     /// Every pipeline has the overlay's components, but one of them has other settings.
@@ -46,7 +51,7 @@ impl Verdict {
     /// The first sentence; empty if the demand is met.
     pub fn detail(&self) -> &str {
         match self {
-            Verdict::Met => "",
+            Verdict::Unaffected | Verdict::Met => "",
             Verdict::Unknown(text) | Verdict::Altered(text) => text,
             Verdict::Broken(texts) => texts.first().map_or("", String::as_str),
         }
@@ -59,7 +64,7 @@ impl Demand {
     pub fn judge(&self, parse: fn(&str) -> Option<Value>) -> impl Fn(&Value) -> Verdict {
         let (mut allowed, mut components) = (Allowlist::new(&[]), Vec::new());
         match self {
-            Demand::Rule(_) => {}
+            Demand::Rule(_) | Demand::NoProcessors(_) => {}
             Demand::Destinations(globs) => allowed = Allowlist::new(globs),
             Demand::Overlay(versions) => {
                 for version in versions {
@@ -72,6 +77,7 @@ impl Demand {
         move |merged| {
             let of_collector = |(_, config)| match self {
                 Demand::Rule(policy) => by_rule(config, policy),
+                Demand::NoProcessors(pipeline) => by_processors(config, pipeline),
                 Demand::Destinations(_) => by_destinations(config, &allowed),
                 Demand::Overlay(versions) => {
                     let versions = versions.iter().zip(&components);
@@ -139,11 +145,29 @@ fn by_destinations(config: &Value, allowed: &Allowlist) -> Verdict {
     }
 }
 
+fn by_processors(config: &Value, pipeline: &str) -> Verdict {
+    let list = config.at(&["service", "pipelines", pipeline, "processors"]);
+    let ids = list.and_then(Value::as_list).unwrap_or_default().iter();
+    match ids
+        .filter_map(Value::as_str)
+        .map(str::to_owned)
+        .collect::<Vec<_>>()
+    {
+        ids if ids.is_empty() => Verdict::Met,
+        ids => Verdict::Broken(ids),
+    }
+}
+
 fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict {
-    match overlay.gaps(config) {
-        None => return Verdict::hidden(),
-        Some(gaps) if !gaps.is_empty() => return Verdict::Broken(gaps),
-        Some(_) => {}
+    let Some(mut gaps) = overlay.gaps(config) else {
+        return Verdict::hidden();
+    };
+    if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {
+        return Verdict::Unaffected;
+    }
+    gaps.extend(added_settings(components, config));
+    if !gaps.is_empty() {
+        return Verdict::Broken(gaps);
     }
     for insertion in &overlay.insert {
         let (section, id) = (insertion.kind.section(), &insertion.id);
@@ -171,18 +195,4 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict 
         }
     }
     Verdict::Met
-}
-
-/// A missing key is no drift, because collectors leave empty values out of their reports. It proves no setting either.
-fn missing_setting<'v>(wanted: Option<&'v Value>, found: Option<&Value>) -> Option<&'v String> {
-    let is_empty = |value: &Value| match value {
-        Value::Map(map) => map.is_empty(),
-        Value::List(list) => list.is_empty(),
-        Value::String(text) => text.is_empty() || is_unresolved(value),
-        other => matches!(other, Value::Null | Value::Bool(false) | Value::Int(0)),
-    };
-    // A config that has no pipeline for the component does not define it.
-    let (mut settings, found) = (wanted?.as_map()?.iter(), found?);
-    let missing = settings.find(|(key, value)| !is_empty(value) && found.at(&[key]).is_none());
-    missing.map(|(key, _)| key)
 }

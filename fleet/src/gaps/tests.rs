@@ -19,6 +19,7 @@ fn broken(text: &str) -> Verdict {
 
 fn version(number: u64, id: &str, pattern: &str) -> OverlayVersion {
     let overlay = Overlay {
+        families: vec!["*".to_owned()],
         config: format!("{{processors: {{{id}: {{blocked_values: [{pattern}]}}}}}}"),
         insert: vec![Insertion {
             kind: Kind::Processor,
@@ -178,4 +179,38 @@ fn an_overlay_needs_the_settings_of_one_of_its_versions() {
         version(2, "mask", "mail"),
     ]);
     assert_eq!(judge(&changing, &running("mask", "mail")), Verdict::Met);
+}
+
+#[test]
+fn an_added_setting_breaks_an_overlay_and_a_default_does_not() {
+    let demand = Demand::Overlay(vec![version(1, "redaction", "mail")]);
+    let with = |settings: &str| {
+        let defined = format!("processors: {{redaction: {{blocked_values: [mail], {settings}}}}},");
+        judge(&demand, &config(&defined, "[redaction]", "otlp"))
+    };
+    let defaults =
+        r#"ignored_keys: [], hmac_key: "[REDACTED]", db_sanitizer: {sql: {enabled: false}}"#;
+    assert_eq!(with(defaults), Verdict::Met);
+    for (settings, key) in [
+        ("ignored_keys: [user]", "ignored_keys"),
+        ("allowed_values: [any]", "allowed_values"),
+        ("url_sanitizer: {enabled: true}", "url_sanitizer.enabled"),
+    ] {
+        let expected =
+            format!("processor redaction has the setting {key}, which the overlay does not set");
+        assert_eq!(with(settings), broken(&expected));
+    }
+}
+
+#[test]
+fn an_overlay_counts_only_where_it_runs() {
+    let demand = Demand::Overlay(vec![version(1, "redaction", "mail")]);
+    assert_eq!(
+        judge(&demand, &config("", "[]", "nop")),
+        Verdict::Unaffected
+    );
+    assert_eq!(
+        judge(&demand, &config("", "[routing, redaction]", "otlp")),
+        broken("pipeline logs lacks processor redaction")
+    );
 }

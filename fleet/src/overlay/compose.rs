@@ -2,7 +2,7 @@
 //!
 //! A Supervisor's merge replaces lists, so the file repeats each list that it extends.
 
-use super::{Hidden, Insertion, Overlay, ids};
+use super::{Hidden, Insertion, Overlay, ends_pipeline, ids};
 use crate::components::{Kind, type_of};
 use crate::merge;
 use crate::value::{Map, Value};
@@ -22,6 +22,10 @@ pub enum Error {
         "pipeline {0} is completed by a local file, whose processors would be replaced: list the pipeline's {1} in the config"
     )]
     LocalPipeline(String, &'static str),
+    #[error(
+        "pipeline {0} has a `routing` processor, which exports by itself, so nothing after it runs: use the routing connector"
+    )]
+    Routing(String),
     #[error("{0} `{1}` is already defined with other settings: remove or rename it")]
     SameId(Kind, String),
     #[error("a file that is merged after `{file}` changes `{0}`: give that file a name that sorts earlier", file = super::FILE)]
@@ -56,6 +60,7 @@ pub fn compose(
                 continue;
             }
             check_complete(id, pipeline, kind)?;
+            check_reached(id, pipeline, &wanted)?;
             let list = insert(ids(pipeline, kind).map_err(hidden)?, &wanted);
             set(
                 &mut added,
@@ -130,6 +135,20 @@ fn check_complete(id: &str, pipeline: &Value, kind: Kind) -> Result<(), Error> {
     match has(kind) || has(Kind::Receiver) && has(Kind::Exporter) {
         true => Ok(()),
         false => Err(Error::LocalPipeline(id.to_owned(), kind.section())),
+    }
+}
+
+fn check_reached(id: &str, pipeline: &Value, wanted: &[&Insertion]) -> Result<(), Error> {
+    let processors = ids(pipeline, Kind::Processor).unwrap_or_default();
+    let is_late =
+        |it: &&Insertion| it.kind == Kind::Exporter || it.kind == Kind::Processor && !it.first;
+    match processors
+        .iter()
+        .any(|it| ends_pipeline(Kind::Processor, it))
+        && wanted.iter().any(is_late)
+    {
+        true => Err(Error::Routing(id.to_owned())),
+        false => Ok(()),
     }
 }
 

@@ -61,10 +61,13 @@ pub struct Test {
     pub bypassed: Vec<String>,
     pub configs: Vec<TestedConfig>,
     pub detail: String,
+    /// The value must arrive unchanged.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub keeps: bool,
     /// `overlay/NAME`, `policy/NAME` or `family/NAME`.
     pub origin: String,
     pub outcome: String,
-    /// What must never be exported.
+    /// What must never be exported, unless `keeps` is set.
     pub value: String,
 }
 

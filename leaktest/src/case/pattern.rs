@@ -6,8 +6,8 @@ use fleet::leak_test::Signal::{self, Logs, Metrics, Traces};
 use fleet::value::{Map, Value};
 use serde_json::Value as Json;
 
+use crate::finder::Finder;
 use crate::otlp::Record;
-use crate::records;
 
 /// The keys of a pattern, with the signals whose records have them.
 const KEYS: [(&str, &[Signal]); 15] = [
@@ -89,7 +89,8 @@ impl Pattern {
                 record.texts().any(|it| it.contains(text))
             }
             ("contains", Value::String(text), Search::Loose) => {
-                record.texts().any(records::finder(text))
+                let finder = Finder::any_form(text);
+                record.texts().any(|it| finder.is_in_text(it))
             }
             _ => record.field(key).is_some_and(|it| is_like(it, expected)),
         };

@@ -16,12 +16,12 @@ pub fn settings(processor: &str) -> Option<&'static str> {
         "metricstransform" | "metrics_transform" => "transforms",
         "redaction" => {
             "allow_all_keys allowed_keys allowed_values blocked_key_patterns blocked_values db_sanitizer hash_function \
-             hmac_key ignored_keys ignored_key_patterns redact_all_types summary url_sanitizer"
+             hmac_key ignored_keys ignored_key_patterns masking_string redact_all_types summary url_sanitizer"
         }
         "resource" => "attributes",
         "span" => "name status include exclude",
         "transform" => {
-            "error_mode log_statements metric_statements trace_statements profile_statements"
+            "error_mode flatten flatten_data log_statements metric_statements trace_statements profile_statements"
         }
         _ => return None,
     })
@@ -30,6 +30,11 @@ pub fn settings(processor: &str) -> Option<&'static str> {
 /// Whether the processor never changes a record, so that leaving it out cannot change a result.
 pub fn only_delays(processor: &str) -> bool {
     matches!(processor, "batch" | "memory_limiter")
+}
+
+/// Whether the setting only regroups records. It needs a feature gate, so a test leaves it out.
+pub fn only_regroups(setting: &str) -> bool {
+    matches!(setting, "flatten" | "flatten_data")
 }
 
 /// Whether the connector's output is its input.

@@ -59,6 +59,7 @@ impl Rig {
                     ..Ends::default()
                 },
                 processors: vec![],
+                unknown: None,
                 exporters: Ends::default(),
             });
         }

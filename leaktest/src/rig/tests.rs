@@ -99,8 +99,38 @@ fn a_config_that_cannot_be_tested_says_why() {
         ),
         (logs("processors: [redaction]"), "redaction is not defined"),
         (logs("exporters: [nop]"), "No pipeline has an exporter"),
+        (
+            logs("exporters: [otlp]").replace("logs", "profiles"),
+            "only profiles",
+        ),
     ] {
         let error = rig(&config).unwrap_err();
         assert!(error.contains(reason), "{config}: {error}");
     }
+}
+
+#[test]
+fn the_keys_that_settings_name_are_found_with_the_exempt_ones_first() {
+    let rig = rig(r#"
+processors:
+  attributes: {actions: [{key: a.copy, from_attribute: a.source, action: insert}]}
+  redaction: {allowed_keys: [user.email], ignored_key_patterns: ['^safe\..*'], blocked_values: [other]}
+  transform:
+    log_statements:
+      - set(log.cache["scratch"], log.attributes["t.read"])
+      - keep_keys(log.body, ["t.one", "t.two"])
+service: {pipelines: {logs: {receivers: [otlp], processors: [attributes, redaction, transform], exporters: [debug]}}}
+"#);
+    assert_eq!(
+        rig.unwrap().named_keys(),
+        [
+            "safe.",
+            "user.email",
+            "a.copy",
+            "a.source",
+            "t.one",
+            "t.read",
+            "t.two"
+        ]
+    );
 }

@@ -223,3 +223,15 @@ fn overlays_and_policies_are_exported_as_they_were_read() {
         );
     }
 }
+
+#[test]
+fn nothing_is_inserted_behind_a_routing_processor() {
+    let (config, path) = (logs("[routing]"), ["pipelines", "logs", "processors"]);
+    let error = composed(&mask(), &[("a.yaml", &config)], &path).unwrap_err();
+    assert!(
+        error.contains("pipeline logs has a `routing` processor"),
+        "{error}"
+    );
+    let first = read(MASK, "insert: [{processor: redaction/mask, at: first}]").unwrap();
+    assert!(composed(&first, &[("a.yaml", &config)], &path).is_ok());
+}

@@ -6,6 +6,8 @@ use fleet::components::Kind;
 use fleet::leak_test::LeakTest;
 use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
 use fleet::policy::FleetPolicy;
+use fleet::selector::Version;
+use fleet::sensitive::{Pattern, Sensitive};
 use proto::store;
 
 use super::{Documents, convert};
@@ -133,7 +135,33 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
             .map(insertion)
             .collect::<Option<_>>()?,
         tests: leak_tests(&version.tests),
+        min_version: Version::parse(&spec.min_version),
+        sensitive: spec.sensitive.map(sensitive),
     })
+}
+
+fn sensitive(stored: store::Sensitive) -> Sensitive {
+    let pattern = |it: store::SensitivePattern| Pattern {
+        name: it.name,
+        regex: it.regex,
+        examples: it.examples,
+    };
+    Sensitive {
+        patterns: stored.patterns.into_iter().map(pattern).collect(),
+        generated_tests: stored.generated_tests as usize,
+    }
+}
+
+fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
+    let pattern = |it: Pattern| store::SensitivePattern {
+        name: it.name,
+        regex: it.regex,
+        examples: it.examples,
+    };
+    store::Sensitive {
+        patterns: sensitive.patterns.into_iter().map(pattern).collect(),
+        generated_tests: sensitive.generated_tests as u32,
+    }
 }
 
 /// A version without its number and author.
@@ -156,6 +184,8 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
             roles: overlay.roles.clone(),
             config: overlay.config.clone(),
             insert: overlay.insert.iter().map(insertion).collect(),
+            min_version: overlay.min_version.iter().map(Version::to_string).collect(),
+            sensitive: overlay.sensitive.clone().map(sensitive_to_store),
         }),
         ..store::Revision::default()
     }
@@ -163,7 +193,8 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
 
 pub fn leak_tests(stored: &[store::LeakTest]) -> Vec<LeakTest> {
     let test = |it: &store::LeakTest| LeakTest {
-        never_exports: it.never_exports.clone(),
+        value: it.never_exports.clone(),
+        keeps: it.keeps,
         except: it.except.clone(),
     };
     stored.iter().map(test).collect()
@@ -171,7 +202,8 @@ pub fn leak_tests(stored: &[store::LeakTest]) -> Vec<LeakTest> {
 
 pub fn leak_tests_to_store(tests: &[LeakTest]) -> Vec<store::LeakTest> {
     let test = |it: &LeakTest| store::LeakTest {
-        never_exports: it.never_exports.clone(),
+        never_exports: it.value.clone(),
+        keeps: it.keeps,
         except: it.except.clone(),
     };
     tests.iter().map(test).collect()

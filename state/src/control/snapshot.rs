@@ -268,6 +268,7 @@ pub fn needs(delivery: Digest, config: &ConfigMap) -> Arc<Used> {
     let used = merged_config(config).map(|config| Used::by(&config));
     let needs = Arc::new(Used {
         own_metrics: config.contains_key(fleet::telemetry::FILE),
+        min_version: fleet::overlay::min_version(config),
         ..used.unwrap_or_default()
     });
     known.insert(delivery, Arc::clone(&needs));

@@ -98,6 +98,9 @@ function Report({ compliance }: { compliance: Compliance }) {
         <Stat label="Compliant" value={compliant} tone="ok" note={percent(compliant, agents)} />
         <Stat label="Violating" value={violating} tone="bad" note="break a rule" />
         <Stat label="Unknown" value={unknown} tone="warn" note="cannot be judged" />
+        {compliance.unaffected > 0n && (
+          <Stat label="Unaffected" value={compliance.unaffected} note="no pipeline that an overlay selects" />
+        )}
         <Stat label="Absent" value={absent} note="lost or left, not judged" />
       </div>
       {groups.length > 0 && (

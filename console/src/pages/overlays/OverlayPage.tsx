@@ -57,7 +57,7 @@ export default function OverlayPage() {
       }
     >
       <Loaded query={query}>
-        {({ manifest, versions, families }) => (
+        {(detail) => (
           <div className="with-aside">
             <div className="stack">
               {overlay?.deleting && !overlay.rollout && (
@@ -66,17 +66,17 @@ export default function OverlayPage() {
                 </Notice>
               )}
               {rollout && <LastRollout id={rollout} />}
-              {shown && <VersionView name={name} summary={shown} manifest={manifest} />}
+              {shown && <VersionView name={name} summary={shown} detail={detail} />}
             </div>
             <div className="stack">
               <RevisionList
                 title="Versions"
                 family={overlayKey(name)}
-                revisions={versions}
+                revisions={detail.versions}
                 current={number}
                 href={(other) => url.href({ version: String(other) })}
               />
-              <Adoptions families={families} />
+              <Adoptions families={detail.families} />
             </div>
           </div>
         )}

@@ -1,7 +1,9 @@
+import { useState } from 'react'
 import { Link } from 'react-router'
 import { Findings } from '../../components/Findings'
 import { FailureNotice } from '../../components/RevisionFailure'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
+import type { OverlayDetail } from '../../gen/muster/v1/overlays_pb'
 import { shortHash, timestamp } from '../../model/format'
 import { overlayKey, version } from '../../model/overlay'
 import { revisionBadge } from '../../model/revisions'
@@ -11,7 +13,14 @@ import { Empty, Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 import { YamlEditor } from '../../ui/YamlEditor'
 
-export function VersionView({ name, summary, manifest }: { name: string; summary: RevisionSummary; manifest: string }) {
+interface Props {
+  name: string
+  summary: RevisionSummary
+  detail: OverlayDetail
+}
+
+export function VersionView({ name, summary, detail: { manifest, generated, outdated } }: Props) {
+  const [showsGenerated, setShowsGenerated] = useState(false)
   const given = summary.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
   const required = `${summary.approvals || 'None'} required by the overlay. Its families can require more`
   return (
@@ -19,6 +28,11 @@ export function VersionView({ name, summary, manifest }: { name: string; summary
       {summary.rejected && (
         <Notice tone="bad" title="Rejected">
           {summary.rejected}
+        </Notice>
+      )}
+      {outdated && (
+        <Notice tone="warn" title="This server has newer built-in patterns">
+          To use them, run <code>muster apply --refresh-patterns</code> with this manifest.
         </Notice>
       )}
       <FailureNotice family={overlayKey(name)} revision={summary} />
@@ -49,6 +63,12 @@ export function VersionView({ name, summary, manifest }: { name: string; summary
           <YamlEditor label="Overlay manifest" initialText={manifest} />
         ) : (
           <Empty title="This version removes the overlay from every family" />
+        )}
+        {generated && (
+          <details className="card-body" onToggle={(event) => setShowsGenerated(event.currentTarget.open)}>
+            <summary>Generated processor and tests</summary>
+            {showsGenerated && <YamlEditor label="Generated manifest" initialText={generated} />}
+          </details>
         )}
       </Card>
     </>

@@ -124,8 +124,13 @@ pub(super) fn details(out: &mut String, overlay: &Overlay) -> fmt::Result {
 fn test(out: &mut String, test: &Test) -> fmt::Result {
     writeln!(
         out,
-        "<h3>Test that <code>{}</code> is not exported: {}</h3>\n<dl>",
+        "<h3>Test that <code>{}</code> {}: {}</h3>\n<dl>",
         Text(&test.value),
+        if test.keeps {
+            "arrives unchanged"
+        } else {
+            "is not exported"
+        },
         Text(&test.outcome)
     )?;
     let configs = test.configs.iter();
@@ -194,7 +199,7 @@ pub(super) fn section(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::LeftOut => (
             "Agents out of scope",
-            "The overlay does not select them, or they run no collector.",
+            "The overlay does not select them or any of their pipelines, or they run no collector.",
         ),
         Kind::Member => (
             "Confirmed agents",

@@ -1,0 +1,147 @@
+//! Whether an overlay and its plan fit each family: what blocks one, and what the preview warns of.
+
+use std::collections::BTreeMap;
+
+use fleet::components::Policy;
+use fleet::overlay::Overlay;
+use fleet::rollout::{PlanSpec, WaveSpec};
+use fleet::selector::Version;
+use fleet::waves::Size;
+use fleet::wording::plural;
+use partition::control::{Documents, revision_settings};
+use proto::api::{Finding, LeakTestResult};
+use proto::store;
+
+use crate::Context;
+use crate::checks::warning;
+use crate::preview::{assign, candidates, impossible_checks, own_metrics_check};
+use crate::survey::{FamilyReach, Reach};
+
+/// Families that one warning names.
+const NAMED_MAX: usize = 10;
+
+/// Why the agents of a family must not get its composed revision.
+pub(super) fn obstacle(
+    documents: &Documents,
+    revision: &store::Revision,
+    agents: &FamilyReach,
+) -> Option<String> {
+    let name = &revision.family;
+    let policy = revision_settings(&documents.families.get(name)?.value, revision).missing;
+    let lacking = plural(agents.lacking, "agent");
+    if agents.losing > 0 {
+        Some(format!(
+            "{} of family {name} would lose processors that a local file lists, such as {}: list them in the family's config",
+            plural(agents.losing, "agent"),
+            agents.loss
+        ))
+    } else if agents.lacking > 0 && policy == Policy::Block {
+        Some(format!(
+            "family {name} has missingComponents: block, and {lacking} cannot run the overlay"
+        ))
+    } else if agents.lacking > 0 && agents.changed == 0 {
+        Some(format!(
+            "no agent of family {name} can run the overlay, so new ones would get no config: upgrade their collectors"
+        ))
+    } else {
+        None
+    }
+}
+
+/// Why the plan's waves cannot be filled from a family's agents. It reads them all, unless the plan fits any family.
+pub(super) fn misfit(
+    cx: &Context,
+    documents: &Documents,
+    revision: &store::Revision,
+    plan: &PlanSpec,
+) -> Option<String> {
+    let fits_any = |(at, wave): (usize, &WaveSpec)| {
+        let takes_any = wave.selector.is_none() && wave.zone.is_none() && wave.group_by.is_none();
+        takes_any
+            && matches!(
+                (at, wave.size),
+                (0, Size::Count(1)) | (1.., Size::Percent(_))
+            )
+    };
+    if !plan.interleave && plan.waves.iter().enumerate().all(fits_any) {
+        return None;
+    }
+    let name = &revision.family;
+    let (candidates, _) = candidates(cx, name, documents.precedence(revision), revision).ok()?;
+    let error = assign(cx, &candidates, revision, plan, false).err()?;
+    Some(format!(
+        "family {name} cannot use this plan: {}",
+        partition::chain(&error)
+    ))
+}
+
+/// `revisions` are the composed ones, by family.
+pub(super) fn warnings(
+    cx: &Context,
+    overlay: &Overlay,
+    plan: &PlanSpec,
+    revisions: &BTreeMap<String, store::Revision>,
+    reach: &Reach,
+) -> Vec<Finding> {
+    let mut messages = Vec::from_iter(overlay.unmasked());
+    let mixed = reach
+        .families
+        .iter()
+        .filter(|(_, it)| it.lacking > 0 && it.changed > 0);
+    messages.extend(named(mixed.map(|(name, _)| name)).map(|families| {
+        format!("some agents of {families} cannot run the overlay: they keep their config, but their replacements would get none")
+    }));
+    let has_telemetry = |it: &store::Revision| {
+        it.settings
+            .as_ref()
+            .is_some_and(|it| it.telemetry.is_some())
+    };
+    let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
+    if let Some((check, families)) =
+        own_metrics_check(plan).zip(named(without.map(|(name, _)| name)))
+    {
+        messages.push(format!(
+            "check {check} of the plan cannot pass in {families}, without `telemetry`: choose another plan, or skip them"
+        ));
+    }
+    let findings = messages.into_iter().map(|it| warning("", it));
+    findings.chain(impossible_checks(cx, plan)).collect()
+}
+
+/// The oldest collector that would get the overlay. `None` if the overlay states which it supports.
+pub(super) fn oldest(overlay: &Overlay, reach: &Reach) -> Option<Version> {
+    let oldest = reach
+        .families
+        .values()
+        .filter_map(|it| it.oldest.clone())
+        .min();
+    oldest.filter(|_| overlay.min_version.is_none() && !overlay.is_removal())
+}
+
+/// Warns if the overlay was tested only on newer collectors than the oldest that would get it.
+pub(super) fn untested_version(
+    oldest: Option<&Version>,
+    tests: &[LeakTestResult],
+) -> Option<Finding> {
+    let binaries = tests.iter().filter_map(|it| it.binary.as_ref());
+    let tested = binaries
+        .filter_map(|it| it.version.rsplit(' ').find_map(Version::parse))
+        .min()?;
+    let oldest = oldest.filter(|it| it.release() < tested.release())?;
+    let message = format!(
+        "it was tested on collector {tested}, but agents run versions from {oldest} on: test it on that one, or set spec.minVersion"
+    );
+    Some(warning("", message))
+}
+
+/// `family a` or `families a, b and 3 more`. `None` for none.
+fn named<'a>(families: impl Iterator<Item = &'a String>) -> Option<String> {
+    let names: Vec<&str> = families.map(String::as_str).collect();
+    let (shown, others) = names.split_at(names.len().min(NAMED_MAX));
+    match (shown, others.len()) {
+        ([], _) => None,
+        ([only], _) => Some(format!("family {only}")),
+        (all, 0) => Some(format!("families {}", all.join(", "))),
+        (first, more) => Some(format!("families {} and {more} more", first.join(", "))),
+    }
+}

@@ -1,0 +1,18 @@
+# Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family.
+# docs/guides/sensitive-data.md lists what each pattern finds and what it costs.
+#
+#   muster apply -f personal-data.yaml
+#   muster rollout start overlay/personal-data
+apiVersion: muster/v1
+kind: Overlay
+metadata:
+  name: personal-data
+  owner: security
+spec:
+  sensitive:
+    action: mask
+    patterns:
+      - email
+      - card
+      - token
+      # - {name: employee-id, regex: 'EMP-[0-9]{6}', examples: [EMP-004711]}

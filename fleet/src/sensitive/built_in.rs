@@ -1,0 +1,120 @@
+//! The built-in patterns, in RE2 syntax. `docs/guides/sensitive-data.md` lists what each finds and leaves.
+//!
+//! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: remove the look-alikes, then
+//! collect the matches.
+
+pub(super) struct BuiltIn {
+    pub name: &'static str,
+    /// A record that matches none of these is not examined further. Go finds a literal prefix without running the regex,
+    /// so several that begin with one are far cheaper than their alternation.
+    pub screens: fn() -> Vec<String>,
+    pub look_alikes: &'static [&'static str],
+    /// The value is in its first or second group.
+    pub finds: fn() -> String,
+    /// A match counts only if it passes the Luhn check.
+    pub has_check_digit: bool,
+    /// Each becomes a leak test.
+    pub examples: &'static [&'static str],
+}
+
+pub(super) const ALL: [&BuiltIn; 3] = [&EMAIL, &CARD, &TOKEN];
+
+pub(super) fn named(name: &str) -> Option<&'static BuiltIn> {
+    ALL.into_iter().find(|it| it.name == name)
+}
+
+/// JSON and percent escapes of characters that end a value. They become line breaks in the scratch text, so that the `n`
+/// of `\n` is never masked, which would make JSON invalid.
+pub(super) const SEPARATORS: &str = concat!(
+    r"\\[nrtbf]",
+    r"|(?:\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])",
+    r"|%(?:25)?26"
+);
+
+const EMAIL: BuiltIn = BuiltIn {
+    name: "email",
+    screens: || {
+        let at_signs = [
+            r"@[^\s@]+\.[^\s0-9]",
+            "＠",
+            "%(25)?40",
+            r"\\u0040",
+            "#(0*64|[xX]0*40);",
+        ];
+        at_signs.map(str::to_owned).into()
+    },
+    look_alikes: &[
+        // systemd units, and names within a cluster or a cloud's network.
+        r"@[\w.:-]*\.(?:service|socket|slice|scope|timer|mount|device|svc|cluster\.local|(?:ec2|compute)\.internal)\.?(?:[^\w.-]|$)",
+        // Package versions.
+        r"@v?\d+\.\d+\.\w",
+        // Images for dense screens.
+        r"@[\d.]+x\.(?:png|jpe?g|gif|svg|webp|avif)\b",
+        // Git remotes.
+        r"(?:^|[^\w.+-])git@[\w.-]+:[\w~/]",
+        // The user and host of a URL.
+        r"://[\w.-]*(?::[^\s/?#@]*)?@[\w.-]+(?::\d+)?(?:[^\w.:@-]|$)",
+    ],
+    finds: || {
+        let escape = r"%(?:25)?[[:xdigit:]]{2}|\\+u[[:xdigit:]]{4}";
+        // Scripts without case are written without spaces, so they may end a name but do not continue into a Latin one.
+        let cased = format!(r"[\p{{Lu}}\p{{Ll}}\pM\pN_+.-]|{escape}");
+        let local = format!(r"(?:['’]?(?:{cased}))*\p{{Lo}}*");
+        let start = format!(r"(?:(?:{cased}){local}|[\p{{Lo}}\pM]+)");
+        let at = r"(?:@|＠|%(?:25)?40|\\+u0040|(?:&|\\+u0026)#(?:0*64|[xX]0*40);)";
+        format!(r"({start}{at}(?:[\pL\pM\pN.-]|{escape})+\.(?:[A-Za-z]{{2,}}|\pL{{2,}}))")
+    },
+    has_check_digit: false,
+    examples: &[
+        "jane@example.com",
+        "jane%40example.com",
+        "zoë.o'neil@example.com",
+    ],
+};
+
+/// 16 digits of Visa, Mastercard, JCB, Discover and UnionPay, or 14 to 15 of American Express and Diners Club.
+const CARD_NUMBER: &str = concat!(
+    r"(?:4\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\d\d)(?:\d{12}|(?: \d{4}){3}|(?:-\d{4}){3})",
+    r"|3[04678]\d\d(?:\d{10,11}|[ -]\d{6}[ -]\d{4,5})"
+);
+
+const CARD: BuiltIn = BuiltIn {
+    name: "card",
+    screens: || vec![format!(r"(?:^|\D|%2\d|u00\d\d)(?:{CARD_NUMBER})(?:\b|_)")],
+    // Decimal fractions. Removing `_` makes it a word boundary.
+    look_alikes: &[r"\d\.\d{14,}", "_"],
+    finds: || format!(r"\b({CARD_NUMBER})\b"),
+    has_check_digit: true,
+    examples: &["4111111111111111", "5555-5555-5555-4444"],
+};
+
+/// JWTs, and keys of AWS, Google Cloud, GitHub and Slack.
+const KEYS: [&str; 6] = [
+    r"eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]*",
+    r"A[KS]IA[0-9A-Z]{16}\b",
+    r"AIza[\w-]{35}",
+    r"gh[pousr]_\w{36,}",
+    r"github_pat_\w{40,}",
+    r"xox[abprs]-[\w-]{20,}",
+];
+
+const TOKEN: BuiltIn = BuiltIn {
+    name: "token",
+    screens: || {
+        ["earer", "EARER"]
+            .into_iter()
+            .chain(KEYS)
+            .map(str::to_owned)
+            .collect()
+    },
+    // Prose, such as "Bearer authentication-required".
+    look_alikes: &[r"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=-]|$)"],
+    finds: || {
+        format!(
+            r"(?i:bearer)[ +\n]+([\w.~+/-]{{16,}}=*)|({})",
+            KEYS.join("|")
+        )
+    },
+    has_check_digit: false,
+    examples: &["Bearer 0000-example-0000"],
+};
