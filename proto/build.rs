@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 25] = [
+const FILES: [&str; 26] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -28,6 +28,7 @@ const FILES: [&str; 25] = [
     "muster/v1/coverage.proto",
     "muster/v1/proof.proto",
     "muster/v1/notifications.proto",
+    "muster/v1/leaks.proto",
     "muster/v1/overlays.proto",
     "muster/v1/authoring.proto",
     "muster/v1/upgrades.proto",

@@ -57,6 +57,8 @@ fn page(report: Report, size: usize, cursor: &Cursor) -> api::Compliance {
         unknown: report.unknown,
         absent: report.absent,
         unaffected: report.unaffected,
+        excepted: report.excepted,
+        exceptions: report.exceptions,
         groups: report.groups.into_api(),
         violations: listed.flat_map(violations).collect(),
         next_page_token: next.unwrap_or_default(),

@@ -16,6 +16,7 @@ mod families;
 pub mod governance;
 mod heavy;
 pub mod idempotency;
+mod leaks;
 pub mod long_errors;
 mod notifications;
 mod operations;

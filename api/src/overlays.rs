@@ -203,4 +203,10 @@ impl OverlayService for Api {
             .await
             .map(Response::new)
     }
+
+    async fn get_leaks(&self, request: Request<api::GetLeaksRequest>) -> Reply<api::Leaks> {
+        self.require(&request, Act::Read)?;
+        let leaks = heavy::scan(|| self.leaks(request.get_ref()));
+        leaks.await.map(Response::new)
+    }
 }

@@ -7,7 +7,7 @@ use fleet::certificate::Hash;
 use fleet::governance::actor::Act;
 use formats::certificate::document::{Document, Kind, Line};
 use formats::certificate::key::PrivateKey;
-use formats::certificate::overlay::{PASSED, UPDATED};
+use formats::certificate::overlay::{Counts, PASSED, UPDATED};
 use futures::stream::BoxStream;
 use partition::control::rollout_state;
 use partition::ledger::{ProposeError, act, entry, now_ms, once, put, table};
@@ -63,6 +63,7 @@ impl ProofService for Api {
             key_fingerprint: document.key_fingerprint,
             families: narrow(overlay.families_with(UPDATED)),
             tests_passed: narrow(overlay.tests_with(PASSED)),
+            counts: overlay.counts.as_ref().map(counts),
         }))
     }
 
@@ -216,6 +217,16 @@ impl Api {
         }
         let stored = self.stored_key()?.map(|(_, key)| key);
         stored.ok_or_else(|| Status::unavailable("the signing key is not stored yet: try again"))
+    }
+}
+
+fn counts(counts: &Counts) -> api::CertificateCounts {
+    api::CertificateCounts {
+        examined: counts.total.examined,
+        matched: counts.total.matched,
+        leaking: counts.total.leaking,
+        not_verified: counts.total.not_verified,
+        summary: counts.summary(),
     }
 }
 

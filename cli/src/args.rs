@@ -18,6 +18,7 @@ Make one change in every family:
   muster apply -f mask-emails.yaml         store an overlay
   muster rollout start overlay/mask-emails preview, confirm and start it in stages
   muster compliance                        list the agents that still lack it
+  muster leaks                             count the sensitive data that still leaves
 
 Inspect the fleet:
   muster agents list -l 'role = agent, env = prod' --state failed

@@ -12,7 +12,7 @@ use fleet::DemoFleet;
 use sandbox::Sandbox;
 use tokio_util::sync::CancellationToken;
 
-const MANIFESTS: [(&str, &str); 6] = [
+const MANIFESTS: [(&str, &str); 5] = [
     ("plan.yaml", include_str!("../../deploy/demo/plan.yaml")),
     (
         "plain.yaml",
@@ -36,11 +36,9 @@ const MANIFESTS: [(&str, &str); 6] = [
             include_str!("../../deploy/demo/teams/databases.yaml"),
         ),
     ),
-    (
-        "mask-emails.yaml",
-        include_str!("../../deploy/overlays/mask-emails.yaml"),
-    ),
 ];
+
+const MASK: &str = include_str!("../../deploy/overlays/personal-data.yaml");
 
 /// The families in `teams.yaml`.
 const TEAM_FAMILIES: [&str; 3] = ["builds", "checkout", "databases"];
@@ -74,7 +72,13 @@ pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     tokio::spawn(crate::server::signals(stop.clone()));
     let nodes = topology::node_list(args.agents.into());
-    let files = [&MANIFESTS[..], &[("nodes.csv", nodes.as_str())]].concat();
+    let count = MASK.replace("action: mask", "action: count");
+    let generated = [
+        ("nodes.csv", &*nodes),
+        ("count.yaml", &*count),
+        ("mask.yaml", MASK),
+    ];
+    let files = [&MANIFESTS[..], &generated].concat();
     let mut sandbox = Sandbox::start(&files)?;
     let outcome = stop.run_until_cancelled(present(&args, &mut sandbox)).await;
     sandbox.stop().await?;
@@ -183,25 +187,29 @@ async fn inspect_the_fleet(sandbox: &Sandbox) -> anyhow::Result<()> {
 }
 
 async fn change_every_family(sandbox: &Sandbox) -> anyhow::Result<()> {
-    let find = "agents count --lacks processor:redaction --pipeline logs";
+    let start = "rollout start overlay/personal-data --plan quick --yes --wait --timeout 3m";
     heading(
-        "6. An audit finds email addresses in logs. Which collectors export logs without redaction?",
+        "6. An audit finds personal data in telemetry. One overlay counts it in every family, and changes no data",
     );
-    sandbox.run(find, Code::Ok).await?;
-
-    heading("7. One overlay adds masking to every family, in stages");
     notice(
-        "It does not reach span links: no stock processor can edit them. The demo has no real collector, so the\n\
-         overlay's leak test is reported as not tested. To run it: muster test -f mask-emails.yaml --otelcol BINARY",
+        "The demo has no real collector, so its counts are simulated, and leak tests are reported as not tested.\n\
+         To run those: muster test -f mask.yaml --otelcol BINARY",
     );
-    sandbox.run("apply -f mask-emails.yaml", Code::Ok).await?;
-    let start = format!("rollout start overlay/mask-emails {START}");
-    sandbox.run(&start, Code::Ok).await?;
+    for command in ["apply -f count.yaml", start, "leaks --limit 5"] {
+        sandbox.run(command, Code::Ok).await?;
+    }
 
-    heading("8. The proof: what each collector runs now, and a signed certificate");
+    heading("7. The next version changes one word, from count to mask");
+    for command in ["apply -f mask.yaml", start] {
+        sandbox.run(command, Code::Ok).await?;
+    }
+
+    heading(
+        "8. The proof: no examined record matches, every collector has the overlay, and a certificate says so",
+    );
     let certificate =
-        "rollout certificate overlay/mask-emails --json certificate.json --html certificate.html";
-    for command in [find, "compliance", certificate] {
+        "rollout certificate overlay/personal-data --json certificate.json --html certificate.html";
+    for command in ["leaks", "compliance", certificate] {
         sandbox.run(command, Code::Ok).await?;
     }
     Ok(())

@@ -103,6 +103,6 @@ test('an overlay of patterns shows what it generated on request', async ({ page,
   await signIn(page, await server.operatorToken('viewer'))
   await link(page, 'personal-data').click()
   await expect(page.getByRole('textbox', { name: 'Overlay manifest' })).toContainText('sensitive:')
-  await page.getByText('Generated processor and tests').click()
+  await page.getByText('Generated components and tests').click()
   await expect(page.getByRole('textbox', { name: 'Generated manifest' })).toContainText('transform/personal-data')
 })

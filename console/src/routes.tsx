@@ -51,6 +51,7 @@ export const router = createBrowserRouter([
           page('/compliance', () => import('./pages/compliance/CompliancePage')),
           editor('/compliance/policies/_new', 'policy'),
           editor('/compliance/policies/:name/edit', 'policy'),
+          page('/leaks', () => import('./pages/leaks/LeaksPage')),
           page('/previews/:id', () => import('./pages/preview/PreviewPage')),
           page('/rollouts', () => import('./pages/rollouts/RolloutsPage')),
           page('/rollouts/:id', () => import('./pages/rollouts/RolloutPage')),

@@ -4,6 +4,7 @@
 //! completes. The record is signed when it is exported.
 
 mod caveats;
+mod counts;
 mod overlay;
 mod record;
 mod survey;

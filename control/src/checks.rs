@@ -127,10 +127,15 @@ pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding>
 pub fn fleet_policies(
     cx: &Context,
     documents: &Documents,
+    family: &str,
     roles: &[Role],
     variables: Option<&Variables>,
 ) -> Vec<Finding> {
-    let policies = documents.fleet_policies();
+    let (policies, now_ms) = (
+        documents.fleet_policies().into_iter(),
+        partition::ledger::now_ms(),
+    );
+    let policies: Vec<_> = policies.map(|it| it.for_family(family, now_ms)).collect();
     manifest::checks::fleet_policies(&policies, roles, variables, |roles, rules| {
         census(cx, roles, rules)
     })

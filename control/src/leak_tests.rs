@@ -10,6 +10,7 @@ use fleet::variables::{Variables, row_name};
 use futures::future::{BoxFuture, join_all};
 use partition::Partition;
 use partition::client::Query;
+use partition::ledger::now_ms;
 use proto::api::{self, LeakTestResult, TestOutcome};
 use proto::store;
 use state::control::{Documents, config_map, overlays, variables};
@@ -218,7 +219,7 @@ fn distributions(cx: &Context, selector: Selector) -> BTreeSet<String> {
     replies.flatten().flatten().collect()
 }
 
-/// A failure is an error, unless the test is of a policy in `warn` mode. Anything else but a pass is a warning.
+/// A failure is an error, unless the test is of a policy that only warns this family. Anything else but a pass is a warning.
 pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::Finding> {
     let mut findings = vec![];
     for result in results {
@@ -231,8 +232,10 @@ pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::F
         let policy = origin
             .strip_prefix("policy/")
             .and_then(|it| documents.policies.get(it));
+        let policy =
+            policy.map(|it| overlays::fleet_policy(&it.value).for_family(&result.family, now_ms()));
         let finding = match result.outcome() {
-            TestOutcome::Failed if policy.is_some_and(|it| !it.value.enforced) => {
+            TestOutcome::Failed if policy.is_some_and(|it| !it.enforced) => {
                 checks::warning(role, failure(result))
             }
             TestOutcome::Failed => checks::error(role, failure(result)),

@@ -13,6 +13,7 @@ pub mod failures;
 pub mod folding;
 pub mod history;
 pub mod leak_tests;
+pub mod leaks;
 pub mod ops;
 pub mod overlays;
 pub mod packages;

@@ -149,12 +149,16 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let baselines = baseline::warnings(&inputs.roles, candidates);
     shown.findings.extend(baselines);
 
-    // The hash covers the plan as requested, without the flow check that telemetry adds.
+    // The hash covers the plan as requested, without the checks that telemetry and overlays add.
     let stored_plan = plan_to_store("", &plan).encode_to_vec();
     let plan_hash = Digest::of("muster.preview.plan.v1", &[&stored_plan]);
     let plan = match inputs.new_settings.telemetry {
         Some(_) => plan.with_flow(request.back),
         None => plan,
+    };
+    let plan = match crate::controller::evidence::checks_leaks(&inputs.documents, revision, "") {
+        true => plan.with_leaks(request.back),
+        false => plan,
     };
     let assignment = assign(cx, candidates, revision, &plan, request.back)?;
     inputs.summarise(&plan, &assignment, &mut shown);

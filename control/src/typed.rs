@@ -139,6 +139,7 @@ pub fn check(spec: &CheckSpec) -> api::Check {
         Check::NoRestartLoop => (CheckKind::NoRestartLoop, String::new()),
         Check::Flow => (CheckKind::Flow, String::new()),
         Check::Resources => (CheckKind::Resources, String::new()),
+        Check::Leaks => (CheckKind::Leaks, String::new()),
         Check::PromQl(expression) => (CheckKind::Promql, expression.clone()),
         Check::Webhook(url) => (CheckKind::Webhook, redact_text(url)),
         Check::Manual(who) => (CheckKind::Manual, who.clone()),

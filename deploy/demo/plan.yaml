@@ -9,3 +9,9 @@ spec:
     - { size: 10%, soak: 2s, gate: { success: 99%, maxFailures: 1 } }
     - { size: 100% }
   onStop: hold
+---
+apiVersion: muster/v1
+kind: Plan
+metadata: { name: quick }
+spec:
+  waves: [{ size: 1 }, { size: 100% }]

@@ -1,8 +1,10 @@
-# Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family.
+# Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family, and counts what still leaves.
+# To find out first where they occur, change the action to `count`, which changes no data.
 # docs/guides/sensitive-data.md lists what each pattern finds and what it costs.
 #
 #   muster apply -f personal-data.yaml
 #   muster rollout start overlay/personal-data
+#   muster leaks
 apiVersion: muster/v1
 kind: Overlay
 metadata:

@@ -108,15 +108,22 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.tests", [[{"neverExports": "jane@example.com"}]], [[{}]]),
     ("Overlay.spec.families", [["pay-*", "w?b"]], [[], ["Pay"], "web"]),
     ("Overlay.spec.exclude", [["web"]], [["w*"]]),
+    (
+        "Policy.spec.exceptions",
+        [[{"family": "legacy", "reason": "retired", "until": "2027-06-01"}]],
+        [[{"reason": "retired", "until": "2027-06-01"}], [{"family": "legacy", "reason": "retired", "until": "May"}]],
+    ),
     ("Overlay.spec.minVersion", ["0.150.0"], [0.15, "latest"]),
     (
         "Overlay.spec",
         [
             {"sensitive": {"action": "mask", "patterns": ["email", {"name": "id", "regex": "E1", "examples": ["E1"]}]}},
             {"sensitive": {"action": "mask", "patterns": ["card"]}, "tests": [{"alwaysKeeps": "order-1"}]},
+            {"sensitive": {"action": "count", "patterns": ["card"], "sample": "10%"}},
         ],
         [
             {"sensitive": {"action": "mask", "patterns": ["phone"]}},
+            {"sensitive": {"action": "count", "patterns": ["card"], "sample": "0%"}},
             {"sensitive": {"action": "mask", "patterns": ["card"]}, "minVersion": "0.150.0"},
         ],
     ),

@@ -7,6 +7,7 @@
 //! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing.
 
 mod flow;
+pub mod leaks;
 mod resources;
 
 pub use flow::flow;
@@ -124,6 +125,8 @@ pub enum Symptom {
     Memory,
     /// One exporter sends nothing, whatever the others do.
     Stalled,
+    /// It exports records that an overlay should have masked.
+    Leaking,
 }
 
 /// What one member's samples show.
@@ -139,7 +142,7 @@ enum Status {
 }
 
 /// Sampled members by what their samples show.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Tally {
     pub passed: u32,
     pub failed: u32,
@@ -377,9 +380,7 @@ impl Wave {
             no_baseline: of(Status::NoBaseline),
             no_samples: of(Status::NoSamples),
         };
-        // The `converged` check waits for members that are not updated. A few stragglers hold nothing up.
-        let comparable = tally.sampled() - tally.no_baseline;
-        let waits = tally.collecting * 10 > comparable || tally.pending * 2 > comparable;
+        let waits = tally.waits();
         let agents = (tally.pending + tally.collecting).into();
         let summary = match waits {
             true => Waiting::Metrics { agents }.to_string(),
@@ -404,7 +405,18 @@ impl Wave {
     }
 }
 
+/// How long an updated member may take to send its first sample.
+pub fn first_sample_ms(interval_ms: u64) -> u64 {
+    WAIT_FIRST * interval_ms + WAIT_EXTRA_MS
+}
+
 impl Tally {
+    /// The `converged` check waits for members that are not updated. A few stragglers hold nothing up.
+    fn waits(&self) -> bool {
+        let comparable = self.sampled() - self.no_baseline;
+        self.collecting * 10 > comparable || self.pending * 2 > comparable
+    }
+
     pub fn sampled(&self) -> u32 {
         self.passed
             + self.failed

@@ -25,6 +25,8 @@ pub enum Cause {
     Drifted,
     LocalPipeline,
     UnknownConfig,
+    /// Its config has the overlay, but its collector has exported a match.
+    Leaking,
 }
 
 /// An agent's relation to the config that its family has for it.
@@ -85,6 +87,7 @@ impl Cause {
             Cause::Drifted => "drifted",
             Cause::LocalPipeline => "local pipeline",
             Cause::UnknownConfig => "unknown config",
+            Cause::Leaking => "leaking",
         }
     }
 }

@@ -58,5 +58,6 @@ pub mod audit;
 pub mod certificate;
 pub mod coverage;
 pub mod evidence;
+pub mod exception;
 pub mod telemetry;
 pub mod usage;

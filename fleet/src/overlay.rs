@@ -7,10 +7,11 @@ mod tests;
 
 use crate::components::{Kind, type_of};
 use crate::digest::Digest;
+use crate::exception::Exception;
 use crate::family::ConfigMap;
 use crate::leak_test::LeakTest;
 use crate::selector::Version;
-use crate::sensitive::{Pattern, Sensitive};
+use crate::sensitive::{Pattern, Sensitive, branch};
 use crate::value::{Map, Value};
 
 pub use compose::{Error, compose, verify};
@@ -48,6 +49,8 @@ pub struct Overlay {
     /// The patterns from which `config` and `insert` were generated.
     #[serde(default)]
     pub sensitive: Option<Sensitive>,
+    #[serde(default)]
+    pub exceptions: Vec<Exception>,
 }
 
 /// Where a component goes.
@@ -114,6 +117,12 @@ impl Overlay {
         Some(gaps)
     }
 
+    /// Its counter, if it counts matches and changes no data.
+    pub fn only_counts(&self) -> Option<u32> {
+        let sensitive = self.sensitive.as_ref().filter(|it| !it.masks);
+        sensitive.map(|it| it.counter)
+    }
+
     /// Whether it inserts anything into a config. False if a reference hides that.
     pub fn selects_a_pipeline(&self, config: &Value) -> bool {
         let selects = |(id, pipeline): (&String, &Value)| {
@@ -152,9 +161,9 @@ impl Overlay {
     }
 
     /// What a generated overlay cannot reach. `None` for one that was written by hand.
-    pub fn unmasked(&self) -> Option<String> {
-        self.sensitive.as_ref()?;
-        self.min_version.as_ref().map(crate::sensitive::unmasked)
+    pub fn limits(&self) -> Option<String> {
+        let (sensitive, oldest) = (self.sensitive.as_ref()?, self.min_version.as_ref()?);
+        Some(crate::sensitive::limits(sensitive, oldest))
     }
 
     /// The tests that its author wrote.
@@ -168,7 +177,7 @@ impl Overlay {
         let (Some(own), Some(other)) = (&self.sensitive, &stored.sensitive) else {
             return;
         };
-        if (&own.patterns, &self.min_version) == (&other.patterns, &stored.min_version) {
+        if (own.written(), &self.min_version) == (other.written(), &stored.min_version) {
             let generated = stored.tests.iter().take(other.generated_tests);
             self.tests = generated.chain(self.written_tests()).cloned().collect();
             self.config.clone_from(&stored.config);
@@ -212,6 +221,8 @@ impl Overlay {
                 .flat_map(|it| &it.patterns)
                 .map(pattern),
         );
+        let exception = |it: &Exception| list(&[it.subject(), it.terms()]);
+        all.extend(self.exceptions.iter().map(exception));
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }
@@ -226,6 +237,9 @@ impl Insertion {
         }
         let names = |name: &String| name == id || name == type_of(id);
         if !self.pipelines.is_empty() && !self.pipelines.iter().any(names) {
+            return Ok(false);
+        }
+        if branch::is_pipeline(id, pipeline) {
             return Ok(false);
         }
         // A pipeline that only discards its data needs nothing. The default baseline is one.

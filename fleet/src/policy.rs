@@ -1,5 +1,6 @@
 //! Rules for the configs of every family.
 
+use crate::exception::{self, Exception};
 use crate::leak_test::LeakTest;
 use crate::search::{Allowlist, Stray, Topology};
 use crate::validate::{Finding, Policy};
@@ -15,12 +16,21 @@ pub struct FleetPolicy {
     /// Globs of the allowed destinations. Empty allows any.
     pub destinations: Vec<String>,
     pub tests: Vec<LeakTest>,
+    #[serde(default)]
+    pub exceptions: Vec<Exception>,
 }
 
 impl FleetPolicy {
     /// Its name where policies and overlays are listed together.
     pub fn rule(&self) -> String {
         format!("policy/{}", self.name)
+    }
+
+    /// The policy as it applies to one family. It only warns while the family has an exception.
+    #[must_use]
+    pub fn for_family(mut self, family: &str, now_ms: u64) -> Self {
+        self.enforced &= exception::of_family(&self.exceptions, family, now_ms).is_none();
+        self
     }
 }
 

@@ -13,7 +13,7 @@ use crate::value::{Map, Value};
 
 mod blind;
 
-pub use blind::{blind_spots, why_ignored};
+pub use blind::{blind_spots, hides_counts, why_ignored};
 
 /// The first collector release that can run the reader. Earlier ones crash on its unset header, or ignore its client
 /// certificate.
@@ -116,6 +116,26 @@ pub fn why_silent(effective: &Value) -> Option<Silence> {
         return Some(Silence::EndpointNotSet);
     }
     endpoints.is_empty().then_some(Silence::NoReader)
+}
+
+/// The kinds of the config's readers, such as `pull`, without the one that a collector has by default.
+pub fn own_readers(config: &Value) -> Vec<String> {
+    let metrics = config.at(&METRICS).unwrap_or(&Value::Null);
+    let readers = metrics.at(&["readers"]).and_then(Value::as_list);
+    let address = |reader: &Value| {
+        ["host", "port"].map(|key| reader.at(&["pull", "exporter", "prometheus", key]).cloned())
+    };
+    let own = readers.into_iter().flatten();
+    let own = own.filter(|it| address(it) != address(&default_reader()));
+    let kinds = own.flat_map(|it| it.as_map().into_iter().flatten());
+    let kinds = kinds.filter(|(_, settings)| !settings.is_null());
+    kinds.map(|(kind, _)| kind.clone()).collect()
+}
+
+/// Whether the config sets the list of readers, and so replaces that of a local file.
+pub fn lists_readers(config: &Value) -> bool {
+    let readers = config.at(&METRICS).and_then(|it| it.at(&["readers"]));
+    readers.is_some_and(|it| !it.is_null())
 }
 
 /// Takes the reader that [`Telemetry::overlay`] appends out of a merged config, and returns its interval.

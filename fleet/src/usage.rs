@@ -1,6 +1,7 @@
 //! A collector's resource use and data flow, derived from its own metrics.
 
 pub mod components;
+pub mod counts;
 pub mod outliers;
 pub mod series;
 

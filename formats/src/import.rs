@@ -40,12 +40,17 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
         .filter(|_| runs_it)
         .unwrap_or_default();
     let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
+    // An overlay's counter belongs to no family, and brings a reader of its own.
+    let whole = Value::Map(effective);
+    let own = fleet::sensitive::branch::without(&whole);
+    let effective = own.as_map().cloned().unwrap_or_default();
     let mut import = import(&effective, &delivered, &attributes);
     // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
-    if detail
-        .delivered
-        .iter()
-        .any(|file| file.name == telemetry::FILE)
+    if *own != whole
+        || detail
+            .delivered
+            .iter()
+            .any(|file| file.name == telemetry::FILE)
     {
         import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
         import.warnings.push(

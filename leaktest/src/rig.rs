@@ -67,6 +67,7 @@ impl Rig {
     pub fn of(config: &ConfigMap) -> Result<Rig, String> {
         let config =
             merged(config).map_err(|error| format!("The config cannot be read: {error}"))?;
+        let config = fleet::sensitive::branch::without(&config);
         let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
         let pipelines = pipelines.ok_or("The config has no pipelines of its own")?;
         if pipelines.len() > PIPELINES_MAX {

@@ -233,6 +233,9 @@ pub struct BenchMetrics {
     /// Time between one agent's exports; 0s sends as fast as the server responds.
     #[arg(long, value_parser = proto::duration::parse, default_value = "60s")]
     pub interval: Duration,
+    /// Include the counts of an overlay that masks sensitive data.
+    #[arg(long)]
+    pub counts: bool,
 }
 
 #[derive(Debug, Args)]

@@ -36,7 +36,11 @@ async fn main() -> ExitCode {
         Command::BenchChange(args) => bench(args.plan(), bench::change).await,
         Command::BenchMetrics(args) => {
             bench(args.bench.plan(), |plan| {
-                bench::metrics(plan, args.interval)
+                let pipelines = match args.counts {
+                    true => muster_loadtest::telemetry::Pipelines::typical_counted(),
+                    false => muster_loadtest::telemetry::Pipelines::typical(),
+                };
+                bench::metrics(plan, args.interval, pipelines)
             })
             .await
         }

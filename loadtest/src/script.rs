@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::telemetry::Condition;
+use crate::telemetry::{Condition, Data};
 
 /// One deviation from applying every config and staying healthy.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -59,6 +59,10 @@ pub enum Behaviour {
     BlockedExporter,
     /// Stays healthy while its processors drop everything.
     DropsData,
+    /// One in a hundred of its records matches the first pattern of an overlay with `sensitive`, unless that masks it.
+    SensitiveData,
+    /// The same, but masking does not remove the matches.
+    UnmaskableData,
     /// Accepts collector packages, and reports the offered version this long after an offer.
     InstallsPackages {
         #[serde(with = "duration")]
@@ -230,6 +234,8 @@ impl Script {
                 Behaviour::DeadExporter => condition.dead_exporter = true,
                 Behaviour::BlockedExporter => condition.blocked_exporter = true,
                 Behaviour::DropsData => condition.drops_data = true,
+                Behaviour::SensitiveData => condition.data = Data::Sensitive,
+                Behaviour::UnmaskableData => condition.data = Data::Unmaskable,
                 _ => {}
             }
         }

@@ -1,5 +1,6 @@
 //! A simulated collector's own metrics: where its config sends them, and the task that does so.
 
+mod counters;
 mod meter;
 
 use std::io::Write;
@@ -15,6 +16,7 @@ use tokio::sync::watch;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, MissedTickBehavior};
 
+pub use counters::Data;
 pub use meter::{Condition, Meter, Pipelines};
 
 use crate::agent::SimAgent;

@@ -4,6 +4,7 @@ mod budget;
 mod changes;
 pub mod checks;
 mod collector;
+mod exceptions;
 mod family;
 mod hash;
 mod inline;

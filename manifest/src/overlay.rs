@@ -4,9 +4,12 @@ use std::collections::BTreeMap;
 
 use fleet::components::Kind;
 use fleet::family::{ConfigFile, ConfigMap, Role, check_name};
+use fleet::leak_test::Signal;
 use fleet::overlay::{self, FILE, Insertion, Overlay};
 use fleet::search::SIGNALS;
 use fleet::selector::Version;
+use fleet::sensitive::branch;
+use fleet::telemetry::{self, Telemetry};
 use fleet::value::{Map, Value};
 use fleet::variables::references;
 use state::control::Documents;
@@ -15,7 +18,7 @@ use state::partition::merged_config;
 use super::family::{CONFIG_NAME, CONTENT_TYPE, approvals, body};
 use super::reader::Reader;
 use super::write::{map, text, texts};
-use super::{Manifest, leak_tests, sensitive};
+use super::{Manifest, exceptions, leak_tests, sensitive};
 
 const INSERTABLE: [Kind; 3] = [Kind::Receiver, Kind::Processor, Kind::Exporter];
 
@@ -39,7 +42,7 @@ pub struct ComposeError {
 }
 
 /// Returns the roles with these overlays, in place of any that they had. Each overlay comes with the roles that are
-/// exempt from it, and they apply in the order given.
+/// exempt from it, and they apply in the order given, except that masking comes last.
 pub fn compose(
     family: &str,
     roles: &[Role],
@@ -51,9 +54,10 @@ pub fn compose(
     for role in &mut roles {
         let applying = overlays.iter().zip(&parsed);
         let applying = applying.filter(|((_, exempt), _)| !exempt.contains(&role.name));
-        let applying: Vec<_> = applying
+        let mut applying: Vec<_> = applying
             .map(|((overlay, _), parsed)| (*overlay, parsed))
             .collect();
+        applying.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
         for (field, config) in [
             ("config", &mut role.config),
             ("baseline", &mut role.baseline),
@@ -103,6 +107,9 @@ fn add_file<'o>(
     if generated.is_empty() {
         return Ok(());
     }
+    if !config.contains_key(telemetry::FILE) {
+        generated = with_reader(generated, &authored);
+    }
     // Delivery hashes cover this text. It names no version, so a version that changes nothing here restarts no collector.
     let yaml = proto::yaml::to_yaml(&Value::Map(generated.clone()));
     let needs: String = min_version
@@ -121,10 +128,25 @@ fn add_file<'o>(
     overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
 }
 
+/// Counts reach Muster with the collector's own metrics. A config that cannot have the reader stays masked, but blind.
+fn with_reader(generated: Map, authored: &Map) -> Map {
+    // Only a counter adds connectors.
+    let reader = generated
+        .contains_key(Kind::Connector.section())
+        .then(|| Telemetry::default().overlay(&Value::Map(authored.clone())));
+    match reader {
+        Some(Ok(Value::Map(reader))) => fleet::merge::over(generated, &reader),
+        _ => generated,
+    }
+}
+
 /// The overlay's components alone, in one pipeline for each signal that has them in a composed config. Many families share
 /// it, so a collector validates it once. `None` if the overlay adds nothing to that config.
 pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap> {
     let generated = proto::yaml::parse(&composed.get(FILE)?.body).ok()?;
+    if let Some(sensitive) = &overlay.sensitive {
+        return generated_trial(overlay, sensitive.counter);
+    }
     let mut used: BTreeMap<&str, Vec<&Insertion>> = BTreeMap::new();
     for (id, pipeline) in generated.at(&["service", "pipelines"])?.as_map()? {
         let lists = |it: &&Insertion| {
@@ -159,12 +181,38 @@ pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap
         ("exporters", nop()),
         ("service", service),
     ]);
+    with_components(frame, overlay).filter(|_| !used.is_empty())
+}
+
+/// What was generated from patterns supports every signal.
+fn generated_trial(overlay: &Overlay, counter: u32) -> Option<ConfigMap> {
+    let list = |ids: Vec<&str>| Value::List(ids.into_iter().map(text).collect());
+    let pipeline = Value::Map(map([
+        ("receivers", list(vec!["nop/trial"])),
+        (
+            "processors",
+            list(overlay.insert.iter().map(|it| &*it.id).collect()),
+        ),
+        ("exporters", list(vec![&branch::entry(counter)])),
+    ]));
+    let pipelines = Signal::ALL.map(|it| (it.name().to_owned(), pipeline.clone()));
+    let frame = map([
+        ("receivers", Value::Map(map([("nop/trial", Value::Null)]))),
+        (
+            "service",
+            Value::Map(map([("pipelines", Value::Map(pipelines.into()))])),
+        ),
+    ]);
+    with_components(frame, overlay)
+}
+
+fn with_components(frame: Map, overlay: &Overlay) -> Option<ConfigMap> {
     let config = fleet::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
     let file = ConfigFile {
         body: proto::yaml::to_yaml(&Value::Map(config)),
         content_type: CONTENT_TYPE.to_owned(),
     };
-    (!used.is_empty()).then(|| ConfigMap::from([(CONFIG_NAME.to_owned(), file)]))
+    Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file)]))
 }
 
 /// The manifest of a stored version. `None` for a version that removes the overlay.
@@ -211,6 +259,7 @@ pub(super) fn read(
         "tests",
         "minVersion",
         "sensitive",
+        "exceptions",
     ];
     reader.known(spec, "spec", &keys);
     let name = reader.text(metadata, "metadata", "name")?;
@@ -231,6 +280,7 @@ pub(super) fn read(
         approvals: approvals(spec, reader),
         tests: leak_tests::read(spec, reader),
         min_version: min_version(spec, "spec", reader),
+        exceptions: exceptions::read(spec, reader),
         name,
         ..Overlay::default()
     };
@@ -422,6 +472,7 @@ pub(super) fn write(overlay: &Overlay) -> Map {
     let approvals = Value::Int(overlay.approvals.into());
     fields.extend((overlay.approvals > 0).then(|| ("approvals".to_owned(), approvals)));
     fields.extend(leak_tests::write(overlay.written_tests()));
+    fields.extend(exceptions::write(&overlay.exceptions));
     fields
 }
 

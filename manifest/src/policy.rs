@@ -7,7 +7,7 @@ use fleet::value::{Map, Value};
 
 use super::reader::Reader;
 use super::write::{self, map, text, texts};
-use super::{family, leak_tests};
+use super::{exceptions, family, leak_tests};
 
 /// Of rules, and of destinations. Each is evaluated for every distinct config.
 const ENTRIES_MAX: usize = 256;
@@ -17,7 +17,11 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
     reader.metadata(metadata, &["name", "owner"]);
-    reader.known(spec, "spec", &["mode", "rules", "destinations", "tests"]);
+    reader.known(
+        spec,
+        "spec",
+        &["mode", "rules", "destinations", "tests", "exceptions"],
+    );
     let mode = reader.optional(spec, "spec", "mode");
     if let Some(other) = mode
         .as_ref()
@@ -33,6 +37,7 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
         enforced: mode.as_deref() == Some("enforce"),
         destinations: reader.words(spec, "spec", "destinations"),
         tests: leak_tests::read(spec, reader),
+        exceptions: exceptions::read(spec, reader),
         owner: reader
             .optional(metadata, "metadata", "owner")
             .unwrap_or_default(),
@@ -72,5 +77,6 @@ pub(super) fn write(policy: &FleetPolicy) -> Map {
     fields.extend((!policy.rules.is_empty()).then(|| ("rules".to_owned(), rules)));
     fields.extend(texts("destinations", &policy.destinations));
     fields.extend(leak_tests::write(&policy.tests));
+    fields.extend(exceptions::write(&policy.exceptions));
     fields
 }

@@ -29,20 +29,47 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         }
     }
     let fields = reader.field(spec, "spec", "sensitive")?;
-    reader.known(fields, AT, &["action", "minVersion", "patterns"]);
-    if let Some(other) = reader.text(fields, AT, "action").filter(|it| it != "mask") {
-        reader.mistake(format!("{AT}.action is `{other}`: use `mask`"));
+    reader.known(fields, AT, &["action", "minVersion", "patterns", "sample"]);
+    let action = reader.text(fields, AT, "action");
+    if let Some(other) = action
+        .as_ref()
+        .filter(|it| !["mask", "count"].contains(&it.as_str()))
+    {
+        reader.mistake(format!("{AT}.action is `{other}`: use `mask` or `count`"));
     }
     let release = |(major, minor)| Version::parse(&format!("{major}.{minor}"));
     let oldest = min_version(fields, AT, reader).or(release(DEFAULT_RELEASE))?;
     if oldest.release() < FIRST_RELEASE {
         let first = release(FIRST_RELEASE)?;
         reader.mistake(format!(
-            "{AT}.minVersion is {oldest}: masking needs collector {first} or newer"
+            "{AT}.minVersion is {oldest}: the generated config needs collector {first} or newer"
         ));
     }
-    let patterns = patterns(fields, reader);
-    (reader.mistakes.len() == mistakes).then(|| generate(overlay, patterns, oldest))
+    let sensitive = Sensitive {
+        patterns: patterns(fields, reader),
+        masks: action.as_deref() == Some("mask"),
+        sample_percent: sample(fields, reader),
+        counter: 0,
+        generated_tests: 0,
+    };
+    (reader.mistakes.len() == mistakes).then(|| generate(overlay, sensitive, oldest))
+}
+
+fn sample(fields: &Map, reader: &mut Reader) -> u32 {
+    let Some(written) = fields.get("sample").filter(|it| !it.is_null()) else {
+        return 100;
+    };
+    let percent = written
+        .as_str()
+        .and_then(|it| it.strip_suffix('%')?.trim().parse().ok());
+    percent
+        .filter(|it| (1..=100).contains(it))
+        .unwrap_or_else(|| {
+            reader.mistake(format!(
+                "{AT}.sample must be a whole percentage from 1% to 100%, such as 10%"
+            ));
+            100
+        })
 }
 
 fn patterns(fields: &Map, reader: &mut Reader) -> Vec<Pattern> {
@@ -91,15 +118,16 @@ fn pattern(value: &Value, at: &str, reader: &mut Reader) -> Option<Pattern> {
     })
 }
 
-fn generate(overlay: &mut Overlay, patterns: Vec<Pattern>, oldest: Version) {
-    let generated = sensitive::generate(&overlay.name, &patterns, &oldest);
+fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
+    let generated = sensitive::generate(&overlay.name, &written, &oldest);
     overlay.tests = [&generated.tests, overlay.written_tests()].concat();
     overlay.config = proto::yaml::to_yaml(&generated.components);
     overlay.insert = generated.insert;
     overlay.min_version = Some(oldest);
     overlay.sensitive = Some(Sensitive {
-        patterns,
+        counter: generated.counter,
         generated_tests: generated.tests.len(),
+        ..written
     });
 }
 
@@ -110,11 +138,11 @@ pub fn is_outdated(overlay: &Overlay) -> bool {
         return false;
     };
     let mut current = overlay.clone();
-    generate(&mut current, sensitive.patterns, oldest);
+    generate(&mut current, sensitive, oldest);
     current != *overlay
 }
 
-/// The manifest of the ordinary overlay that its patterns stand for. Empty if it has none.
+/// A manifest with what its patterns stand for. Empty if it has none. It cannot be applied, since only Muster adds pipelines.
 pub fn generated_manifest(owner: &str, overlay: &Overlay) -> String {
     if overlay.sensitive.is_none() {
         return String::new();
@@ -137,7 +165,9 @@ pub(super) fn write(sensitive: &Sensitive, oldest: Option<&Version>) -> Value {
         Value::Map(fields)
     };
     let patterns = Value::List(sensitive.patterns.iter().map(pattern).collect());
-    let mut fields = map([("action", text("mask")), ("patterns", patterns)]);
+    let mut fields = map([("action", text(sensitive.action())), ("patterns", patterns)]);
+    let sample = Some(sensitive.sample_percent).filter(|it| *it < 100);
+    fields.extend(sample.map(|it| ("sample".to_owned(), format!("{it}%").into())));
     fields.extend(oldest.map(|it| ("minVersion".to_owned(), it.to_string().into())));
     Value::Map(fields)
 }
@@ -162,7 +192,7 @@ mod tests {
         ))
     }
 
-    const CUSTOM: &str = "sensitive: {action: mask, patterns: [email, {name: id, regex: 'EMP-[0-9]{6}', examples: [EMP-004711]}]}, \
+    const CUSTOM: &str = "sensitive: {action: mask, sample: 10%, patterns: [email, {name: id, regex: 'EMP-[0-9]{6}', examples: [EMP-004711]}]}, \
                           tests: [{alwaysKeeps: getty@tty1.service}]";
 
     #[test]
@@ -173,11 +203,14 @@ mod tests {
         assert!(exported.lines().count() < 25, "{exported}");
         assert_eq!(read(&exported), Ok(overlay.clone()));
 
-        let ordinary = read(&generated_manifest("", &overlay)).unwrap();
-        assert_eq!(
-            (ordinary.config, ordinary.tests),
-            (overlay.config.clone(), overlay.tests.clone())
-        );
+        let generated = generated_manifest("", &overlay);
+        for part in [
+            "transform/pii",
+            "forward/muster.count.",
+            "neverExports: EMP-004711",
+        ] {
+            assert!(generated.contains(part), "{part}");
+        }
         let stored = state::control::overlays::overlay_to_store(&overlay);
         assert_eq!(state::control::overlays::overlay(&stored), Some(overlay));
     }
@@ -211,10 +244,12 @@ mod tests {
             ("email", "emails", "has `emails`, but it is not built in"),
             ("email", "email, email", "has `email` twice"),
             ("mask", "hash", "action is `hash`"),
+            ("10%", "0.1", "sample must be a whole percentage"),
+            ("10%", "0%", "sample must be a whole percentage"),
             (
                 "action:",
                 "minVersion: 0.130.0, action:",
-                "needs collector 0.140.0 or newer",
+                "needs collector 0.146.0 or newer",
             ),
             (
                 "tests:",

@@ -20,6 +20,7 @@ pub mod edge;
 mod frozen;
 pub mod gateways;
 pub mod idempotency;
+mod leaks;
 pub mod ledger;
 mod lifecycle;
 mod local;

@@ -132,6 +132,7 @@ impl Node {
             cluster: config.cluster,
             gateways: Gateways::default(),
             compared: Compared::default(),
+            leak_scan: Default::default(),
             routes: peers.routes.clone(),
             peers,
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),

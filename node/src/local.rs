@@ -43,6 +43,8 @@ pub struct Node {
     pub(crate) gateways: Gateways,
     /// Results of checking that the replicas of each group led here hold the same data.
     pub(crate) compared: Compared,
+    /// On the control leader, while an overlay counts sensitive data.
+    pub(crate) leak_scan: Mutex<Option<Arc<LeakScan>>>,
     /// Which node leads each partition.
     pub(crate) routes: Arc<Routes>,
     /// Allows one backup at a time, because each keeps old data from being compacted while it reads.
@@ -63,6 +65,14 @@ pub struct Node {
     pub(crate) resend_requested: tokio::sync::Notify,
     pub(crate) stop: CancellationToken,
     pub(crate) tasks: std::sync::Mutex<tokio::task::JoinSet<()>>,
+}
+
+/// What every overlay has counted: see [`Node::recent_leaks`].
+pub struct LeakScan {
+    pub overlays: Vec<control::leaks::Leaks>,
+    /// The control group's log index before it began.
+    pub(crate) applied: u64,
+    pub(crate) reusable_until: std::time::Instant,
 }
 
 /// Counts the requests denied since startup, including those that the audit log only summarises.

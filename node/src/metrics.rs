@@ -6,6 +6,7 @@
 
 mod governance;
 mod latencies;
+mod leaks;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -70,6 +71,7 @@ struct Seen {
     asks: usize,
     answers: BTreeMap<&'static str, u64>,
     validations: usize,
+    leaks: Vec<(bool, control::leaks::Counts)>,
 }
 
 struct OneGroup {
@@ -188,6 +190,7 @@ impl Metrics {
             asks: node.check_runner.in_flight(),
             answers: node.check_runner.answers(),
             validations: node.otelcol.under_way(),
+            leaks: leaks::totals(&node),
         }
     }
 }
@@ -210,6 +213,7 @@ impl Collector for Metrics {
         seen.disk(&mut print)?;
         seen.partitions(&mut print)?;
         seen.usage(&mut print)?;
+        leaks::print(&seen.leaks, &mut print)?;
         seen.streams(&mut print)?;
         seen.controller(&mut print)
     }

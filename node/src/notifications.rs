@@ -6,6 +6,7 @@
 mod conditions;
 pub mod event;
 pub mod known;
+mod leaks;
 pub mod outbox;
 mod rollouts;
 pub mod send;
@@ -42,8 +43,14 @@ enum Error {
 
 /// Runs until the node stops.
 pub async fn run(node: Arc<Node>, stop: CancellationToken) {
-    let all = async { tokio::join!(follow_rollouts(&node), follow_fleet(&node)) };
-    stop.run_until_cancelled(all).await;
+    let all = async {
+        tokio::join!(
+            follow_rollouts(&node),
+            follow_fleet(&node),
+            follow_leaks(&node)
+        )
+    };
+    stop.run_until_cancelled(Box::pin(all)).await;
 }
 
 /// Queues rollout events, and gives each webhook a task of its own so that a slow receiver delays no other.
@@ -82,6 +89,29 @@ async fn follow_fleet(node: &Arc<Node>) {
                 log(watcher.announce(node, &webhooks).await);
             }
         }
+        pause = (began.elapsed() * SCAN_REST).clamp(SCAN_PAUSE, 12 * SCAN_PAUSE);
+    }
+}
+
+async fn follow_leaks(node: &Arc<Node>) {
+    let (mut watcher, mut pause) = (Watcher::leaks(), SCAN_PAUSE);
+    loop {
+        tokio::time::sleep(pause).await;
+        let counts = !control::leaks::overlays(&node.control.read()).is_empty();
+        if !counts || !node.leads() || node.control_ledger.sync().await.is_err() {
+            *crate::replicas::lock(&node.leak_scan) = None;
+            continue;
+        }
+        // Without its webhooks, a leak would be recorded as announced.
+        let webhooks = node
+            .control_ledger
+            .view()
+            .and_then(|it| outbox::webhooks(&it));
+        let began = Instant::now();
+        log(match webhooks {
+            Ok(webhooks) => watcher.announce(node, &webhooks).await,
+            Err(error) => Err(error.into()),
+        });
         pause = (began.elapsed() * SCAN_REST).clamp(SCAN_PAUSE, 12 * SCAN_PAUSE);
     }
 }

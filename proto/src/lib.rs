@@ -82,6 +82,8 @@ pub use generated::opamp::proto::v1 as opamp;
 
 /// The duration grammar, for crates that do not depend on `fleet`.
 pub use fleet::duration;
+/// The names of the components that count sensitive data.
+pub use fleet::sensitive::branch as counting;
 /// The names that a Supervisor config and the own-metrics reader share.
 pub use fleet::telemetry;
 

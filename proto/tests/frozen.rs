@@ -779,6 +779,7 @@ fn rollouts_are_frozen() {
         absent: 0,
         departures_since_ms: 0,
         flow_by_default: false,
+        checks_leaks: false,
         samples: vec![],
         members_by_partition: vec![],
         skipped_regions: vec![],
@@ -893,6 +894,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
         evidence: vec![3],
         flow_accepted: true,
         resources_accepted: true,
+        leaks_accepted: false,
     };
     let rollout = store::Rollout {
         flow_by_default: true,

@@ -34,6 +34,7 @@ fn versions_and_compositions_are_frozen() {
             owners: vec![],
             min_version: String::new(),
             sensitive: None,
+            exceptions: vec![],
             roles: texts("g"),
             config: "h".into(),
             insert: vec![store::Insertion {
@@ -92,6 +93,7 @@ fn a_policy_is_frozen() {
         destinations: texts("d"),
         tests: leak_tests(),
         source: "e".into(),
+        exceptions: vec![],
     };
     assert_eq!(
         hex::encode(policy.encode_to_vec()),
@@ -111,16 +113,58 @@ fn patterns_and_kept_values_are_frozen() {
         sensitive: Some(store::Sensitive {
             patterns: vec![pattern],
             generated_tests: 1,
+            masks: true,
+            sample_percent: 2,
+            counter: 3,
         }),
         ..store::OverlaySpec::default()
     };
     assert_eq!(
         hex::encode(spec.encode_to_vec()),
-        "3a0161420d0a090a01621201631a01641001"
+        "3a016142160a090a01621201631a01641001180120022d03000000"
     );
     let test = store::LeakTest {
         keeps: true,
         ..store::LeakTest::default()
     };
     assert_eq!(hex::encode(test.encode_to_vec()), "1801");
+}
+
+#[test]
+fn exceptions_and_the_leaks_check_are_frozen() {
+    let exceptions = vec![store::Exception {
+        family: "a".into(),
+        selector: "b".into(),
+        reason: "c".into(),
+        until_ms: 1,
+    }];
+    let overlay = store::OverlaySpec {
+        exceptions: exceptions.clone(),
+        ..Default::default()
+    };
+    let policy = store::FleetPolicy {
+        exceptions,
+        ..Default::default()
+    };
+    let rollout = store::Rollout {
+        checks_leaks: true,
+        samples: vec![store::WaveSample {
+            leaks_accepted: true,
+            ..Default::default()
+        }],
+        ..Default::default()
+    };
+    assert_eq!(
+        [
+            overlay.encode_to_vec(),
+            policy.encode_to_vec(),
+            rollout.encode_to_vec()
+        ]
+        .map(hex::encode),
+        [
+            "4a0b0a01611201621a01632001",
+            "420b0a01611201621a01632001",
+            "da02024801a00301"
+        ]
+    );
 }

@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import authoring, changes, console, idle, million, queries, recovery, wave
+from . import authoring, changes, console, idle, million, queries, recovery, sensitive, wave
 from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
@@ -20,6 +20,7 @@ HEADLINE = [idle.idle, wave.wave, wave.logged, changes.changes, changes.scale_ou
 OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
+    *(sensitive.masking, sensitive.counts, sensitive.leaks),
     *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}

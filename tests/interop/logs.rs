@@ -35,18 +35,24 @@ pub fn send(collector: SocketAddr, mark: &str) {
 /// Sends log records in OTLP JSON, as soon as the collector takes them.
 pub fn send_records(collector: SocketAddr, records: &[serde_json::Value]) {
     let records = json!({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]});
+    export(collector, "logs", &records);
+}
+
+/// As [`send_records`], for a whole request of any signal.
+pub fn export(collector: SocketAddr, signal: &str, request: &serde_json::Value) {
     eventually_blocking(SOON, &format!("{collector} to take a record"), || {
-        let status = post(collector, &records.to_string()).map_err(|error| error.to_string())?;
+        let status =
+            post(collector, signal, &request.to_string()).map_err(|error| error.to_string())?;
         holds(status == 200, status)
     });
 }
 
-fn post(to: SocketAddr, body: &str) -> std::io::Result<u16> {
+fn post(to: SocketAddr, signal: &str, body: &str) -> std::io::Result<u16> {
     let mut stream = TcpStream::connect_timeout(&to, Duration::from_secs(2))?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     write!(
         stream,
-        "POST /v1/logs HTTP/1.1\r\nHost: {to}\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST /v1/{signal} HTTP/1.1\r\nHost: {to}\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     )?;
     let mut answer = String::new();
@@ -146,7 +152,7 @@ impl Sink {
         })
     }
 
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         std::fs::read_to_string(&self.0).unwrap_or_default()
     }
 }

@@ -2,8 +2,10 @@
 //! Python OpAMP client. The README beside this file says which versions they have and what they can and cannot do.
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
+mod awkward;
 mod daemon;
 mod fleet;
+mod host;
 mod logs;
 mod peers;
 mod sigterm;
@@ -11,6 +13,7 @@ mod site;
 
 mod adoption;
 mod age;
+mod counts;
 mod dashboards;
 mod enrolment;
 mod fallback;

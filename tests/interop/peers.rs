@@ -188,7 +188,12 @@ impl Supervisor {
 
     /// Takes effect when its collector next starts.
     pub fn allow_own_metrics(&self) {
-        std::fs::write(self.directory.join(METRICS_SWITCH), "{}").unwrap();
+        self.override_config("{}");
+    }
+
+    /// As [`Supervisor::allow_own_metrics`], with settings that win over those that it is sent.
+    pub fn override_config(&self, yaml: &str) {
+        std::fs::write(self.directory.join(METRICS_SWITCH), yaml).unwrap();
     }
 
     fn start_with(

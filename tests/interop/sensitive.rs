@@ -3,75 +3,19 @@
 use serde_json::{Value, json};
 use system_tests::cli::Output;
 
-use crate::fleet::{arrives, ended, watch};
-use crate::logs::{self, Sink};
-use crate::peers::{QUICK, Supervisor, programs, source};
+use crate::counts::until_counted;
+use crate::fleet::ended;
+use crate::host::{Host, deliver, spec, text};
+use crate::peers::{programs, source};
 use crate::site::Site;
 
 const OVERLAY: &str = "overlay/personal-data";
 const START: [&str; 6] = ["rollout", "start", OVERLAY, "--plan", "all", "--yes"];
 
-/// It lists no processors, so those of a local file apply.
-const CONFIG: &str = r#"
-receivers: {otlp: {protocols: {http: {endpoint: "${env:AGENT_OTLP_ENDPOINT}"}}}}
-exporters: {file: {path: "${env:EXPORT_FILE}", append: true, flush_interval: 50ms}}
-service: {pipelines: {logs: {receivers: [otlp], exporters: [file]}}}
-"#;
-
-const OWN_MASKING: &str = r#"
-receivers: {otlp: {protocols: {http: {endpoint: "${env:AGENT_OTLP_ENDPOINT}"}}}}
-processors: {redaction/own: {allow_all_keys: true, blocked_values: [hunter2]}}
-exporters: {debug: {}}
-service: {pipelines: {logs: {receivers: [otlp], processors: [redaction/own], exporters: [debug]}}}
-"#;
-
 /// The overlay sets no `profile_statements`, so the merge keeps these.
 const ADDED_SETTING: &str = r#"
 processors: {transform/personal-data: {profile_statements: ['set(resource.attributes["a"], "b")']}}
 "#;
-
-/// A collector with a family of its own.
-struct Host {
-    supervisor: Supervisor,
-    sink: Sink,
-}
-
-impl Host {
-    fn start(site: &Site, name: &str, precedence: usize, local: Option<&str>) -> Host {
-        let sink = Sink::new(site.home.path().join(format!("{name}.jsonl")));
-        let file = local.map(|it| {
-            format!(
-                "--config-file={}",
-                site.file(&format!("{name}-local.yaml"), it)
-            )
-        });
-        let options: Vec<&str> = [QUICK].into_iter().chain(file.as_deref()).collect();
-        let supervisor = site.spawn(
-            name,
-            &options,
-            vec![("EXPORT_FILE", sink.path().display().to_string())],
-        );
-        arrives(&site.cli, name);
-        assert_eq!(site.apply(name, precedence, &[CONFIG]).code, 0);
-        watch(&site.cli, &site.roll_out(name)).completed();
-        Host { supervisor, sink }
-    }
-
-    /// Sends log records, and returns them as they were exported.
-    fn exports(&self, mut records: Vec<Value>) -> Vec<Value> {
-        let offset = self.sink.len();
-        records.push(json!({"body": text("last: ")}));
-        logs::send_records(self.supervisor.otlp, &records);
-        let exported: Value =
-            serde_json::from_str(&self.sink.after(offset, &["last".to_owned()])).unwrap();
-        let records = exported["resourceLogs"][0]["scopeLogs"][0]["logRecords"].as_array();
-        records.unwrap().split_last().unwrap().1.to_vec()
-    }
-}
-
-fn text(text: &str) -> Value {
-    json!({"stringValue": text})
-}
 
 /// The manual's overlay, and what its tables say is sent and arrives.
 fn manual() -> (String, Vec<(String, String)>) {
@@ -102,16 +46,30 @@ fn manual() -> (String, Vec<(String, String)>) {
 fn every_spelling_arrives_as_the_manual_says() {
     let otelcol = programs().join("otelcol-test");
     let site = Site::with(&["--otelcol", otelcol.to_str().unwrap()]);
-    let host = Host::start(&site, "web", 1, None);
+    let [host] = Host::start(&site, [("web", None)]);
+    deliver(&site, &[("web", spec("web", 1, &[]))]);
     let (overlay, mut rows) = manual();
-    assert_eq!(rows.len(), 34);
+    assert_eq!(rows.len(), 43);
     rows.push(("by EMP-004711".to_owned(), "by ****".to_owned()));
-    site.cli
-        .ok(&["apply", "-f", &site.file("overlay.yaml", &overlay)]);
-    ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
-
+    let roll_out = |overlay: &str| {
+        site.cli
+            .ok(&["apply", "-f", &site.file("overlay.yaml", overlay)]);
+        ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
+    };
     let record = |value: &str| json!({"body": text(value), "attributes": [{"key": "note", "value": text(value)}]});
+
+    // Counting finds the rows that masking changes, and no others.
+    roll_out(&overlay.replace("action: mask", "action: count"));
+    let (kept, changed): (Vec<_>, Vec<_>) =
+        rows.iter().partition(|(sent, arrives)| sent == arrives);
+    host.exports(kept.iter().map(|(sent, _)| record(sent)).collect());
+    until_counted(&site, kept.len(), 0);
+    host.exports(changed.iter().map(|(sent, _)| record(sent)).collect());
+    until_counted(&site, rows.len(), changed.len());
+
+    roll_out(&overlay);
     let exported = host.exports(rows.iter().map(|(sent, _)| record(sent)).collect());
+    until_counted(&site, rows.len(), 0);
     assert_eq!(exported.len(), rows.len());
     for ((sent, expected), found) in rows.iter().zip(exported) {
         let found = json!({"body": found["body"], "attributes": found["attributes"]});
@@ -145,44 +103,22 @@ fn every_spelling_arrives_as_the_manual_says() {
         .cli
         .ok(&["overlays", "export", "personal-data", "--generated"]);
     assert!(generated.contains("transform/personal-data"), "{generated}");
-    host.supervisor.interrupt();
 }
 
 #[test]
-fn a_local_file_neither_loses_its_processors_nor_changes_the_overlay_unnoticed() {
+fn a_local_file_cannot_change_the_overlay_unnoticed() {
     let site = Site::start();
-    let own = Host::start(&site, "own", 1, Some(OWN_MASKING));
-    let added = Host::start(&site, "added", 2, Some(ADDED_SETTING));
+    let _hosts = Host::start(&site, [("added", Some(ADDED_SETTING))]);
+    deliver(&site, &[("added", spec("added", 1, &[]))]);
     site.cli
         .apply(&source().join("../../deploy/overlays/personal-data.yaml"));
+    ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
 
-    let Output { code, stderr, .. } = site.cli.run(&START);
-    assert!(
-        code == 4 && stderr.contains("redaction/own in pipeline logs of own"),
-        "{stderr}"
-    );
-    ended(
-        &site.cli,
-        &[
-            &START[..],
-            &["--wait", "--skip", "own", "--reason", "local"],
-        ]
-        .concat(),
-    )
-    .completed();
-    assert_eq!(
-        own.exports(vec![json!({"body": text("hunter2")})])[0]["body"],
-        text("****")
-    );
-
-    let Output { code, stdout, .. } =
-        site.cli
-            .run(&["compliance", "-o", "wide", "-l", "host.name = added"]);
+    let Output { code, stdout, .. } = site.cli.run(&["compliance", "-o", "wide"]);
     assert!(
         code == 9 && stdout.contains("has the setting profile_statements"),
         "{stdout}"
     );
     let statement = site.cli.json(&["rollout", "certificate", OVERLAY])["statement"].take();
-    assert_eq!([&statement["members"], &statement["exceptions"]], [2, 2]);
-    [own, added].iter().for_each(|it| it.supervisor.interrupt());
+    assert_eq!([&statement["members"], &statement["exceptions"]], [1, 1]);
 }

@@ -20,7 +20,7 @@ service: {pipelines: {logs: {receivers: [otlp], processors: [batch], exporters: 
 pub struct Site {
     pub cli: Cli,
     pub home: Home,
-    server: Server,
+    pub server: Server,
 }
 
 impl Site {
@@ -65,6 +65,16 @@ impl Site {
         options: &[&str],
         env: Vec<(&'static str, String)>,
     ) -> Supervisor {
+        self.spawn_with(name, options, env, Supervisor::start)
+    }
+
+    pub fn spawn_with(
+        &self,
+        name: &str,
+        options: &[&str],
+        env: Vec<(&'static str, String)>,
+        start: fn(Setup<'_>, &Home) -> Supervisor,
+    ) -> Supervisor {
         let zone = format!("--attribute=zone={name}");
         let setup = Setup {
             name,
@@ -75,7 +85,7 @@ impl Site {
             env,
             options: &[options, &[&zone]].concat(),
         };
-        Supervisor::start(setup, &self.home)
+        start(setup, &self.home)
     }
 
     /// As [`Site::spawn`], and waits until the agent is healthy.

@@ -37,6 +37,8 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "ip-10-30-0-118 ",
         "has invalid keys: blocked_valuse",
         "family checkout done",
+        "email in logs",
+        "\n0 of ",
         "0 violating",
         "verified: the signature and ",
         "Console: http://127.0.0.1:",

@@ -4,6 +4,7 @@ mod control;
 mod exceptions;
 mod fit;
 mod keeping;
+mod leaks;
 mod policies;
 mod staging;
 mod teams;

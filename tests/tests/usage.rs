@@ -109,7 +109,9 @@ async fn load(server: &Server, interval: Duration, duration: Duration) -> bench:
         cpu_of: None,
         under_way: 1,
     };
-    bench::metrics(plan, interval).await.unwrap()
+    bench::metrics(plan, interval, Pipelines::typical())
+        .await
+        .unwrap()
 }
 
 #[tokio::test]

@@ -145,6 +145,7 @@ fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
         "ListPolicies" => (Act::Read, Rule::Shared),
         "ListOverlays" | "GetOverlay" => (Act::Read, Rule::InHandler),
         "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
+        "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),
         "DeleteOverlay" | "DeletePolicy" => (Act::Edit, Rule::FleetOnly),
         "SkipFamilies" => (Act::MoveRollout, Rule::FleetOnly),
         _ => return None,

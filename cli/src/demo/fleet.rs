@@ -61,7 +61,12 @@ impl DemoFleet {
         let pods = (0..agents - vms).map(|node| start_pod(&fleet, node));
         let pods = pods.collect();
         for number in 0..vms {
-            fleet.spawn_as(topology::vm(number, fleet.len()), script());
+            let vm = topology::vm(number, fleet.len());
+            let script = match vm.role.as_str() {
+                "checkout" => Script::new([Behaviour::SensitiveData]),
+                _ => script(),
+            };
+            fleet.spawn_as(vm, script);
         }
         fleet
             .connected(CONNECT_TIMEOUT)

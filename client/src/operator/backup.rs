@@ -122,6 +122,9 @@ pub async fn run(
     read_data_dir: Option<ReadDataDir>,
     out: Output,
 ) -> Result<(), Failure> {
+    if let Some(Command::Verify { file, key }) = &args.command {
+        return verify(file, key, out).await;
+    }
     let source = &match args.data_dir {
         Some(dir) => Source::DataDir(
             dir,
@@ -164,7 +167,7 @@ pub async fn run(
     shown
 }
 
-pub async fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
+async fn verify(file: &Path, key: &KeyArgs, out: Output) -> Result<(), Failure> {
     let key = key.read()?;
     let staged = download(file).await?;
     let file = staged.as_ref().map_or(file, |staged| &staged.path);

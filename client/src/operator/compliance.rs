@@ -99,7 +99,7 @@ fn verdict(report: &api::Compliance) -> Result<(), Failure> {
         let what = "found no violation, but some partitions could not be read";
         return Err(Failure::new(Code::Partial, what));
     }
-    match report.agents + report.unaffected {
+    match report.agents + report.unaffected + report.excepted {
         0 => Err(Failure::new(Code::NotFound, "no connected agent matches")),
         _ => Ok(()),
     }

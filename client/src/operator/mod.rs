@@ -25,6 +25,7 @@ pub mod export;
 pub mod families;
 pub mod files;
 pub mod freeze;
+pub mod leaks;
 pub mod lint;
 pub mod list_watch;
 pub mod login;
@@ -92,6 +93,8 @@ pub enum Operator {
     Policies(policies::Command),
     /// List the agents that violate a policy or lack an overlay, with the cause
     Compliance(compliance::ComplianceArgs),
+    /// Show how many exported records hold sensitive data, by pattern, family and agent
+    Leaks(leaks::LeaksArgs),
     /// Inspect, export and delete rollout plans
     #[command(
         subcommand,
@@ -255,6 +258,7 @@ async fn dispatch(
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
+        Leaks(args) => leaks::run(args, &connect().await?, out).await,
         Compliance(args) => compliance::run(args, &connect().await?, out).await,
         Upgrade(command) => upgrade::run(command, &connect().await?, out).await,
         Plans(command) => plans::run(command, &connect().await?, out).await,
@@ -272,10 +276,6 @@ async fn dispatch(
         Pin(command) => pin::run(command, &connect().await?, out).await,
         Tokens(command) => tokens::run(command, &connect().await?, out).await,
         Cluster(command) => cluster::run(command, connection, out).await,
-        Backup(backup::BackupArgs {
-            command: Some(backup::Command::Verify { file, key }),
-            ..
-        }) => backup::verify(&file, &key, out).await,
         Backup(args) => backup::run(args, connection, read_data_dir, out).await,
         Audit(audit::Command::Check { files }) => audit::check::run(&files, out),
         Audit(command) => audit::run(command, &connect().await?, out).await,

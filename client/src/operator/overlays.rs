@@ -54,7 +54,7 @@ pub enum Command {
         /// Version to print [default: the latest]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
-        /// Print the processors and tests that `sensitive` generated, in place of its patterns
+        /// Print the components and tests that `sensitive` generated, in place of its patterns
         #[arg(long)]
         generated: bool,
     },

@@ -35,6 +35,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let last = to_end(watched, until, client, out).await?;
     verdict(&last)?;
+    super::leaks::check_completed(&last, client).await?;
     check_returned(&last, client, out).await
 }
 

@@ -48,6 +48,10 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
             "Leak tests",
             of_overlay(format!("{} passed", summary.tests_passed)),
         ),
+        (
+            "Live traffic",
+            summary.counts.iter().map(|it| clean(&it.summary)).collect(),
+        ),
         ("Members", members(summary.members, statuses)),
         ("Exceptions", thousands(summary.exceptions)),
         (
@@ -92,6 +96,14 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ("Completed", clean(&statement.observed_at)),
         ("Families", overlay.map(families).unwrap_or_default()),
         ("Leak tests", overlay.map(tests).unwrap_or_default()),
+        (
+            "Live traffic",
+            overlay
+                .iter()
+                .flat_map(|it| &it.counts)
+                .map(|it| clean(&it.summary()))
+                .collect(),
+        ),
         ("Members", members(statement.members, statuses)),
         ("Exceptions", thousands(statement.exceptions)),
         (

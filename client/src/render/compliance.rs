@@ -3,7 +3,7 @@
 use proto::api::{self, GapCause};
 
 use crate::render::table::table;
-use crate::render::text::{assignment, clean, or_dash, plural, thousands};
+use crate::render::text::{assignment, clean, or_dash, plural, thousands, timestamp};
 use crate::render::{Style, Tone};
 
 /// `-o wide` shows every group, and details in full.
@@ -23,6 +23,7 @@ pub fn report(report: &api::Compliance, style: &Style) -> String {
             report.unaffected,
             "more with no pipeline that an overlay selects",
         ),
+        (report.excepted, "more with an accepted exception"),
         (report.absent, "absent and not judged"),
     ];
     let others = others.iter().filter(|(agents, _)| *agents > 0);
@@ -40,6 +41,7 @@ pub fn report(report: &api::Compliance, style: &Style) -> String {
     let sections = [
         ("By cause", groups(&report.groups, style.wide, style)),
         ("Agents", violations(&report.violations, style)),
+        ("Accepted exceptions", exceptions(&report.exceptions, style)),
     ];
     summary + &style.sections(sections)
 }
@@ -95,6 +97,27 @@ fn violations(violations: &[api::Violation], style: &Style) -> String {
     table(&headers, violations.iter().map(row))
 }
 
+fn exceptions(exceptions: &[api::AcceptedException], style: &Style) -> String {
+    if exceptions.is_empty() {
+        return String::new();
+    }
+    let row = |it: &api::AcceptedException| {
+        vec![
+            thousands(it.agents),
+            clean(&it.rule),
+            or_dash(&it.family),
+            or_dash(&it.selector),
+            timestamp(it.until_ms),
+            style.fit(clean(&it.reason), DETAIL_WIDTH),
+            style.fit(or_dash(&it.examples.join(", ")), DETAIL_WIDTH),
+        ]
+    };
+    let headers = [
+        ">AGENTS", "RULE", "FAMILY", "SELECTOR", "UNTIL", "REASON", "EXAMPLES",
+    ];
+    table(&headers, exceptions.iter().map(row))
+}
+
 fn cause(cause: GapCause) -> &'static str {
     match cause {
         GapCause::Unassigned => "unassigned",
@@ -106,6 +129,7 @@ fn cause(cause: GapCause) -> &'static str {
         GapCause::LocalPipeline => "local pipeline",
         GapCause::UnknownConfig => "unknown config",
         GapCause::Excluded => "excluded",
+        GapCause::Leaking => "leaking",
         GapCause::Unspecified => "other",
     }
 }

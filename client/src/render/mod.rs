@@ -26,6 +26,7 @@ pub mod governance;
 pub mod groups;
 pub mod health;
 pub mod leak_tests;
+pub mod leaks;
 pub mod lint;
 pub mod listed;
 pub mod markdown;

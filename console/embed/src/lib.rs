@@ -21,7 +21,7 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 19] = [
+const SECTIONS: [&str; 20] = [
     "agents",
     "usage",
     "coverage",
@@ -30,6 +30,7 @@ const SECTIONS: [&str; 19] = [
     "families",
     "overlays",
     "compliance",
+    "leaks",
     "previews",
     "rollouts",
     "audit",

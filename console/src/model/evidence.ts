@@ -14,6 +14,7 @@ export function waveChecks({ checks, evidence, spec }: WaveRollout): WaveCheck[]
   const kept = new Map([
     [CheckKind.FLOW, evidence?.flow],
     [CheckKind.RESOURCES, evidence?.resources],
+    [CheckKind.LEAKS, evidence?.leaks],
   ])
   const ended = [...kept.keys()]
     .filter((kind) => kept.get(kind) && !checks.some((check) => check.spec?.kind === kind))
@@ -50,6 +51,7 @@ const SYMPTOMS: Partial<Record<Symptom, { label: string; shownBy: Quantity[] }>>
   [Symptom.NO_INPUT]: { label: 'receives nothing', shownBy: [ACCEPTED] },
   [Symptom.CPU]: { label: 'uses more CPU', shownBy: [CPU, ACCEPTED] },
   [Symptom.MEMORY]: { label: 'uses more memory', shownBy: [MEMORY, ACCEPTED] },
+  [Symptom.LEAKING]: { label: 'exports sensitive data unmasked', shownBy: [] },
 }
 
 /** A symptom in words, and the quantities that show it. */

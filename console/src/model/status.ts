@@ -1,4 +1,5 @@
 import { GapKind } from '../gen/muster/v1/coverage_pb'
+import { LeakStatus } from '../gen/muster/v1/leaks_pb'
 import { WebhookDeliveryState, type WebhookDelivery } from '../gen/muster/v1/notifications_pb'
 import { FamilyStatus, GapCause, TestOutcome } from '../gen/muster/v1/overlay_types_pb'
 import {
@@ -131,6 +132,13 @@ export const testStatus = statusOf<TestOutcome>(TestOutcome, {
   ok: [TestOutcome.PASSED],
   warn: [TestOutcome.INCONCLUSIVE, TestOutcome.NOT_TESTED],
   bad: [TestOutcome.FAILED],
+})
+
+export const leakStatus = statusOf<LeakStatus>(LeakStatus, {
+  ok: [LeakStatus.CLEAN],
+  info: [LeakStatus.WAITING, LeakStatus.IDLE],
+  warn: [LeakStatus.MATCHED, LeakStatus.UNCOUNTED, LeakStatus.BLIND],
+  bad: [LeakStatus.LEAKING, LeakStatus.LEAKED],
 })
 
 export const causeStatus = (cause: GapCause): Status => ({

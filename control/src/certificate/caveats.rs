@@ -135,6 +135,7 @@ fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
                 let measured = measured.and_then(|measured| match spec.check {
                     fleet::rollout::Check::Flow => measured.flow.as_ref(),
                     fleet::rollout::Check::Resources => measured.resources.as_ref(),
+                    fleet::rollout::Check::Leaks => measured.leaks.as_ref(),
                     _ => None,
                 });
                 caveats.extend(judge(spec.observe, measured).map(|(kind, detail)| Caveat {

@@ -1,6 +1,6 @@
 //! What the certificate of an overlay's rollout states about the overlay, its families and its tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::family::delivery_hash;
 use fleet::redact::redact_text;
@@ -11,7 +11,7 @@ use formats::certificate::overlay::{
     Test, TestedConfig, UPDATED,
 };
 use partition::control::Documents;
-use partition::ledger::{Fatal, table};
+use partition::ledger::{Fatal, now_ms, table};
 use prost::Message;
 use proto::api::{LeakTestResult, TestOutcome};
 use proto::store;
@@ -19,7 +19,10 @@ use state::control::config_map;
 use state::control::overlays::version_in;
 
 use super::caveats::{self, NOT_VERIFIED};
+use super::counts;
+use super::survey::ACCEPTED;
 use crate::Context;
+use crate::leaks::Leaks;
 use crate::overlays::preview::redacted_manifest;
 
 /// The statement must fit in one entry, however many families there are.
@@ -32,7 +35,7 @@ pub(super) fn complete(
     cx: &Context,
     documents: &Documents,
     rollout: &store::Rollout,
-    lines: &[Line],
+    (lines, leaks): (&[Line], Option<&Leaks>),
     statement: &mut Statement,
 ) -> Result<(), Fatal> {
     let spec = documents
@@ -41,6 +44,7 @@ pub(super) fn complete(
     let planned = rollout.overlay.as_ref().map_or(&[][..], |it| &it.families);
     let families = families(documents, rollout, &spec, lines);
     let overlay = Overlay {
+        counts: leaks.map(counts::statement),
         // Every role can export a certificate, so it shows what a viewer may see.
         manifest: redacted_manifest(documents, &rollout.family, rollout.to),
         removal: spec.is_removal(),
@@ -48,11 +52,24 @@ pub(super) fn complete(
         families,
     };
     let mut found = family_caveats(&overlay, planned);
+    found.extend(leaks.into_iter().flat_map(counts::caveats));
+    let exceptions = fleet::exception::live(&spec.exceptions, now_ms());
     found.extend(
-        spec.unmasked()
+        exceptions
+            .iter()
+            .map(|it| caveat(ACCEPTED, it.subject(), &it.terms())),
+    );
+    found.extend(
+        spec.limits()
             .map(|it| caveat(NOT_VERIFIED, "sensitive data".to_owned(), &it)),
     );
-    found.extend(test_caveats(&overlay));
+    // Most tests accept the same fields.
+    let mut seen = BTreeSet::new();
+    found.extend(
+        test_caveats(&overlay)
+            .into_iter()
+            .filter(|it| seen.insert(it.clone())),
+    );
     found.append(&mut statement.caveats);
     found.extend(of_children(cx, documents, rollout)?);
     if found.len() > CAVEATS_MAX {
@@ -279,7 +296,7 @@ fn test_caveats(overlay: &Overlay) -> Vec<Caveat> {
         .map(|it| it.name.as_str())
         .filter(|it| !is_tested(it))
         .collect();
-    if !overlay.removal && !untested.is_empty() {
+    if overlay.changes_data() && !untested.is_empty() {
         let subject = format!("leak tests in {}", named(untested));
         found.push(caveat(
             NOT_VERIFIED,

@@ -21,7 +21,7 @@ use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
 use super::survey::Survey;
-use super::{KEPT, LINES_KEPT, lines_key, timestamp};
+use super::{KEPT, LINES_KEPT, counts, lines_key, timestamp};
 use crate::Context;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
@@ -123,6 +123,12 @@ fn observe(
         groups.push(reply.group);
         roles = reply.roles;
     }
+    let leaks = documents
+        .as_ref()
+        .and_then(|it| counts::read(cx, it, rollout));
+    leaks
+        .iter()
+        .for_each(|it| counts::add_to_lines(it, &mut lines));
     let observed_ms = now_ms();
     lines.sort_unstable_by(|a, b| (a.kind, &a.name, &a.uid).cmp(&(b.kind, &b.name, &b.uid)));
     let mut statement = Statement {
@@ -132,8 +138,22 @@ fn observe(
         ..statement(cx, rollout, &lines)
     };
     if let Some(documents) = &documents {
-        super::overlay::complete(cx, documents, rollout, &lines, &mut statement)?;
+        super::overlay::complete(
+            cx,
+            documents,
+            rollout,
+            (&lines, leaks.as_ref()),
+            &mut statement,
+        )?;
     }
+    encode(&statement, &lines, observed_ms)
+}
+
+fn encode(
+    statement: &Statement,
+    lines: &[Line],
+    observed_ms: u64,
+) -> Result<(store::Certificate, Vec<store::CertificateLines>), Fatal> {
     let unencodable = |error| Fatal::because("encode a certificate", error);
     let (mut leaves, mut chunks) = (Vec::with_capacity(lines.len()), Vec::new());
     for part in lines.chunks(CHUNK_LINES) {
@@ -149,12 +169,12 @@ fn observe(
         chunks.push(store::CertificateLines { zstd });
     }
     let certificate = store::Certificate {
-        statement: serde_json::to_string(&statement).map_err(unencodable)?,
+        statement: serde_json::to_string(statement).map_err(unencodable)?,
         agents_root: TREE.root(&leaves).to_vec(),
         agents: statement.agents,
         chunks: u32::try_from(chunks.len()).unwrap_or(u32::MAX),
         observed_ms,
-        family: rollout.family.clone(),
+        family: statement.family.clone(),
     };
     Ok((certificate, chunks))
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, cause};
+use fleet::gaps::{Cause, Situation, Verdict, cause};
 use fleet::overlay::Overlay;
 use formats::certificate::document::{Kind, Line};
 use partition::Partition;
@@ -17,6 +17,7 @@ use crate::survey::scope::{Agent, Check, Scope, Stage, runs_no_collector};
 use crate::survey::short;
 
 const APPLIED: &str = "applied";
+pub(super) const ACCEPTED: &str = "accepted exception";
 
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Survey {
@@ -59,14 +60,7 @@ impl Survey {
         let overlay = documents
             .overlay(&rollout.family, rollout.to)
             .unwrap_or_default();
-        let version = OverlayVersion {
-            number: rollout.to,
-            overlay: overlay.clone(),
-        };
-        let check = Check {
-            rule: rollout.family.clone(),
-            demand: Demand::Overlay(vec![version]),
-        };
+        let check = Check::of_overlay(documents, &rollout.family, &[rollout.to]);
         let planned = rollout.overlay.iter().flat_map(|it| &it.families);
         Survey {
             scope: Scope::new(documents, vec![check]),
@@ -76,7 +70,14 @@ impl Survey {
     }
 
     fn line(&self, row: &Row, agent: &Agent<'_>, reported: &Verdict) -> Line {
-        let (kind, status, detail) = self.standing(row, agent, reported);
+        let (kind, status, detail) = match (self.standing(row, agent, reported), agent.exception(0))
+        {
+            ((Kind::Exception, status, _), Some(at)) => {
+                let terms = self.scope.checks[0].exceptions[at].terms();
+                (Kind::LeftOut, ACCEPTED, format!("{status} ({terms})"))
+            }
+            (standing, _) => standing,
+        };
         let converged = row.delivery.as_ref().filter(|_| kind == Kind::Member);
         Line {
             converged_at: timestamp(converged.map_or(0, |it| it.converged_ms)),

@@ -1,8 +1,9 @@
-//! Supplies the `flow` and `resource regression` checks with the collectors' own metrics.
+//! Supplies the `flow`, `resource regression` and `leaks` checks with the collectors' own metrics.
 //!
 //! A wave's sample and its baselines are stored in the rollout by the entry that opens the wave, so they survive a
-//! failover. Each pass then reads only those agents, whatever the size of the rollout.
+//! failover. Each pass then reads only those agents, whatever the size of the rollout. Only `leaks` reads the whole wave.
 
+mod leaks;
 mod query;
 mod view;
 
@@ -17,6 +18,8 @@ use proto::store::SampledAgent;
 use proto::{api, store};
 
 use crate::Context;
+pub(crate) use leaks::checks_leaks;
+use leaks::{CountMembers, Gated};
 use partition::control::settings;
 use partition::ledger::now_ms;
 use query::{Choose, Read};
@@ -54,6 +57,7 @@ struct Setup {
     telemetry: Option<Box<Telemetry>>,
     /// The rollouts that this one has superseded, oldest first.
     replaced: Vec<Arc<store::Rollout>>,
+    gated: Vec<Gated>,
 }
 
 impl Setup {
@@ -66,7 +70,10 @@ impl Setup {
                 .filter(|_| number != 0)
         };
         let telemetry = |number| settings(revision(number)?.value.settings.as_ref()).telemetry;
+        let parent = documents.rollouts.get(&stored.parent);
+        let parent = parent.map_or("", |it| &it.value.family);
         let setup = Setup {
+            gated: leaks::gated(&documents, &revision(stored.to)?.value, parent),
             roles: revision(stored.to)?
                 .value
                 .roles
@@ -191,6 +198,7 @@ pub(super) fn accept_failures(stored: &mut store::Rollout) {
         let shown = recorded(sample).unwrap_or_default();
         sample.flow_accepted |= has_failed(shown.flow);
         sample.resources_accepted |= has_failed(shown.resources);
+        sample.leaks_accepted |= has_failed(shown.leaks);
     }
 }
 
@@ -204,6 +212,7 @@ pub(crate) fn regressed_roles(stored: &store::Rollout) -> impl Iterator<Item = &
         let shown = recorded(sample).unwrap_or_default();
         !sample.flow_accepted && has_failed(shown.flow)
             || !sample.resources_accepted && has_failed(shown.resources)
+            || !sample.leaks_accepted && has_failed(shown.leaks)
     };
     let samples = stored.samples.iter().filter(has_regressed);
     samples.map(|sample| sample.role.as_str())
@@ -218,6 +227,7 @@ pub fn add_findings(
         for (check, evidence) in [
             (Check::Flow, &evidence.flow),
             (Check::Resources, &evidence.resources),
+            (Check::Leaks, &evidence.leaks),
         ] {
             let Some(evidence) = evidence else { continue };
             let verdict = view::verdict(&check, evidence);
@@ -258,6 +268,9 @@ impl Evidence {
                     let checks = rollout.wave(role, wave).gate.checks;
                     let checks: Vec<Check> = checks.into_iter().map(|spec| spec.check).collect();
                     measured.measure(cx, &setup, stored, &key, &checks);
+                    if checks.contains(&Check::Leaks) {
+                        measured.count_leaks(cx, &setup, stored, &key);
+                    }
                 }
                 waves.insert(key, measured);
             }
@@ -399,7 +412,33 @@ impl Measured {
                 sample.resources_accepted,
             ),
             cost: view::cost(wave.cost()),
+            leaks: None,
         };
+    }
+
+    fn count_leaks(
+        &mut self,
+        cx: &Context,
+        setup: &Setup,
+        stored: &store::Rollout,
+        (role, wave): &WaveKey,
+    ) {
+        let index = (0..).zip(&setup.roles).find(|(_, name)| *name == role);
+        let interval_ms = setup.telemetry.as_ref().map(|it| it.interval_ms);
+        let query = CountMembers {
+            rollout: stored.clone(),
+            role: (index.map_or(u32::MAX, |it| it.0), role.clone()),
+            wave: *wave,
+            gated: setup.gated.clone(),
+            interval_ms: interval_ms.unwrap_or(DEFAULT_INTERVAL_MS),
+            watched_ms: self.watched_ms,
+            now_ms: self.at_ms,
+        };
+        let found = cx
+            .gather(&query)
+            .fold(Default::default(), evidence::leaks::Leaks::merge);
+        let accepted = find(stored, role, *wave).is_some_and(|it| it.leaks_accepted);
+        self.shown.leaks = Some(view::check(found.report(), accepted));
     }
 }
 

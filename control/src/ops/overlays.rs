@@ -1,5 +1,6 @@
 //! Stores overlays and fleet-wide policies, and skips families in an overlay's rollout.
 
+use fleet::exception::Exception;
 use fleet::family::Role;
 use fleet::leak_test::LeakTest;
 use fleet::overlay::stages::Status;
@@ -43,14 +44,18 @@ pub(super) fn check_supported(
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
         Manifest::Overlay { spec, .. } => {
-            !spec.owners.is_empty() || spec.min_version.is_some() || keeps(&spec.tests)
+            !spec.owners.is_empty()
+                || spec.min_version.is_some()
+                || keeps(&spec.tests)
+                || !spec.exceptions.is_empty()
         }
         Manifest::Family(family) => keeps(&family.tests),
-        Manifest::Policy(policy) => keeps(&policy.tests),
+        Manifest::Policy(policy) => keeps(&policy.tests) || !policy.exceptions.is_empty(),
         Manifest::Plan { .. } | Manifest::Budget(_) => false,
     };
     if manifests.iter().any(is_newer) {
-        let features = "`alwaysKeeps`, or `owners`, `minVersion` and `sensitive` in overlays";
+        let features =
+            "`alwaysKeeps`, `exceptions`, or `owners`, `minVersion` and `sensitive` in overlays";
         return check_release(documents, "0.3.0", features);
     }
     match manifests.iter().any(is_new) {
@@ -240,8 +245,20 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
     };
     let owners = overlay.owners.iter().filter(|name| !is_owner(name));
     let owners = owners.map(|it| format!("spec.owners has `{it}`, which owns no family"));
+    let is_idle = |it: &&Exception| {
+        !it.is_live(now_ms())
+            || !it.family.is_empty() && !documents.families.contains_key(&it.family)
+    };
+    let idle = overlay.exceptions.iter().filter(is_idle);
+    let idle = idle.map(|it| {
+        format!(
+            "the exception for {} has ended, or names no family",
+            it.subject()
+        )
+    });
     globs
         .chain(unknown)
+        .chain(idle)
         .chain(owners)
         .map(|it| checks::warning("", it))
         .collect()
@@ -320,7 +337,16 @@ pub(super) fn progress_at_start(
         .families
         .iter()
         .filter(|it| !it.blocked.is_empty() && !request.skip_families.contains(&it.family));
+    let (excepted, blocked): (Vec<_>, Vec<_>) = blocked.partition(|it| !it.exception.is_empty());
+    for it in excepted {
+        let (names, reason) = (
+            [it.family.clone()],
+            format!("accepted exception: {}", it.exception),
+        );
+        mark_skipped(documents, &mut families, &names, (actor, &reason))?;
+    }
     let (names, causes): (Vec<_>, Vec<_>) = blocked
+        .into_iter()
         .map(|it| (it.family.clone(), it.blocked.clone()))
         .unzip();
     match names.is_empty() {

@@ -284,7 +284,7 @@ fn requirements(
     let blocked = preview.shown.overlay.iter().flat_map(|it| &it.families);
     all.extend(
         blocked
-            .filter(|it| !it.blocked.is_empty())
+            .filter(|it| !it.blocked.is_empty() && it.exception.is_empty())
             .map(|it| (BlockedFamily, it.blocked.clone())),
     );
     if let Err(why) = check_overlays(documents, preview) {

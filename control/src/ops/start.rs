@@ -429,6 +429,7 @@ impl Start<'_> {
                 .settings
                 .as_ref()
                 .is_some_and(|it| it.telemetry.is_some()),
+            checks_leaks: crate::controller::evidence::checks_leaks(documents, revision, ""),
             ..store::Rollout::default()
         }
     }

@@ -256,11 +256,7 @@ pub(super) fn by_itself(
         Ok((composed, _)) => {
             let mut findings = checks::by_itself(precedences, &composed);
             if is_needed(documents, family) {
-                findings.extend(revisions::lost_pipeline(
-                    documents,
-                    &family.name,
-                    &composed.roles,
-                ));
+                findings.extend(revisions::escape(documents, &family.name, &composed.roles));
             }
             return findings;
         }
@@ -290,6 +286,7 @@ fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> V
         findings.extend(checks::fleet_policies(
             cx,
             documents,
+            &family.name,
             &family.roles,
             variables,
         ));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::components::Policy;
-use fleet::overlay::Overlay;
+use fleet::overlay::{Overlay, qualified};
 use fleet::rollout::{PlanSpec, WaveSpec};
 use fleet::selector::Version;
 use fleet::waves::Size;
@@ -31,7 +31,7 @@ pub(super) fn obstacle(
     let lacking = plural(agents.lacking, "agent");
     if agents.losing > 0 {
         Some(format!(
-            "{} of family {name} would lose processors that a local file lists, such as {}: list them in the family's config",
+            "{} of family {name} would lose components that a local file lists, such as {}: list them in the family's config",
             plural(agents.losing, "agent"),
             agents.loss
         ))
@@ -83,7 +83,7 @@ pub(super) fn warnings(
     revisions: &BTreeMap<String, store::Revision>,
     reach: &Reach,
 ) -> Vec<Finding> {
-    let mut messages = Vec::from_iter(overlay.unmasked());
+    let mut messages = Vec::from_iter(overlay.limits());
     let mixed = reach
         .families
         .iter()
@@ -97,6 +97,12 @@ pub(super) fn warnings(
             .is_some_and(|it| it.telemetry.is_some())
     };
     let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
+    if overlay.sensitive.is_some() {
+        messages.extend(named(without.clone().map(|(name, _)| name)).map(|families| {
+            format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every minute")
+        }));
+        messages.extend(unverified(reach));
+    }
     if let Some((check, families)) =
         own_metrics_check(plan).zip(named(without.map(|(name, _)| name)))
     {
@@ -106,6 +112,34 @@ pub(super) fn warnings(
     }
     let findings = messages.into_iter().map(|it| warning("", it));
     findings.chain(impossible_checks(cx, plan)).collect()
+}
+
+/// Warns if this version leaves data unmasked that the stable one masks.
+pub(super) fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
+    let masked = |it: &Overlay| {
+        let patterns = it
+            .sensitive
+            .iter()
+            .filter(|it| it.masks)
+            .flat_map(|it| &it.patterns);
+        patterns.map(|it| it.name.clone()).collect::<Vec<_>>()
+    };
+    let head = documents.head(&qualified(&overlay.name))?;
+    let mut lost = masked(&documents.overlay(&overlay.name, head.value.stable)?);
+    lost.retain(|it| !masked(overlay).contains(it));
+    (!lost.is_empty()).then(|| warning("", format!("it stops masking {}", lost.join(", "))))
+}
+
+/// Agents that would get an overlay that counts, but would report no counts, or none for some pipeline.
+fn unverified(reach: &Reach) -> impl Iterator<Item = String> {
+    let families = reach.families.iter().filter(|(_, it)| it.unverified > 0);
+    families.take(NAMED_MAX).map(|(name, it)| {
+        let agents = plural(it.unverified, "agent");
+        format!(
+            "{agents} of family {name} would not be verified by counts, such as {}",
+            it.doubt
+        )
+    })
 }
 
 /// The oldest collector that would get the overlay. `None` if the overlay states which it supports.

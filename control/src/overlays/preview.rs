@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::digest::Digest;
+use fleet::exception::{self, Exception};
 use fleet::membership::reach_limit;
 use fleet::overlay::{Overlay, stages};
 use fleet::rollout::PlanSpec;
 use fleet::selector::Version;
+use fleet::sensitive::branch;
 use fleet::value::Value;
 use partition::control::{Documents, config_map, digest, plan_to_store, rollout_state, variables};
 use partition::ledger::now_ms;
@@ -54,6 +56,7 @@ pub(crate) fn compute(
     let revisions: BTreeMap<_, _> = revisions.collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
+    findings.extend(fit::ends_masking(documents, &overlay));
     let (oldest, mut effects) = (fit::oldest(&overlay, &reach), typed::Effects::default());
     for family in &mut families {
         family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
@@ -247,6 +250,9 @@ impl Candidate {
                 .get(name)
                 .map(|it| it.value.owner.clone())
                 .unwrap_or_default(),
+            exception: exception::of_family(&overlay.exceptions, name, now_ms())
+                .map(Exception::terms)
+                .unwrap_or_default(),
             ..FamilyPreview::default()
         };
         let mut revision = None;
@@ -317,8 +323,9 @@ impl Candidate {
         else {
             return vec![];
         };
-        let check =
-            |it| checks::fleet_policies(cx, documents, &roles(it), variables::of(it).as_ref());
+        let check = |it| {
+            checks::fleet_policies(cx, documents, name, &roles(it), variables::of(it).as_ref())
+        };
         let mut found = check(revision);
         if !found.is_empty() {
             let before = check(stable);
@@ -349,7 +356,14 @@ fn merged(role: &store::Role) -> Value {
 /// The changes to each role's pipelines. The components' settings are the same everywhere, and the manifest shows them.
 fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api::RoleChanges> {
     let service = |role: &store::Role| {
-        let service = merged(role).at(&["service"]).cloned().unwrap_or_default();
+        let mut service = merged(role).at(&["service"]).cloned().unwrap_or_default();
+        if let Value::Map(service) = &mut service {
+            // The preview has a sentence for a counter's reader, and shows its branch as the connector that leads there.
+            service.remove("telemetry");
+            if let Some(Value::Map(pipelines)) = service.get_mut("pipelines") {
+                pipelines.retain(|id, it| !branch::is_pipeline(id, it));
+            }
+        }
         Value::Map([("service".to_owned(), service)].into())
     };
     let changed = stable

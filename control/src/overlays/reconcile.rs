@@ -14,6 +14,7 @@ use super::progress::{Progress, is_urgent, listed, open_children, results};
 use super::revisions::with_version;
 use crate::Context;
 use crate::approvals::still_missing;
+use crate::controller::evidence::checks_leaks;
 use crate::controller::prepare::supersede_with;
 use crate::controller::{promote, set_state, verbs};
 use crate::preview::short_id;
@@ -109,6 +110,9 @@ async fn advance(
     let mut next = parent.clone();
     if open == 0 && open_children(documents, parent).next().is_none() {
         next.overlay = Some(store::OverlayProgress { families });
+        if awaits_counts(cx, documents, &next).await {
+            return Ok(());
+        }
         return finish(
             cx,
             documents,
@@ -142,6 +146,24 @@ async fn advance(
         .writes
         .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
     cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// The certificate of an overlay that counts should have counts to state.
+async fn awaits_counts(cx: &Context, documents: &Documents, parent: &store::Rollout) -> bool {
+    let spec = documents.overlay_spec(&parent.family, parent.to);
+    if parent.roll_back.is_some() || spec.is_none_or(|it| it.sensitive.is_none()) {
+        return false;
+    }
+    let read = partition::runtime::unblock({
+        let (cx, documents, parent) = (cx.clone(), documents.clone(), parent.clone());
+        move || crate::leaks::awaited(&cx, &documents, &parent)
+    });
+    let agents = read.await.unwrap_or(0);
+    if agents > 0 {
+        cx.waiting
+            .write(&parent.id, vec![Waiting::Metrics { agents }.into()]);
+    }
+    agents > 0
 }
 
 /// Why a family failed: the error that kept its child from starting, or else the reason why the child ended.
@@ -247,6 +269,8 @@ fn child_of(
             .settings
             .as_ref()
             .is_some_and(|it| it.telemetry.is_some()),
+        checks_leaks: parent.roll_back.is_none()
+            && checks_leaks(documents, revision, &parent.family),
         ..store::Rollout::default()
     };
     child.set_reasons([Cause::Requested {

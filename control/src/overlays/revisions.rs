@@ -7,6 +7,7 @@ use fleet::digest::Digest;
 use fleet::family::Role;
 use fleet::overlay::{Overlay, PREFIX};
 use fleet::redact::literal_secrets;
+use fleet::telemetry::hides_counts;
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
 use partition::control::overlays::{authored_hash, original_number, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
@@ -178,13 +179,42 @@ fn with_overlays(
     })
 }
 
-/// An error if these roles would take an overlay out of a pipeline that has it in the family's stable revision.
-pub(crate) fn lost_pipeline(
+/// An error if these roles would escape an overlay that the family's stable revision has.
+pub(crate) fn escape(documents: &Documents, family: &str, next: &[Role]) -> Option<api::Finding> {
+    let stable = documents.stable_revision(family)?;
+    lost_pipeline(documents, stable, next).or_else(|| lost_counts(documents, stable, next))
+}
+
+/// Without counts, the `leaks` check would pass as not verified, whatever else the revision does.
+fn lost_counts(
     documents: &Documents,
-    family: &str,
+    stable: &store::Revision,
     next: &[Role],
 ) -> Option<api::Finding> {
-    let stable = documents.stable_revision(family)?;
+    let hides = |role: &Role| hides_counts(&merged_config(&role.config)?);
+    documents.masking(stable).into_iter().find_map(|(used, _)| {
+        let mut counted = next
+            .iter()
+            .filter(|it| !used.exempt_roles.contains(&it.name));
+        counted.find_map(|role| {
+            let path = hides(role)?;
+            let did_before = roles(stable)
+                .iter()
+                .any(|it| it.name == role.name && hides(it).is_some());
+            let message = format!(
+                "{path} would keep the counts of overlay {} from Muster: remove or narrow it",
+                used.name
+            );
+            (!did_before).then(|| checks::error(&role.name, message))
+        })
+    })
+}
+
+fn lost_pipeline(
+    documents: &Documents,
+    stable: &store::Revision,
+    next: &[Role],
+) -> Option<api::Finding> {
     let mut overlays = documents.overlays_of(stable);
     overlays.retain(|(_, it)| {
         it.insert

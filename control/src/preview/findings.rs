@@ -16,7 +16,7 @@ use proto::uid::Uid;
 
 use super::{Inputs, settings, telemetry};
 use crate::checks::{self, warning};
-use crate::overlays::revisions::lost_pipeline;
+use crate::overlays::revisions::escape;
 use crate::{Context, drift, packages, typed};
 
 impl Inputs<'_> {
@@ -54,15 +54,16 @@ impl Inputs<'_> {
         let conditional: Vec<Policy> = policies.filter(|p| p.only.is_some()).collect();
         let variables = variables::of(&self.revision);
         let variables = variables.as_ref();
-        let mut findings = checks::fleet_policies(self.cx, &self.documents, &self.roles, variables);
         let family = &self.request.family;
+        let mut findings =
+            checks::fleet_policies(self.cx, &self.documents, family, &self.roles, variables);
         findings.extend(packages::forbidden_hosts(
             self.cx,
             &self.documents,
             family,
             &self.roles,
         ));
-        findings.extend(lost_pipeline(&self.documents, family, &self.roles));
+        findings.extend(escape(&self.documents, family, &self.roles));
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));

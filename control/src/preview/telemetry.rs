@@ -44,7 +44,9 @@ impl Query for Unprepared {
 /// A check of the plan that cannot pass without `telemetry`.
 pub(crate) fn own_metrics_check(plan: &PlanSpec) -> Option<&Check> {
     let mut checks = plan.waves.iter().flat_map(|wave| &wave.gate.checks);
-    let spec = checks.find(|spec| spec.check.uses_own_metrics() && !spec.observe)?;
+    // The overlay that brings the `leaks` check also brings the metrics.
+    let spec =
+        checks.find(|it| it.check.uses_own_metrics() && it.check != Check::Leaks && !it.observe)?;
     Some(&spec.check)
 }
 

@@ -2,20 +2,26 @@
 
 use std::collections::BTreeMap;
 
-use fleet::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, cause};
+use fleet::exception::{self, Exception};
+use fleet::gaps::{Cause, Demand, Situation, Verdict, cause};
 use fleet::overlay::qualified;
 use fleet::selector::Selector;
+use fleet::usage::counts::Step;
+use fleet::usage::series::Series;
+use fleet::wording::{plural, thousands};
 use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, rollout_state};
+use partition::ledger::now_ms;
+use proto::api;
 use proto::store::{Link, RolloutState};
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;
 
 use super::scope::{Agent, Check, Scope, runs_no_collector};
-use super::{Groups, short};
-use crate::Context;
+use super::{Group, Groups, short};
+use crate::{Context, leaks};
 
 /// Rules that are listed for one agent. The groups count all of them.
 const LISTED_RULES_MAX: usize = 16;
@@ -42,6 +48,14 @@ pub struct Report {
     pub absent: u64,
     #[serde(default)]
     pub unaffected: u64,
+    /// Agents whose only gaps have exceptions.
+    #[serde(default)]
+    pub excepted: u64,
+    /// The gaps that exceptions cover, by rule and the exception's index.
+    #[serde(default)]
+    covered: BTreeMap<(String, usize), Group>,
+    #[serde(skip)]
+    pub exceptions: Vec<api::AcceptedException>,
     pub groups: Groups,
     /// The first agents that are not compliant, by name and uid.
     pub listed: BTreeMap<(String, Uid), Violator>,
@@ -83,46 +97,74 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
         report.unknown += part.unknown;
         report.absent += part.absent;
         report.unaffected += part.unaffected;
+        report.excepted += part.excepted;
+        for (key, group) in part.covered {
+            report.covered.entry(key).or_default().merge(group);
+        }
         report.groups.merge(part.groups);
         report.listed.extend(part.listed);
         while report.listed.len() > query.request.limit {
             report.listed.pop_last();
         }
     }
+    for check in query
+        .scope
+        .checks
+        .chunk_by(|a, b| a.rule == b.rule)
+        .map(|it| &it[0])
+    {
+        for (at, exception) in check.exceptions.iter().enumerate() {
+            let covered = report.covered.remove(&(check.rule.clone(), at));
+            let shown = accepted(&check.rule, exception, covered.unwrap_or_default());
+            report.exceptions.push(shown);
+        }
+    }
     Ok(report)
+}
+
+fn accepted(rule: &str, exception: &Exception, covered: Group) -> api::AcceptedException {
+    api::AcceptedException {
+        rule: rule.to_owned(),
+        family: exception.family.clone(),
+        selector: exception.selector.iter().map(Selector::to_string).collect(),
+        reason: exception.reason.clone(),
+        until_ms: exception.until_ms,
+        agents: covered.agents,
+        examples: covered.examples,
+    }
+}
+
+/// The stable version of `overlay/NAME`, and the one that a rollout is moving agents on to. Either may be missing.
+pub(crate) fn accepted_versions(documents: &Documents, rule: &str) -> Vec<u64> {
+    let stable = documents.head(rule).map(|it| it.value.stable);
+    let mut rollouts = documents.of_family(rule).map(|doc| &doc.value);
+    let open = rollouts.find(|it| {
+        !rollout_state(it.state()).is_final() && it.state() != RolloutState::AwaitingApproval
+    });
+    let numbers = stable.into_iter().chain(open.map(|it| it.to));
+    numbers.filter(|it| *it != 0).collect()
 }
 
 /// A policy that has only leak tests demands nothing of an effective config.
 fn checks(documents: &Documents) -> Vec<Check> {
     let mut checks = Vec::new();
-    for (number, overlay) in documents.stable_overlays() {
+    for (_, overlay) in documents.stable_overlays() {
         let rule = qualified(&overlay.name);
-        // Agents that a rollout has moved on to the next version are no violation.
-        let mut rollouts = documents.of_family(&rule).map(|doc| &doc.value);
-        let open = rollouts.find(|it| {
-            !rollout_state(it.state()).is_final() && it.state() != RolloutState::AwaitingApproval
-        });
-        let next = open.and_then(|it| {
-            Some(OverlayVersion {
-                number: it.to,
-                overlay: documents.overlay(&rule, it.to)?,
-            })
-        });
-        let versions = [OverlayVersion { number, overlay }].into_iter().chain(next);
-        let demand = Demand::Overlay(versions.collect());
-        checks.push(Check {
-            rule: rule.clone(),
-            demand,
-        });
+        checks.push(Check::of_overlay(
+            documents,
+            &rule,
+            &accepted_versions(documents, &rule),
+        ));
     }
     for policy in documents.fleet_policies() {
-        let rule = policy.rule();
+        let (rule, exceptions) = (policy.rule(), exception::live(&policy.exceptions, now_ms()));
         let destinations = Some(policy.destinations).filter(|globs| !globs.is_empty());
         let demands = policy.rules.into_iter().map(Demand::Rule);
         let demands = demands.chain(destinations.map(Demand::Destinations));
         checks.extend(demands.map(|demand| Check {
             rule: rule.clone(),
             demand,
+            exceptions: exceptions.clone(),
         }));
     }
     checks
@@ -136,8 +178,8 @@ struct Compliance {
 
 partition::client::register!(Compliance, "compliance");
 
-/// A rule, with the cause and the detail of an agent's gap.
-type Gap<'a> = (&'a str, Cause, String);
+/// The index of a check, with the cause and the detail of an agent's gap.
+type Gap = (usize, Cause, String);
 
 impl Query for Compliance {
     type Reply = Report;
@@ -152,7 +194,7 @@ impl Query for Compliance {
         self.scope
             .judge()
             .scan(partition, is_judged, |columns, verdicts| {
-                let mut report = Report::default();
+                let (mut report, usages) = (Report::default(), partition.usages());
                 for row in columns.rows.values().filter(|row| counts(row)) {
                     if row.link != Link::Connected {
                         report.absent += 1;
@@ -171,24 +213,8 @@ impl Query for Compliance {
                         report.unaffected += 1;
                         continue;
                     }
-                    let gaps = self.gaps(&agent, verdicts.of(row));
-                    if gaps.is_empty() {
-                        report.compliant += 1;
-                        continue;
-                    }
-                    match gaps
-                        .iter()
-                        .all(|(_, cause, _)| *cause == Cause::UnknownConfig)
-                    {
-                        true => report.unknown += 1,
-                        false => report.violating += 1,
-                    }
-                    for (rule, cause, detail) in &gaps {
-                        report
-                            .groups
-                            .add(rule, *cause, &agent.owner.family, row, detail);
-                    }
-                    self.list(&mut report.listed, row, &agent, gaps);
+                    let gaps = self.gaps(&agent, verdicts.of(row), row, usages.series(row.uid));
+                    self.add(&mut report, row, &agent, gaps);
                 }
                 report
             })
@@ -196,12 +222,55 @@ impl Query for Compliance {
 }
 
 impl Compliance {
+    fn add(&self, report: &mut Report, row: &Row, agent: &Agent<'_>, mut gaps: Vec<Gap>) {
+        let has_gaps = !gaps.is_empty();
+        gaps.retain(|(at, ..)| {
+            let Some(exception) = agent.exception(*at) else {
+                return true;
+            };
+            let key = (self.scope.checks[*at].rule.clone(), exception);
+            report.covered.entry(key).or_default().add(row, "");
+            false
+        });
+        *match gaps
+            .iter()
+            .all(|(_, cause, _)| *cause == Cause::UnknownConfig)
+        {
+            _ if !has_gaps => &mut report.compliant,
+            _ if gaps.is_empty() => &mut report.excepted,
+            true => &mut report.unknown,
+            false => &mut report.violating,
+        } += 1;
+        for (at, cause, detail) in &gaps {
+            let rule = &self.scope.checks[*at].rule;
+            report
+                .groups
+                .add(rule, *cause, &agent.owner.family, row, detail);
+        }
+        if !gaps.is_empty() {
+            self.list(&mut report.listed, row, agent, gaps);
+        }
+    }
+
     /// At most one for each rule. A certain gap replaces an unknown one.
-    fn gaps(&self, agent: &Agent<'_>, verdicts: &[Verdict]) -> Vec<Gap<'_>> {
-        let mut gaps: Vec<Gap<'_>> = Vec::new();
+    fn gaps(
+        &self,
+        agent: &Agent<'_>,
+        verdicts: &[Verdict],
+        row: &Row,
+        series: Option<&Series>,
+    ) -> Vec<Gap> {
+        let mut gaps: Vec<Gap> = Vec::new();
         let mut situation = None;
         for (at, check) in self.scope.checks.iter().enumerate() {
             let verdict = agent.verdict(at, &verdicts[at]);
+            // A gap in the config explains a leak, so it is the better one to report.
+            if !matches!(*verdict, Verdict::Altered(_) | Verdict::Broken(_))
+                && let Some(detail) = series.and_then(|it| leak(check, row, it))
+            {
+                gaps.push((at, Cause::Leaking, detail));
+                continue;
+            }
             let cause = match *verdict {
                 Verdict::Unaffected | Verdict::Met => continue,
                 _ if !agent.is_subject_to(at) => continue,
@@ -214,12 +283,11 @@ impl Compliance {
             if self.request.skip_pending && agent.awaits_fix(at, cause) {
                 continue;
             }
-            let gap = (
-                check.rule.as_str(),
-                cause,
-                short(verdict.detail()).to_owned(),
-            );
-            match gaps.last_mut().filter(|(rule, ..)| *rule == check.rule) {
+            let gap = (at, cause, short(verdict.detail()).to_owned());
+            match gaps
+                .last_mut()
+                .filter(|(at, ..)| self.scope.checks[*at].rule == check.rule)
+            {
                 None => gaps.push(gap),
                 Some(last) if last.1 == Cause::UnknownConfig => *last = gap,
                 Some(_) => {}
@@ -234,7 +302,7 @@ impl Compliance {
         listed: &mut BTreeMap<(String, Uid), Violator>,
         row: &Row,
         agent: &Agent<'_>,
-        gaps: Vec<Gap<'_>>,
+        gaps: Vec<Gap>,
     ) {
         let Request { limit, after, .. } = &self.request;
         let name = row.name_text();
@@ -249,7 +317,7 @@ impl Compliance {
             family: agent.owner.family.to_string(),
             role: agent.owner.role.to_string(),
             gaps: gaps
-                .map(|(rule, cause, detail)| (rule.to_owned(), cause, detail))
+                .map(|(at, cause, detail)| (self.scope.checks[at].rule.clone(), cause, detail))
                 .collect(),
         };
         listed.insert((key.0.to_owned(), key.1), violator);
@@ -257,4 +325,24 @@ impl Compliance {
             listed.pop_last();
         }
     }
+}
+
+/// What the collector that runs now has exported, although the check's overlay should have masked it.
+fn leak(check: &Check, row: &Row, series: &Series) -> Option<String> {
+    let counters = check.overlays().filter_map(|it| it.sensitive.as_ref());
+    counters.filter(|it| it.masks).find_map(|counter| {
+        let started_ms = leaks::current_process(row, series)?.started_ms;
+        let steps = series.steps().iter();
+        let steps = steps.filter(|it| (it.counter, it.started_ms) == (counter.counter, started_ms));
+        let matched: u64 = steps.clone().map(Step::matched).sum();
+        (matched > 0).then(|| {
+            let examined = plural(steps.clone().map(Step::examined).sum(), "examined record");
+            let kinds = leaks::describe_matches(steps, counter);
+            short(&format!(
+                "{} of {examined} matched: {kinds}",
+                thousands(matched)
+            ))
+            .to_owned()
+        })
+    })
 }

@@ -34,35 +34,41 @@ pub struct Group {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Groups(BTreeMap<GroupKey, Group>);
 
+impl Group {
+    pub(super) fn add(&mut self, row: &Row, detail: &str) {
+        if self.agents == 0 {
+            short(detail).clone_into(&mut self.detail);
+        }
+        self.agents += 1;
+        if self.examples.len() < EXAMPLES_MAX {
+            self.examples.push(short(&row.name_text()).to_owned());
+        }
+    }
+
+    pub(super) fn merge(&mut self, other: Group) {
+        if self.agents == 0 {
+            self.detail = other.detail;
+        }
+        self.agents += other.agents;
+        self.examples.extend(other.examples);
+        self.examples.truncate(EXAMPLES_MAX);
+    }
+}
+
 impl Groups {
     pub(super) fn add(&mut self, rule: &str, cause: Cause, family: &str, row: &Row, detail: &str) {
         let (rule, family) = (rule.to_owned(), family.to_owned());
-        let group = self
-            .0
-            .entry(GroupKey {
-                rule,
-                cause,
-                family,
-            })
-            .or_default();
-        if group.agents == 0 {
-            short(detail).clone_into(&mut group.detail);
-        }
-        group.agents += 1;
-        if group.examples.len() < EXAMPLES_MAX {
-            group.examples.push(short(&row.name_text()).to_owned());
-        }
+        let key = GroupKey {
+            rule,
+            cause,
+            family,
+        };
+        self.0.entry(key).or_default().add(row, detail);
     }
 
     pub(super) fn merge(&mut self, other: Groups) {
         for (key, other) in other.0 {
-            let group = self.0.entry(key).or_default();
-            if group.agents == 0 {
-                group.detail = other.detail;
-            }
-            group.agents += other.agents;
-            group.examples.extend(other.examples);
-            group.examples.truncate(EXAMPLES_MAX);
+            self.0.entry(key).or_default().merge(other);
         }
     }
 
@@ -101,5 +107,6 @@ pub fn gap_cause(cause: Cause) -> GapCause {
         Cause::NotApplied | Cause::Drifted => GapCause::NotApplied,
         Cause::LocalPipeline => GapCause::LocalPipeline,
         Cause::UnknownConfig => GapCause::UnknownConfig,
+        Cause::Leaking => GapCause::Leaking,
     }
 }

@@ -10,10 +10,13 @@ use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
 use fleet::governance::pin;
 use fleet::overlay::{Overlay, qualified};
 use fleet::selector::{Facts, Version};
-use fleet::telemetry::is_before;
+use fleet::sensitive::branch;
+use fleet::telemetry::{
+    READY_ATTRIBUTE, Silence, hides_counts, is_before, lists_readers, why_silent,
+};
 use fleet::value::Value;
 use partition::client::Query;
-use partition::control::Documents;
+use partition::control::{Documents, settings};
 use partition::{Partition, desired_of, merged_config};
 use proto::api;
 use proto::store::{self, Link, Match};
@@ -43,12 +46,18 @@ pub struct FamilyReach {
     pub changed: u64,
     /// Those whose build lacks a component of the new config.
     pub lacking: u64,
-    /// Agents, connected or not, that would lose processors which a local file gives them.
+    /// Agents, connected or not, that would lose processors or metric readers which a local file gives them.
     #[serde(default)]
     pub losing: u64,
     /// What one of those would lose.
     #[serde(default)]
     pub loss: String,
+    /// Connected agents whose counts would be missing or partial.
+    #[serde(default)]
+    pub unverified: u64,
+    /// One of those, with the reason.
+    #[serde(default)]
+    pub doubt: String,
     /// The oldest collector among the changed agents, if it has an upstream version.
     #[serde(default)]
     pub oldest: Option<Version>,
@@ -72,6 +81,10 @@ impl FamilyReach {
         self.losing += other.losing;
         if self.loss.is_empty() {
             self.loss = other.loss;
+        }
+        self.unverified += other.unverified;
+        if self.doubt.is_empty() {
+            self.doubt = other.doubt;
         }
         self.oldest = self.oldest.take().into_iter().chain(other.oldest).min();
     }
@@ -127,6 +140,15 @@ struct Target {
     /// Pipelines that get their first list of processors. It would replace one that a local file sets.
     #[serde(default)]
     replaces: BTreeSet<String>,
+    /// The same for the readers of its own metrics.
+    #[serde(default)]
+    replaces_readers: bool,
+    /// Why the role's counts would be missing or partial on every agent.
+    #[serde(default)]
+    doubt: Option<String>,
+    /// Its reader takes the endpoint from the Supervisor's config.
+    #[serde(default)]
+    needs_endpoint: bool,
 }
 
 impl Target {
@@ -144,7 +166,19 @@ impl Target {
             .unwrap_or_default();
         let after = merged_config(&config).unwrap_or_default();
         let components = proto::yaml::parse(&overlay.config).unwrap_or_default();
-        let gaps = overlay.gaps(&before).into_iter().flatten();
+        let uncounted = |config| {
+            let counter = overlay.sensitive.as_ref().map(|it| it.counter);
+            counter.map_or(vec![], |it| branch::gaps(config, &components, it))
+        };
+        let gaps = overlay
+            .gaps(&before)
+            .into_iter()
+            .flatten()
+            .chain(uncounted(&before));
+        let hidden =
+            hides_counts(&after).map(|path| format!("{path} keeps the counts from Muster"));
+        let silence = hidden.or(why_silent(&after).map(|it| it.to_string()));
+        let telemetry = settings(composed.settings.as_ref()).telemetry;
         let mut uses = uses(composed).iter();
         let rendered = variables::rendered(composed, role);
         let rows = rendered.iter().flat_map(|it| it.rows.all());
@@ -156,6 +190,12 @@ impl Target {
                 .any(|it| it.name == overlay.name && !it.exempt_roles.contains(&role.name)),
             closes: gaps.chain(added_settings(&components, &before)).collect(),
             replaces: &with_processors(&after) - &with_processors(&before),
+            replaces_readers: lists_readers(&after) && !lists_readers(&before),
+            doubt: uncounted(&after)
+                .pop()
+                .or(silence.filter(|_| overlay.sensitive.is_some())),
+            needs_endpoint: overlay.sensitive.is_some()
+                && telemetry.is_none_or(|it| it.endpoint.is_none()),
             delivery,
         }
     }
@@ -201,10 +241,10 @@ impl Query for Survey {
             .flatten()
             .flat_map(|it| &it.replaces)
             .collect();
-        let lists: Vec<_> = replaced
+        let lists = replaced
             .iter()
-            .map(|it| Demand::NoProcessors((*it).clone()))
-            .collect();
+            .map(|it| Demand::NoProcessors((*it).clone()));
+        let lists: Vec<_> = [Demand::NoReaders].into_iter().chain(lists).collect();
         let is_there =
             |row: &Row| !row.alias && (row.link == Link::Connected || has_local_settings(row));
         let judge = Judge::new([&demand].into_iter().chain(&lists).collect());
@@ -219,12 +259,11 @@ impl Query for Survey {
                         let target = targets.iter().find(|it| it.role == owner.role);
                         let (reach, verdicts) =
                             (families.entry(family).or_default(), verdicts.of(row));
-                        count_loss(
-                            reach,
-                            row,
-                            target,
-                            replaced.iter().copied().zip(&verdicts[1..]),
-                        );
+                        if let Some(target) = target {
+                            let lists = replaced.iter().copied().zip(&verdicts[2..]);
+                            count_loss(reach, row, target, &verdicts[1], lists);
+                            count_doubt(reach, row, target, partition);
+                        }
                         is_connected
                             .then(|| count(reach, row, &owner, target, &snapshot, &verdicts[0]))
                             .flatten()
@@ -269,25 +308,48 @@ fn has_local_settings(row: &Row) -> bool {
         .is_some_and(|it| it.effective != Match::Yes)
 }
 
-/// `lists` has pipelines, each with the verdict on the agent's processors in it.
+/// `lists` has pipelines, each with the verdict on the agent's processors in it. `readers` is that on its readers.
 fn count_loss<'a>(
     reach: &mut FamilyReach,
     row: &Row,
-    target: Option<&Target>,
+    target: &Target,
+    readers: &Verdict,
     mut lists: impl Iterator<Item = (&'a String, &'a Verdict)>,
 ) {
-    let Some(target) = target.filter(|_| has_local_settings(row)) else {
-        return;
-    };
-    let lost = lists.find_map(|(pipeline, verdict)| match verdict {
-        Verdict::Broken(ids) if target.replaces.contains(pipeline) => Some((pipeline, ids)),
+    let processors = lists.find_map(|(pipeline, verdict)| match verdict {
+        Verdict::Broken(ids) if target.replaces.contains(pipeline) && has_local_settings(row) => {
+            Some(format!("{} in pipeline {pipeline}", short(&ids.join(", "))))
+        }
         _ => None,
     });
-    if let Some((pipeline, ids)) = lost {
+    let readers = (target.replaces_readers && matches!(readers, Verdict::Broken(_))).then(|| {
+        format!(
+            "the {} reader in service.telemetry.metrics",
+            short(readers.detail())
+        )
+    });
+    if let Some(lost) = processors.or(readers) {
         reach.losing += 1;
         if reach.loss.is_empty() {
-            let (ids, name) = (ids.join(", "), row.name_text());
-            reach.loss = format!("{} in pipeline {pipeline} of {}", short(&ids), short(&name));
+            reach.loss = format!("{lost} of {}", short(&row.name_text()));
+        }
+    }
+}
+
+fn count_doubt(reach: &mut FamilyReach, row: &Row, target: &Target, partition: &Partition) {
+    let is_unprepared = target.needs_endpoint
+        && row.get(READY_ATTRIBUTE).is_none()
+        && partition.usages().series(row.uid).is_none();
+    let unprepared = is_unprepared.then(|| Silence::EndpointNotSet.to_string());
+    let build = row.build.as_ref().and_then(|it| it.available());
+    if let Some(why) = target.doubt.clone().or(unprepared)
+        && target.has_overlay
+        && row.link == Link::Connected
+        && unmet(&target.needs, build, row).is_none()
+    {
+        reach.unverified += 1;
+        if reach.doubt.is_empty() {
+            reach.doubt = format!("{} ({why})", short(&row.name_text()));
         }
     }
 }

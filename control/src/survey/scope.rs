@@ -7,14 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::components::unmet;
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::digest::Digest;
+use fleet::exception::{self, Exception};
 use fleet::family::{delivery_hash, stop_delivery};
-use fleet::gaps::{Cause, Demand, Situation, Verdict};
+use fleet::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict};
 use fleet::governance::pin;
 use fleet::offer::Reported;
 use fleet::overlay::Overlay;
 use fleet::variables::Values;
 use partition::control::Documents;
 use partition::desired_of;
+use partition::ledger::now_ms;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Match, RolloutState};
 use serde::{Deserialize, Serialize};
@@ -38,6 +40,9 @@ pub(crate) struct Check {
     /// `policy/NAME` or `overlay/NAME`.
     pub rule: String,
     pub demand: Demand,
+    /// Those that have not ended.
+    #[serde(default)]
+    pub exceptions: Vec<Exception>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -140,7 +145,26 @@ impl Scope {
 }
 
 impl Check {
-    fn overlays(&self) -> impl Iterator<Item = &Overlay> {
+    /// Any of these versions of `overlay/NAME` will do. The exceptions are those of the first.
+    pub(crate) fn of_overlay(documents: &Documents, rule: &str, numbers: &[u64]) -> Self {
+        let version = |number: &u64| {
+            Some(OverlayVersion {
+                number: *number,
+                overlay: documents.overlay(rule, *number)?,
+            })
+        };
+        let versions: Vec<_> = numbers.iter().filter_map(version).collect();
+        let exceptions = versions
+            .first()
+            .map_or(&[][..], |it| &it.overlay.exceptions);
+        Check {
+            rule: rule.to_owned(),
+            exceptions: exception::live(exceptions, now_ms()),
+            demand: Demand::Overlay(versions),
+        }
+    }
+
+    pub(super) fn overlays(&self) -> impl Iterator<Item = &Overlay> {
         let versions = match &self.demand {
             Demand::Overlay(versions) => &versions[..],
             _ => &[],
@@ -331,6 +355,12 @@ impl Agent<'_> {
             (_, Some(family)) => family.selected[at] && check.overlays().all(selects_role),
             (_, None) => check.overlays().all(selects_all),
         }
+    }
+
+    /// The index of the check's exception that covers it.
+    pub(crate) fn exception(&self, at: usize) -> Option<usize> {
+        let mut all = self.scope.checks[at].exceptions.iter();
+        all.position(|it| it.covers(&self.owner.family, self.row))
     }
 
     /// Refines the verdict on its effective config by what it is known to have been sent.

@@ -4,6 +4,7 @@ kind: Family
 metadata: { name: builds, owner: tooling }
 spec:
   precedence: 220
+  telemetry: { interval: 1s }
   roles:
     - name: host
       selector: "role = build"

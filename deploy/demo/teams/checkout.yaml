@@ -4,6 +4,7 @@ kind: Family
 metadata: { name: checkout, owner: payments }
 spec:
   precedence: 200
+  telemetry: { interval: 1s }
   roles:
     - name: host
       selector: "role = checkout"

@@ -4,6 +4,7 @@ kind: Family
 metadata: { name: databases, owner: data }
 spec:
   precedence: 210
+  telemetry: { interval: 1s }
   roles:
     - name: host
       selector: "role = postgres"

@@ -57,6 +57,8 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
     if before == after {
         return vec![];
     }
+    let [before, after] = [before, after].map(crate::sensitive::branch::without);
+    let (before, after) = (&*before, &*after);
     let (old, new) = (in_use(before), in_use(after));
     let previous = |component: &Component| {
         let at = old.binary_search_by_key(&(component.kind, component.id), |it| (it.kind, it.id));

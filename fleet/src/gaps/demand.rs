@@ -3,9 +3,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::settings::{added_settings, missing_setting};
+use crate::components::Kind;
 use crate::overlay::Overlay;
 use crate::search::{Allowlist, Topology};
+use crate::sensitive::branch;
 use crate::spelling::is_unresolved;
+use crate::telemetry;
 use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
 use crate::value::{Map, Segment, Value};
 
@@ -18,6 +21,12 @@ pub enum Demand {
     Overlay(Vec<OverlayVersion>),
     /// This pipeline has no processors. A broken verdict lists their IDs.
     NoProcessors(String),
+    /// The collector's own metrics have only their default reader.
+    NoReaders,
+    /// The counter of this overlay sees every record that is exported.
+    Counter(Box<Overlay>),
+    /// Nothing in the config keeps the collector's own metrics from Muster.
+    OwnMetrics,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -63,21 +72,35 @@ impl Demand {
     /// overlay's YAML.
     pub fn judge(&self, parse: fn(&str) -> Option<Value>) -> impl Fn(&Value) -> Verdict {
         let (mut allowed, mut components) = (Allowlist::new(&[]), Vec::new());
+        let defined = |overlay: &Overlay| {
+            let parsed = parse(&overlay.config).unwrap_or_default();
+            Value::Map(
+                parsed
+                    .as_map()
+                    .map(crate::merge::expand)
+                    .unwrap_or_default(),
+            )
+        };
         match self {
-            Demand::Rule(_) | Demand::NoProcessors(_) => {}
             Demand::Destinations(globs) => allowed = Allowlist::new(globs),
             Demand::Overlay(versions) => {
-                for version in versions {
-                    let parsed = parse(&version.overlay.config).unwrap_or_default();
-                    let sections = parsed.as_map().map(crate::merge::expand);
-                    components.push(Value::Map(sections.unwrap_or_default()));
-                }
+                components.extend(versions.iter().map(|it| defined(&it.overlay)));
             }
+            Demand::Counter(overlay) => components.push(defined(overlay)),
+            _ => {}
         }
         move |merged| {
             let of_collector = |(_, config)| match self {
                 Demand::Rule(policy) => by_rule(config, policy),
                 Demand::NoProcessors(pipeline) => by_processors(config, pipeline),
+                Demand::NoReaders => broken(telemetry::own_readers(config)),
+                Demand::OwnMetrics => broken(Vec::from_iter(
+                    telemetry::why_silent(config).map(|it| it.to_string()),
+                )),
+                Demand::Counter(overlay) => {
+                    let counter = overlay.sensitive.as_ref().map_or(0, |it| it.counter);
+                    by_counter(config, counter, &components[0])
+                }
                 Demand::Destinations(_) => by_destinations(config, &allowed),
                 Demand::Overlay(versions) => {
                     let versions = versions.iter().zip(&components);
@@ -148,31 +171,65 @@ fn by_destinations(config: &Value, allowed: &Allowlist) -> Verdict {
 fn by_processors(config: &Value, pipeline: &str) -> Verdict {
     let list = config.at(&["service", "pipelines", pipeline, "processors"]);
     let ids = list.and_then(Value::as_list).unwrap_or_default().iter();
-    match ids
-        .filter_map(Value::as_str)
-        .map(str::to_owned)
-        .collect::<Vec<_>>()
-    {
-        ids if ids.is_empty() => Verdict::Met,
-        ids => Verdict::Broken(ids),
+    broken(ids.filter_map(Value::as_str).map(str::to_owned).collect())
+}
+
+fn broken(sentences: Vec<String>) -> Verdict {
+    match sentences.is_empty() {
+        true => Verdict::Met,
+        false => Verdict::Broken(sentences),
     }
 }
 
+/// Whether the counter of a masking overlay is complete is a question of its own, since the data is masked either way.
 fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict {
-    let Some(mut gaps) = overlay.gaps(config) else {
+    if let Some(counter) = overlay.only_counts() {
+        return by_counter(config, counter, components);
+    }
+    let Some(gaps) = overlay.gaps(config) else {
         return Verdict::hidden();
     };
     if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {
         return Verdict::Unaffected;
     }
+    let inserted = overlay.insert.iter().map(|it| (it.kind, it.id.as_str()));
+    by_settings(config, components, gaps, inserted)
+}
+
+fn by_counter(config: &Value, counter: u32, components: &Value) -> Verdict {
+    if Topology::of(config).is_none() {
+        return Verdict::hidden();
+    }
+    if branch::exporting(config).next().is_none() {
+        return Verdict::Unaffected;
+    }
+    let processors = components.at(&["processors"]).and_then(Value::as_map);
+    let ids = processors.into_iter().flat_map(Map::keys);
+    let counting = ids.filter(|id| branch::is_component(id));
+    let gaps = branch::gaps(config, components, counter);
+    by_settings(
+        config,
+        components,
+        gaps,
+        counting.map(|id| (Kind::Processor, id.as_str())),
+    )
+}
+
+/// Compares these components with their definitions, unless there are `gaps` already.
+fn by_settings<'a>(
+    config: &Value,
+    components: &Value,
+    mut gaps: Vec<String>,
+    compared: impl Iterator<Item = (Kind, &'a str)>,
+) -> Verdict {
     gaps.extend(added_settings(components, config));
     if !gaps.is_empty() {
         return Verdict::Broken(gaps);
     }
-    for insertion in &overlay.insert {
-        let (section, id) = (insertion.kind.section(), &insertion.id);
+    for (kind, id) in compared {
+        let section = kind.section();
         let alone = |document: &Value| {
-            let component = Map::from([(id.clone(), document.at(&[section, id])?.clone())]);
+            let component = Map::from([(id.to_owned(), document.at(&[section, id])?.clone())]);
             Some(Value::Map(Map::from([(
                 section.to_owned(),
                 Value::Map(component),
@@ -181,14 +238,12 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict 
         if let Some((wanted, found)) = alone(components).zip(alone(config))
             && crate::drift::content(&wanted, &found, &[]).is_drift()
         {
-            let kind = insertion.kind;
             return Verdict::Altered(format!(
                 "{kind} {id} has other settings than the overlay gives it"
             ));
         }
         if let Some(key) = missing_setting(components.at(&[section, id]), config.at(&[section, id]))
         {
-            let kind = insertion.kind;
             return Verdict::Unknown(format!(
                 "{kind} {id} does not report the overlay's setting {key}"
             ));

@@ -5,6 +5,7 @@
 use super::{Hidden, Insertion, Overlay, ends_pipeline, ids};
 use crate::components::{Kind, type_of};
 use crate::merge;
+use crate::sensitive::branch;
 use crate::value::{Map, Value};
 
 /// Why an overlay cannot be composed into a config.
@@ -73,26 +74,60 @@ pub fn compose(
             inserted = true;
         }
     }
-    let extensions = components.at(&["extensions"]).and_then(Value::as_map);
-    if let Some(extensions) = extensions.filter(|_| inserted) {
-        if config
-            .at(&["service", "extensions"])
-            .is_some_and(|it| it.as_str().is_some())
-        {
-            return Err(Error::Reference("service.extensions".to_owned()));
-        }
-        for id in extensions.keys() {
-            define(&config, components, Kind::Extension, id, &mut added)?;
-        }
-        // This one list is merged as a union.
-        let ids = extensions.keys().map(|id| Value::from(&**id));
-        set(
-            &mut added,
-            &["service", "extensions"],
-            Value::List(ids.collect()),
-        );
+    if let Some(sensitive) = &overlay.sensitive {
+        add_branches(&config, components, sensitive.counter, &mut added)?;
+    }
+    if inserted {
+        add_extensions(&config, components, &mut added)?;
     }
     Ok(merge::over(generated, &added))
+}
+
+fn add_extensions(config: &Value, components: &Value, added: &mut Map) -> Result<(), Error> {
+    let Some(extensions) = components.at(&["extensions"]).and_then(Value::as_map) else {
+        return Ok(());
+    };
+    let listed = config.at(&["service", "extensions"]);
+    if listed.is_some_and(|it| it.as_str().is_some()) {
+        return Err(Error::Reference("service.extensions".to_owned()));
+    }
+    for id in extensions.keys() {
+        define(config, components, Kind::Extension, id, added)?;
+    }
+    // This one list is merged as a union.
+    let ids = Value::List(extensions.keys().map(|id| Value::from(&**id)).collect());
+    set(added, &["service", "extensions"], ids);
+    Ok(())
+}
+
+/// Has each pipeline that exports feed the counter. One that cannot stays uncounted, so that it can still be masked.
+fn add_branches(
+    config: &Value,
+    components: &Value,
+    counter: u32,
+    added: &mut Map,
+) -> Result<(), Error> {
+    let entry = branch::entry(counter);
+    for (id, exporters) in branch::exporting(config) {
+        let Some(exporters) = exporters else { continue };
+        let all = exporters
+            .into_iter()
+            .filter(|it| *it != entry)
+            .chain([&*entry]);
+        let all = Value::List(all.map(Value::from).collect());
+        set(added, &["service", "pipelines", id, "exporters"], all);
+        for (id, pipeline) in branch::for_signal(components, id) {
+            set(added, &["service", "pipelines", id], pipeline.clone());
+            for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
+                for id in ids(pipeline, kind).unwrap_or_default() {
+                    let is_connector = components.at(&["connectors", id]).is_some();
+                    let kind = if is_connector { Kind::Connector } else { kind };
+                    define(config, components, kind, id, added)?;
+                }
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the Supervisor's merge of all files, `merged`, is the team's `config` with `generated` on top.
@@ -192,7 +227,12 @@ fn define(
     if existing.is_some_and(|existing| *existing != definition) {
         return Err(Error::SameId(kind, id.to_owned()));
     }
-    set(added, &[kind.section(), id], definition);
+    if added
+        .get(kind.section())
+        .is_none_or(|it| it.at(&[id]).is_none())
+    {
+        set(added, &[kind.section(), id], definition);
+    }
     Ok(())
 }
 

@@ -71,6 +71,7 @@ pub fn describe_regression(report: &Report, judged: u32) -> String {
         return format!("{agents} got worse");
     };
     let (what, figure): (&str, fn(&Mean) -> String) = match symptom {
+        Symptom::Leaking => return format!("Sensitive data leaves {agents}"),
         Symptom::Stalled => {
             return format!("An exporter has data and sends none of it on {agents}");
         }

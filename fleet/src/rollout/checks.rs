@@ -27,6 +27,8 @@ pub enum Check {
     Flow,
     /// Memory and CPU compared with the agent's own baseline.
     Resources,
+    /// Updated collectors export no match that an overlay should have masked. Muster adds it, and plans cannot name it.
+    Leaks,
     /// A PromQL expression that has to hold.
     PromQl(String),
     /// A URL whose response decides.
@@ -112,6 +114,7 @@ impl Check {
             Check::NoRestartLoop => "no restart loop",
             Check::Flow => "flow",
             Check::Resources => "resource regression",
+            Check::Leaks => "leaks",
             Check::PromQl(_) => "promql",
             Check::Webhook(_) => "webhook",
             Check::Manual(_) => "person",
@@ -129,7 +132,7 @@ impl Check {
 
     /// Whether it is evaluated from the collectors' own metrics: see [`crate::evidence`].
     pub fn uses_own_metrics(&self) -> bool {
-        matches!(self, Check::Flow | Check::Resources)
+        matches!(self, Check::Flow | Check::Resources | Check::Leaks)
     }
 
     /// The verdict of an external check.

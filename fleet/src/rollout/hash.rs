@@ -78,6 +78,7 @@ fn check(CheckSpec { check, observe }: &CheckSpec) -> String {
         Check::NoRestartLoop => "NoRestartLoop",
         Check::Flow => "Flow",
         Check::Resources => "Resources",
+        Check::Leaks => "Leaks",
         Check::PromQl(query) => &format!("PromQl({query:?})"),
         Check::Webhook(url) => &format!("Webhook({url:?})"),
         Check::Manual(approver) => &format!("Person({approver:?})"),

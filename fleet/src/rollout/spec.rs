@@ -162,13 +162,21 @@ impl PlanSpec {
     /// Adds the `flow` check to each gate that lacks it, for a revision with telemetry. A rollout back to an earlier
     /// revision only observes it: that revision may legitimately send less, and an incident cannot wait for samples.
     #[must_use]
-    pub fn with_flow(mut self, back: bool) -> Self {
+    pub fn with_flow(self, back: bool) -> Self {
+        self.with(&Check::Flow, back)
+    }
+
+    /// As [`PlanSpec::with_flow`], for a revision whose matches an overlay masks.
+    #[must_use]
+    pub fn with_leaks(self, back: bool) -> Self {
+        self.with(&Check::Leaks, back)
+    }
+
+    fn with(mut self, check: &Check, observe: bool) -> Self {
         for checks in self.waves.iter_mut().map(|wave| &mut wave.gate.checks) {
-            if checks.iter().all(|spec| spec.check != Check::Flow) {
-                checks.push(CheckSpec {
-                    check: Check::Flow,
-                    observe: back,
-                });
+            if checks.iter().all(|spec| spec.check != *check) {
+                let check = check.clone();
+                checks.push(CheckSpec { check, observe });
             }
         }
         self

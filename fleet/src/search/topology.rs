@@ -44,6 +44,7 @@ fn connector_indexes(config: &Value) -> Option<BTreeMap<&str, usize>> {
 impl Topology {
     /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
     pub fn of(config: &Value) -> Option<Self> {
+        let config = &*crate::sensitive::branch::without(config);
         let connectors = connector_indexes(config)?;
         let extensions = ids(config.at(&["service", "extensions"]))?;
         let mut topology = Topology {

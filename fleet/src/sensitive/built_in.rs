@@ -1,14 +1,17 @@
 //! The built-in patterns, in RE2 syntax. `docs/guides/sensitive-data.md` lists what each finds and leaves.
 //!
-//! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: remove the look-alikes, then
-//! collect the matches.
+//! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: rewrite it, which removes the
+//! look-alikes, then collect the matches.
 
 pub(super) struct BuiltIn {
     pub name: &'static str,
     /// A record that matches none of these is not examined further. Go finds a literal prefix without running the regex,
     /// so several that begin with one are far cheaper than their alternation.
     pub screens: fn() -> Vec<String>,
-    pub look_alikes: &'static [&'static str],
+    /// A record that passes a screen must match this too. For a regex that would be slow on every record.
+    pub second_screen: Option<fn() -> String>,
+    /// Regexes with their replacements, in order.
+    pub rewrites: fn() -> Vec<(String, &'static str)>,
     /// The value is in its first or second group.
     pub finds: fn() -> String,
     /// A match counts only if it passes the Luhn check.
@@ -23,13 +26,31 @@ pub(super) fn named(name: &str) -> Option<&'static BuiltIn> {
     ALL.into_iter().find(|it| it.name == name)
 }
 
-/// JSON and percent escapes of characters that end a value. They become line breaks in the scratch text, so that the `n`
-/// of `\n` is never masked, which would make JSON invalid.
-pub(super) const SEPARATORS: &str = concat!(
-    r"\\[nrtbf]",
+/// Terminal colours, and JSON and percent escapes of characters that end a value. They become line breaks in the scratch
+/// text, so that the `n` of `\n` is never masked, which would make JSON invalid.
+const SEPARATORS: &str = concat!(
+    r"(?:\x1b|\\+u001[bB])\[[\d;]*m|\\[nrtbf]",
     r"|(?:\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])",
     r"|%(?:25)?26"
 );
+
+/// Replaces each of these with a line break.
+fn removes(regexes: &[&str]) -> (String, &'static str) {
+    (regexes.join("|"), r"\n")
+}
+
+const NOT_ADDRESSES: [&str; 5] = [
+    // systemd units, and names within a cluster or a cloud's network.
+    r"@[\w.:-]*\.(?:service|socket|slice|scope|timer|mount|device|svc|cluster\.local|(?:ec2|compute)\.internal)\.?(?:[^\w.-]|$)",
+    // Package versions.
+    r"@v?\d+\.\d+\.\w",
+    // Images for dense screens.
+    r"@[\d.]+x\.(?:png|jpe?g|gif|svg|webp|avif)\b",
+    // Git remotes.
+    r"(?:^|[^\w.+-])git@[\w.-]+:[\w~/]",
+    // The user and host of a URL.
+    r"://[\w.-]*(?::[^\s/?#@]*)?@[\w.-]+(?::\d+)?(?:[^\w.:@-]|$)",
+];
 
 const EMAIL: BuiltIn = BuiltIn {
     name: "email",
@@ -43,18 +64,8 @@ const EMAIL: BuiltIn = BuiltIn {
         ];
         at_signs.map(str::to_owned).into()
     },
-    look_alikes: &[
-        // systemd units, and names within a cluster or a cloud's network.
-        r"@[\w.:-]*\.(?:service|socket|slice|scope|timer|mount|device|svc|cluster\.local|(?:ec2|compute)\.internal)\.?(?:[^\w.-]|$)",
-        // Package versions.
-        r"@v?\d+\.\d+\.\w",
-        // Images for dense screens.
-        r"@[\d.]+x\.(?:png|jpe?g|gif|svg|webp|avif)\b",
-        // Git remotes.
-        r"(?:^|[^\w.+-])git@[\w.-]+:[\w~/]",
-        // The user and host of a URL.
-        r"://[\w.-]*(?::[^\s/?#@]*)?@[\w.-]+(?::\d+)?(?:[^\w.:@-]|$)",
-    ],
+    second_screen: None,
+    rewrites: || vec![removes(&[SEPARATORS]), removes(&NOT_ADDRESSES)],
     finds: || {
         let escape = r"%(?:25)?[[:xdigit:]]{2}|\\+u[[:xdigit:]]{4}";
         // Scripts without case are written without spaces, so they may end a name but do not continue into a Latin one.
@@ -62,7 +73,9 @@ const EMAIL: BuiltIn = BuiltIn {
         let local = format!(r"(?:['’]?(?:{cased}))*\p{{Lo}}*");
         let start = format!(r"(?:(?:{cased}){local}|[\p{{Lo}}\pM]+)");
         let at = r"(?:@|＠|%(?:25)?40|\\+u0040|(?:&|\\+u0026)#(?:0*64|[xX]0*40);)";
-        format!(r"({start}{at}(?:[\pL\pM\pN.-]|{escape})+\.(?:[A-Za-z]{{2,}}|\pL{{2,}}))")
+        format!(
+            r"({start}{at}(?:[\pL\pM\pN.-]|{escape})+(?:\.|%2[Ee])(?:[A-Za-z]{{2,}}|\pL{{2,}}))"
+        )
     },
     has_check_digit: false,
     examples: &[
@@ -80,10 +93,28 @@ const CARD_NUMBER: &str = concat!(
 
 const CARD: BuiltIn = BuiltIn {
     name: "card",
-    screens: || vec![format!(r"(?:^|\D|%2\d|u00\d\d)(?:{CARD_NUMBER})(?:\b|_)")],
-    // Decimal fractions. Removing `_` makes it a word boundary.
-    look_alikes: &[r"\d\.\d{14,}", "_"],
-    finds: || format!(r"\b({CARD_NUMBER})\b"),
+    screens: || {
+        let starts = [r"4\d", "5[1-5]", "2[2-7]", "3[04-8]", "6[0245]"];
+        starts.map(|it| format!(r"{it}[\d %-]{{12}}")).into()
+    },
+    second_screen: Some(|| {
+        format!(r"(?:^|\D|%2\d|u00\d\d)(?:{CARD_NUMBER})(?:\b|_)|\d{{4}}%20\d{{4}}")
+    }),
+    rewrites: || {
+        vec![
+            (r"(\d{4})%20".to_owned(), "$1 "),
+            removes(&[SEPARATORS]),
+            // Decimal fractions. Removing `_` and the start of a magnetic track makes them word boundaries.
+            removes(&[r"\d\.\d{14,}", "_", "%B"]),
+            // Matches cannot overlap, so four digits before a number would hide it.
+            (
+                r"\b(?:\d{4}[ -])+((?:\d{4}[ -]){3}\d{4})\b".to_owned(),
+                r"$0\n$1",
+            ),
+        ]
+    },
+    // After another letter, it is probably a part of a hexadecimal ID.
+    finds: || format!(r"(?:\b|[g-zG-Z])({CARD_NUMBER})\b"),
     has_check_digit: true,
     examples: &["4111111111111111", "5555-5555-5555-4444"],
 };
@@ -107,13 +138,13 @@ const TOKEN: BuiltIn = BuiltIn {
             .map(str::to_owned)
             .collect()
     },
+    second_screen: None,
     // Prose, such as "Bearer authentication-required".
-    look_alikes: &[r"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=-]|$)"],
+    rewrites: || vec![removes(&[r"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=!%-]|$)"])],
     finds: || {
-        format!(
-            r"(?i:bearer)[ +\n]+([\w.~+/-]{{16,}}=*)|({})",
-            KEYS.join("|")
-        )
+        let space = r"(?:[ \t+]|%(?:25)?20|\\+t)+";
+        let token = r"(?:\d+\|)?(?:[\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*";
+        format!(r"(?i:bearer){space}({token})|({})", KEYS.join("|"))
     },
     has_check_digit: false,
     examples: &["Bearer 0000-example-0000"],

@@ -1,22 +1,30 @@
-//! Writes the OTTL of the masking `transform` processor.
+//! Writes the OTTL of the two `transform` processors: one masks matches, and one marks copies of records for counting.
 //!
 //! Each kind of record has two groups of statements. The first runs on every record: it joins the record's text, and marks
-//! the record if a cheap screen matches. The second runs on marked records: it collects the matches from that text, builds
-//! one regex of them as literals, and replaces that in each field. A large pattern is thus written once for each kind of
-//! record, and not once for each field.
+//! the record if a cheap screen matches. The second runs on marked records, and applies the full patterns to that text.
+//!
+//! To mask, it builds one regex of the matches as literals, and replaces that in each field. A large pattern is thus written
+//! once for each kind of record, and not once for each field.
 
-use super::built_in::{self, BuiltIn, SEPARATORS};
+use super::built_in::{self, BuiltIn};
 use super::{DEFAULT_RELEASE, FIRST_WITH_STRINGIFY, MASK, Pattern};
 use crate::value::{Map, Value};
 
 /// The attribute that carries a screen's result to the next group, which removes it. Groups do not share a cache.
 const MARK: &str = r#""muster.suspect""#;
 
+/// The attribute in which a copy lists the patterns that it matches, each as [`label`] writes it.
+pub(super) const MATCHES: &str = r#""muster.matches""#;
+
 /// OTTL has no loop. In a record with more card-like numbers than this, all are masked.
 const LUHN_CHECKS_MAX: usize = 4;
 
-/// A mask where JSON had a number, alone or in an array.
-const MASKED_NUMBER: &str = r#"(":[\s\[]*)[-\d.,\s*]*\*{4}[\d.]*"#;
+/// A mask where JSON had a number as a key's value, alone or in an array. A map's values cannot be parsed one by one.
+const MASKED_VALUE: &str =
+    r#"("\s*:[\s\[]*(?:(?:"[^"]*"|[-\d.]+),\s*)*)[-\d.,\s*]*\*{4}[\d.]*(\s*[,\]}])"#;
+
+/// In valid JSON, everything up to the next mask outside a string, or else up to the end.
+const UP_TO_MASK: &str = r#"(?s)((?:[^"]|"(?:[^"\\]|\\.)*")*?)(?:-?[\d.]*\*{4}[\d.]*|$)"#;
 
 /// The fields that one OTTL context edits.
 struct Level {
@@ -26,7 +34,6 @@ struct Level {
     maps: &'static [&'static str],
 }
 
-/// Screened once for all its records, and masked along with the first of them.
 const SCOPE: Level = Level {
     context: "scope",
     texts: &[
@@ -64,28 +71,50 @@ const EXEMPLAR: Level = Level {
     maps: &["exemplar.filtered_attributes"],
 };
 
-/// The processor's settings, for collectors from release `oldest` on.
-pub(super) fn transform(patterns: &[Pattern], oldest: (u64, u64)) -> Value {
+/// The settings of the masking processor, for collectors from release `oldest` on.
+pub(super) fn masking(patterns: &[Pattern], oldest: (u64, u64)) -> Value {
     let writer = |level| Writer {
         level,
         patterns,
         oldest,
         statements: vec![],
     };
-    let groups = |record: &'static Level, part: Option<&'static Level>| {
-        let mut all = vec![
-            writer(&SCOPE).screen(),
-            writer(record).screen(),
-            writer(record).mask(true),
-        ];
-        all.extend(
-            part.into_iter()
-                .flat_map(|it| [writer(it).screen(), writer(it).mask(false)]),
-        );
-        // A scope without records still has its mark.
-        all.push(group(&SCOPE, vec![], vec![SCOPE.unmark()]));
-        Value::List(all)
+    settings(oldest, |record, part| {
+        let levels = [&SCOPE, record].into_iter().chain(part);
+        let groups = levels.flat_map(|it| [writer(it).screen(), writer(it).mask()]);
+        Value::List(groups.collect())
+    })
+}
+
+/// The settings of the processor that sets [`MATCHES`] on scopes, log records, spans and data points.
+pub(super) fn marking(patterns: &[Pattern], oldest: (u64, u64)) -> Value {
+    let writer = |level| Writer {
+        level,
+        patterns,
+        oldest,
+        statements: vec![],
     };
+    settings(oldest, |record, part| {
+        // Only whole records are counted, so a part marks its record.
+        let levels = [(&SCOPE, &SCOPE), (record, record)].into_iter();
+        let levels = levels.chain(part.map(|it| (it, record)));
+        let groups = levels.flat_map(|(level, marked)| {
+            [writer(level).screen(), writer(level).mark_matches(marked)]
+        });
+        Value::List(groups.collect())
+    })
+}
+
+/// Stands for the pattern at this index in [`MATCHES`].
+pub(super) fn label(index: usize) -> String {
+    format!("<{index}>")
+}
+
+/// `groups` gets a signal's kind of record, and the parts that such a record has.
+fn settings(
+    oldest: (u64, u64),
+    groups: impl Fn(&'static Level, Option<&'static Level>) -> Value,
+) -> Value {
     let exemplars = (oldest >= DEFAULT_RELEASE).then_some(&EXEMPLAR);
     let settings = [
         // A statement that does not apply to a record fails, and an error message could quote the record.
@@ -112,6 +141,15 @@ fn group(level: &Level, conditions: Vec<String>, statements: Vec<String>) -> Val
 /// An OTTL string.
 fn quoted(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+}
+
+/// Lets a custom regex that begins with `\b` match after `\n` or `%3D`, which end in a letter or digit. RE2 has no
+/// lookbehind, so that escape is masked too.
+fn after_escapes(regex: &str) -> String {
+    match regex.strip_prefix(r"\b") {
+        Some(rest) => format!(r"(?:\b|\\+[nrt]|%[[:xdigit:]]{{2}}){rest}"),
+        None => regex.to_owned(),
+    }
 }
 
 /// A map as text. Unlike its JSON, this also works with a NaN among the values. Form feeds are white space to a pattern.
@@ -180,7 +218,8 @@ impl Writer<'_> {
 
     fn custom(&self) -> Vec<String> {
         let all = self.patterns.iter().filter(|it| !it.regex.is_empty());
-        all.map(|it| format!("(?:{})", it.regex)).collect()
+        all.map(|it| format!("(?:{})", after_escapes(&it.regex)))
+            .collect()
     }
 
     fn join_text(&mut self) {
@@ -196,85 +235,128 @@ impl Writer<'_> {
 
     fn screen(mut self) -> Value {
         self.join_text();
-        let screens = self
-            .built_in()
-            .into_iter()
-            .flat_map(|it| (it.screens)())
-            .chain(self.custom());
-        let matches =
-            screens.map(|it| format!("IsMatch({}, {})", self.variable("text"), quoted(&it)));
-        let any = matches.collect::<Vec<_>>().join(" or ");
+        let text = self.variable("text");
+        let matches = |regex: String| format!("IsMatch({text}, {})", quoted(&regex));
+        let passes = |pattern: &BuiltIn| {
+            let any = Vec::from_iter((pattern.screens)().into_iter().map(matches)).join(" or ");
+            match pattern.second_screen {
+                Some(second) => format!("(({any}) and {})", matches(second())),
+                None => any,
+            }
+        };
+        let built_in = self.built_in().into_iter().map(passes);
+        let any =
+            Vec::from_iter(built_in.chain(self.custom().into_iter().map(matches))).join(" or ");
         self.add(format!("set({}, true)", self.level.mark()), &[&any]);
         group(self.level, vec![], self.statements)
     }
 
-    fn mask(mut self, with_scope: bool) -> Value {
-        let (level, text, scope) = (self.level, self.variable("text"), self.variable("scope"));
-        let mut conditions = vec![format!("{} != nil", level.mark())];
-        let has_scope = format!("{scope} != nil");
+    fn mark_matches(mut self, marked: &Level) -> Value {
+        let (level, text, own) = (self.level, self.variable("text"), self.variable("own"));
+        let matches = format!("{}[{MATCHES}]", marked.maps[0]);
         self.add(level.unmark(), &[]);
         self.join_text();
-        if with_scope {
-            let is_marked = format!("{} != nil", SCOPE.mark());
-            self.add(format!("set({scope}, true)"), &[&is_marked]);
-            self.add(SCOPE.unmark(), &[]);
-            self.add(
-                format!("set({text}, {})", SCOPE.joined(Some(text.clone()))),
-                &[&has_scope],
+        let mark = |writer: &mut Self, index, text: &str, regex: &str| {
+            let statement = format!(
+                r#"set({matches}, Concat([{matches}, "{}"], ""))"#,
+                label(index)
             );
-            conditions.push(is_marked);
+            writer.add(statement, &[&format!("IsMatch({text}, {})", quoted(regex))]);
+        };
+        let patterns = self.patterns.iter().enumerate();
+        for (index, custom) in patterns.clone().filter(|(_, it)| !it.regex.is_empty()) {
+            mark(&mut self, index, &text, &after_escapes(&custom.regex));
         }
+        for (index, pattern) in
+            patterns.filter_map(|(at, it)| Some((at, built_in::named(&it.name)?)))
+        {
+            if pattern.has_check_digit {
+                self.list_matches(pattern, &own);
+                mark(&mut self, index, &own, r"\d");
+            } else {
+                self.rewrite(pattern, &own);
+                mark(&mut self, index, &own, &(pattern.finds)());
+            }
+        }
+        group(
+            level,
+            vec![format!("{} != nil", level.mark())],
+            self.statements,
+        )
+    }
+
+    /// Sets the variable `own` to the record's text as the pattern rewrites it.
+    fn rewrite(&mut self, pattern: &BuiltIn, own: &str) {
+        self.add(format!("set({own}, {})", self.variable("text")), &[]);
+        for (regex, with) in (pattern.rewrites)() {
+            self.replace(own, &regex, with);
+        }
+    }
+
+    /// Sets the variable `own` to the pattern's matches, one on each line.
+    fn list_matches(&mut self, pattern: &BuiltIn, own: &str) {
+        self.rewrite(pattern, own);
+        let others = format!("(?s).*?(?:{})|.+", (pattern.finds)());
+        self.replace(own, &others, r"$1$2\n");
+        if pattern.has_check_digit {
+            self.keep_valid_numbers(own);
+        }
+    }
+
+    fn mask(mut self) -> Value {
+        let (level, found) = (self.level, self.variable("found"));
+        self.add(level.unmark(), &[]);
+        self.join_text();
         self.collect_matches();
-        self.mask_fields(level, &[]);
+        // Each use of `found` compiles it, so conditions skip what they can.
+        for text in level.texts {
+            let statement = format!(r#"replace_pattern({text}, {found}, "{MASK}")"#);
+            self.add(statement, &[&format!(r#"{text} != """#)]);
+        }
+        for map in level.maps {
+            self.mask_map(map, &[]);
+        }
         if level.context == LOG.context {
             self.mask_body();
         }
-        if with_scope {
-            self.mask_fields(&SCOPE, &[&has_scope]);
-        }
-        group(level, conditions, self.statements)
+        group(
+            level,
+            vec![format!("{} != nil", level.mark())],
+            self.statements,
+        )
     }
 
     /// Sets `found` to a regex of everything to mask. Without a match it stays unset, and the statements that use it fail.
     fn collect_matches(&mut self) {
-        let [text, list, found] = ["text", "list", "found"].map(|it| self.variable(it));
+        let [list, found] = ["list", "found"].map(|it| self.variable(it));
         let mut lists = vec![];
-        if !self.built_in().is_empty() {
-            self.replace(&text, SEPARATORS, r"\n");
-        }
         for pattern in self.built_in() {
-            // One match on each line.
             let own = self.variable(pattern.name);
-            self.add(format!("set({own}, {text})"), &[]);
-            self.replace(&own, &pattern.look_alikes.join("|"), r"\n");
-            self.replace(
-                &own,
-                &format!("(?s).*?(?:{})|.+", (pattern.finds)()),
-                r"$1$2\n",
-            );
-            if pattern.has_check_digit {
-                self.keep_valid_numbers(&own);
-            }
+            self.list_matches(pattern, &own);
             lists.push(own);
         }
+        lists.push(quoted(""));
         self.add(
-            format!(
-                r#"set({list}, Concat([{}], "\n"))"#,
-                [&lists[..], &[quoted("")]].concat().join(", ")
-            ),
+            format!(r#"set({list}, Concat([{}], "\n"))"#, lists.join(", ")),
             &[],
         );
         self.replace(&list, "[[:punct:]]", r"\\$0");
-        self.replace(&list, " ", "[ -]");
+        // The forms that a match has once a nested value is JSON, and those of a card's separators.
+        self.replace(&list, r"\\&", r"(?:&|\\\\u0026)");
+        self.replace(&list, " ", r"(?:[\\x20-]|%20)");
+        // The first alternative wins, so a match must come before those that it begins with. This gives `[b a]`.
+        let sorted = format!(r#"Format("%v", [Sort(Split({list}, "\n"), "desc")])"#);
+        self.add(format!("set({list}, {sorted})"), &[]);
+        self.replace(&list, r"^\[\s*|\s*\]$", "");
+        self.replace(&list, r"\s+", "|");
         if !self.custom().is_empty() {
             let custom = quoted(&self.custom().join("|"));
             self.add(
-                format!(r#"set({list}, Concat([{list}, {custom}], "\n"))"#),
+                format!(r#"set({list}, Concat([{list}, {custom}], "|"))"#),
                 &[],
             );
+            self.replace(&list, r"^\|", "");
         }
-        self.replace(&list, r"^\n+|\n+$", "");
-        self.replace(&list, r"\n+", "|");
         self.add(
             format!(r#"set({found}, Concat(["(?:", {list}, ")"], ""))"#),
             &[&format!(r#"{list} != """#)],
@@ -294,19 +376,6 @@ impl Writer<'_> {
         for at in 0..LUHN_CHECKS_MAX {
             let keep = format!(r#"set({list}, Concat([{list}, {numbers}[{at}]], "\n"))"#);
             self.add(keep, &[&format!("IsValidLuhn({numbers}[{at}])")]);
-        }
-    }
-
-    /// Each use of `found` compiles it, so the conditions skip what they can.
-    fn mask_fields(&mut self, level: &Level, conditions: &[&str]) {
-        let found = self.variable("found");
-        for text in level.texts {
-            let is_set = format!(r#"{text} != """#);
-            let statement = format!(r#"replace_pattern({text}, {found}, "{MASK}")"#);
-            self.add(statement, &[conditions, &[&is_set]].concat());
-        }
-        for map in level.maps {
-            self.mask_map(map, conditions);
         }
     }
 
@@ -350,33 +419,46 @@ impl Writer<'_> {
             self.add(mask("key"), &[&is_left]);
         }
         self.add(mask("value"), &[&is_left]);
-        self.repair_json(
-            format!(r#"replace_all_patterns({map}, "value""#),
-            conditions,
-        );
+        if self.can_mask_numbers() {
+            let repair = format!(
+                r#"replace_all_patterns({map}, "value", {}, "$1 null$2")"#,
+                quoted(MASKED_VALUE)
+            );
+            self.add(
+                repair,
+                &[conditions, &[&format!("{found} != nil")]].concat(),
+            );
+        }
     }
 
     fn mask_body(&mut self) {
-        let found = self.variable("found");
+        let [found, json] = ["found", "json"].map(|it| self.variable(it));
         self.mask_map("log.body", &["IsMap(log.body)"]);
         let has_match = format!("IsMatch(log.body, {found})");
         self.add(
             "set(log.body, String(log.body))".to_owned(),
             &["not IsString(log.body)", "not IsMap(log.body)", &has_match],
         );
+        let repairs = self.can_mask_numbers();
+        if repairs {
+            let conditions = [&*format!("{found} != nil"), "ParseJSON(log.body) != nil"];
+            self.add(format!("set({json}, true)"), &conditions);
+        }
         self.add(
             format!(r#"replace_pattern(log.body, {found}, "{MASK}")"#),
             &[],
         );
-        self.repair_json("replace_pattern(log.body".to_owned(), &[]);
+        // A masked number becomes `null`. The first replacement also adds one at the end.
+        for (regex, with) in [(UP_TO_MASK, "$1 null"), (" null$", "")]
+            .into_iter()
+            .filter(|_| repairs)
+        {
+            let statement = format!(r#"replace_pattern(log.body, {}, "{with}")"#, quoted(regex));
+            self.add(statement, &[&format!("{json} == true")]);
+        }
     }
 
-    /// Turns a masked JSON number into `null`. `call` is a statement up to its regex.
-    fn repair_json(&mut self, call: String, conditions: &[&str]) {
-        if self.built_in().iter().any(|it| it.has_check_digit) || !self.custom().is_empty() {
-            let has_found = format!("{} != nil", self.variable("found"));
-            let statement = format!(r#"{call}, {}, "$1 null")"#, quoted(MASKED_NUMBER));
-            self.add(statement, &[conditions, &[&has_found]].concat());
-        }
+    fn can_mask_numbers(&self) -> bool {
+        self.built_in().iter().any(|it| it.has_check_digit) || !self.custom().is_empty()
     }
 }

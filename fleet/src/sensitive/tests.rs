@@ -1,6 +1,8 @@
 //! What the patterns find is tested on a real collector, in `tests/interop/sensitive.rs`.
 
 use super::*;
+use crate::overlay::{self, Overlay};
+use crate::value::testing::flow;
 
 fn pattern(name: &str, regex: &str, examples: &[&str]) -> Pattern {
     Pattern {
@@ -13,7 +15,14 @@ fn pattern(name: &str, regex: &str, examples: &[&str]) -> Pattern {
 fn generated(oldest: &str) -> Generated {
     let mut patterns: Vec<_> = built_in::ALL.map(|it| pattern(it.name, "", &[])).into();
     patterns.push(pattern("id", r#"\$\{"[0-9]+|x${2}"#, &["${\"1"]));
-    generate("pii", &patterns, &Version::parse(oldest).unwrap())
+    let sensitive = Sensitive {
+        patterns,
+        masks: true,
+        sample_percent: 10,
+        counter: 0,
+        generated_tests: 0,
+    };
+    generate("pii", &sensitive, &Version::parse(oldest).unwrap())
 }
 
 #[test]
@@ -43,4 +52,88 @@ fn older_collectors_get_only_what_they_have() {
         generated("0.150").tests[0].except,
         ["span.link", "metric.exemplar"]
     );
+}
+
+/// A config with these pipelines, the overlay's components, and the config with the overlay.
+fn composed(pipelines: &str) -> (Value, Value, Value) {
+    let generated = generated("0.156");
+    let sensitive = Sensitive {
+        patterns: vec![],
+        masks: true,
+        sample_percent: 100,
+        counter: generated.counter,
+        generated_tests: 0,
+    };
+    let overlay = Overlay {
+        sensitive: Some(sensitive),
+        ..Overlay::default()
+    };
+    let config = flow(&format!(
+        "{{connectors: {{forward: {{}}}}, processors: {{}}, exporters: {{}}, service: {{pipelines: {{{pipelines}}}}}}}"
+    ));
+    let own = config.as_map().unwrap();
+    let added = overlay::compose(own, Map::new(), &overlay, &generated.components).unwrap();
+    let whole = Value::Map(crate::merge::over(own.clone(), &added));
+    (config, generated.components, whole)
+}
+
+#[test]
+fn each_pipeline_that_exports_is_counted_once_and_the_branch_can_be_hidden() {
+    let (config, components, whole) = composed(
+        "logs/in: {receivers: [otlp], exporters: [forward]}, logs/out: {receivers: [forward], exporters: [file]}, \
+         metrics: {receivers: [otlp], exporters: [nop]}, traces: {receivers: [otlp]}",
+    );
+    let counter = generated("0.156").counter;
+    let exporters = |id| {
+        whole
+            .at(&["service", "pipelines", id, "exporters"])
+            .unwrap()
+    };
+    assert_eq!(exporters("logs/in"), &flow("[forward]"));
+    assert_eq!(
+        exporters("logs/out").as_list().unwrap()[1],
+        branch::entry(counter).into()
+    );
+    // One pipeline for all matches, and one for each of the four patterns.
+    let pipelines = whole
+        .at(&["service", "pipelines"])
+        .unwrap()
+        .as_map()
+        .unwrap();
+    assert_eq!(pipelines.len(), 4 + 5);
+    // A local file gives `traces` its exporters, so that list cannot be extended.
+    assert_eq!(
+        branch::gaps(&whole, &components, counter),
+        ["pipeline traces is not counted"]
+    );
+    assert_eq!(*branch::without(&whole), config);
+}
+
+#[test]
+fn the_names_of_a_branch_hide_nothing_that_exports() {
+    let named = "logs/muster.count.x: {receivers: [otlp], exporters: [otlp/muster.count.x]}";
+    let (config, _, whole) = composed(named);
+    assert_eq!(*branch::without(&whole), config);
+
+    let tapped = "logs: {receivers: [otlp], exporters: [file]}, logs/tap: {receivers: [forward/muster.count.x], exporters: [kafka]}";
+    let (.., whole) = composed(tapped);
+    assert_eq!(*branch::without(&whole), whole);
+}
+
+#[test]
+fn the_filters_name_their_counter_and_pattern() {
+    let Generated {
+        counter,
+        components,
+        ..
+    } = generated("0.156");
+    let processors = components.at(&["processors"]).unwrap().as_map().unwrap();
+    let mut ids: Vec<_> = processors
+        .keys()
+        .filter_map(|it| branch::Id::of_filter(it))
+        .collect();
+    ids.sort();
+    let patterns = [None, Some(0), Some(1), Some(2), Some(3)];
+    assert_eq!(ids, patterns.map(|pattern| branch::Id { counter, pattern }));
+    assert_ne!(counter, generated("0.150").counter);
 }

@@ -15,11 +15,15 @@ const INSTANCE_ID: &str = "service.instance.id";
 const PROCESS_METRICS: [&str; 2] = ["otelcol_process_uptime", "otelcol_process_cpu_seconds"];
 
 /// The collector packages whose meters have the instruments that Muster reads.
-const METERS: [(&str, &str); 3] = [
+const METERS: [(&str, &str); 4] = [
     ("otelcol_process_", "go.opentelemetry.io/collector/service"),
     (
         "otelcol_receiver_",
         "go.opentelemetry.io/collector/receiver/receiverhelper",
+    ),
+    (
+        "otelcol_processor_",
+        "go.opentelemetry.io/collector/processor/processorhelper",
     ),
     (
         "otelcol_exporter_",
@@ -102,6 +106,27 @@ pub fn why_ignored(effective: &Value, uid: &str) -> Option<Silence> {
         .iter()
         .all(is_hidden)
         .then_some(Silence::Views)
+}
+
+/// The setting of a role's merged config that keeps counts of sensitive data from Muster, or lets a host do so.
+pub fn hides_counts(config: &Value) -> Option<Path> {
+    let metrics = config.at(&METRICS).unwrap_or(&Value::Null);
+    let is_hidden = |name: &str| views(config).iter().any(|view| hides(view, name));
+    let counters = [
+        "otelcol_processor_incoming_items",
+        "otelcol_processor_outgoing_items",
+    ];
+    let is_reference = |key| metrics.at(&[key]).is_some_and(is_unresolved);
+    let key = match super::is_off(metrics) || is_reference("level") {
+        true => Some("level"),
+        false => {
+            let hides =
+                counters.into_iter().any(is_hidden) || PROCESS_METRICS.into_iter().all(is_hidden);
+            (hides || is_reference("views")).then_some("views")
+        }
+    };
+    let instance_id = || instance_ids(config).pop().map(|it| it.0);
+    key.map(|it| Path::of(METRICS).key(it)).or_else(instance_id)
 }
 
 /// Where the ID is set: as a key of the resource, or as an item of its `attributes`.

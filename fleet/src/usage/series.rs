@@ -2,6 +2,7 @@
 
 use super::Usage;
 use super::components::{Components, Counters, Layouts, Rates};
+use super::counts::{Counts, Reading, Step};
 
 /// The latest intervals, which are never merged.
 pub const RECENT: usize = 8;
@@ -70,6 +71,7 @@ pub struct Export {
     pub totals: Totals,
     pub components: Vec<Counters>,
     pub omitted_components: u32,
+    pub readings: Vec<Reading>,
     /// On the server's clock.
     pub received_ms: u64,
     /// When the collector started according to its Supervisor, on the collector's clock; 0: unknown.
@@ -135,6 +137,8 @@ pub struct Series {
     intervals: Vec<Interval>,
     last: Totals,
     components: Components,
+    /// Boxed, because many fleets count nothing.
+    counts: Option<Box<Counts>>,
 }
 
 impl Series {
@@ -153,9 +157,7 @@ impl Series {
             true => now.seconds() - before.seconds(),
             false => now.time_ms.saturating_sub(last.time_ms) as f64 / 1000.0,
         };
-        if seconds < SHORTEST_SECONDS && process.is_some() {
-            return;
-        }
+        let is_too_short = seconds < SHORTEST_SECONDS && process.is_some();
         let seconds = seconds.max(SHORTEST_SECONDS);
         // Intervals never overlap, whatever the delays on the way here.
         let earliest_ms = previous.map_or(0, |previous| previous.to_ms);
@@ -164,12 +166,17 @@ impl Series {
             Some(_) => earliest_ms,
             None => (to_ms.saturating_sub((seconds * 1000.0) as u64)).max(earliest_ms),
         };
+        let started_ms = process.map_or(from_ms, |process| process.started_ms);
+        self.count(&export.readings, [started_ms, from_ms, to_ms], from_zero);
+        if is_too_short {
+            return;
+        }
         let rate = |count: f64| (count / seconds).min(f64::from(f32::MAX)) as f32;
         let components = (export.components, export.omitted_components);
         self.components
             .update(components, seconds, from_zero, layouts);
         self.push(Interval {
-            started_ms: process.map_or(from_ms, |process| process.started_ms),
+            started_ms,
             to_ms,
             length_ms: u32::try_from(to_ms - from_ms).unwrap_or(u32::MAX),
             rss_kib: u32::try_from(now.rss_bytes / 1024).unwrap_or(u32::MAX),
@@ -180,6 +187,30 @@ impl Series {
             stalled: self.components.stalled(),
         });
         self.last = now;
+    }
+
+    fn count(
+        &mut self,
+        readings: &[Reading],
+        [started_ms, from_ms, to_ms]: [u64; 3],
+        from_zero: bool,
+    ) {
+        if self.counts.is_none() && readings.is_empty() {
+            return;
+        }
+        let interval = Step {
+            started_ms,
+            from_s: u32::try_from(from_ms / 1000).unwrap_or(u32::MAX),
+            to_s: u32::try_from(to_ms.div_ceil(1000)).unwrap_or(u32::MAX),
+            ..Step::default()
+        };
+        let counts = self.counts.get_or_insert_default();
+        counts.update(readings, &interval, from_zero);
+    }
+
+    /// What its counters of sensitive data saw, oldest first.
+    pub fn steps(&self) -> &[Step] {
+        self.counts.as_ref().map_or(&[], |it| it.steps())
     }
 
     fn push(&mut self, interval: Interval) {

@@ -30,6 +30,7 @@ pub enum Rule {
 /// What in `config` is against `policies`: one finding per policy and place. A config without a pipeline of the signal
 /// has nothing that would need the processor. Shapes that are no pipelines are `validate`'s to name.
 pub fn check_policies(config: &Value, policies: &[Policy]) -> Vec<Finding> {
+    let config = &*crate::sensitive::branch::without(config);
     policies
         .iter()
         .flat_map(|policy| policy.check(config))

@@ -80,7 +80,7 @@ pub struct Caveat {
     pub by: String,
     /// The cause, or the operator's reason.
     pub detail: String,
-    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped` or `excluded`.
+    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception` or `leaked`.
     pub kind: String,
     pub subject: String,
 }
@@ -135,6 +135,9 @@ pub struct Line {
     pub connection: String,
     /// When the agent had applied the config and was healthy.
     pub converged_at: String,
+    /// In the certificate of an overlay that counts, unless the agent is out of its scope.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<AgentCounts>,
     /// In an overlay's certificate: what is wrong with an exception.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
@@ -150,6 +153,18 @@ pub struct Line {
     pub seen_at: String,
     pub status: String,
     pub uid: String,
+}
+
+/// The exported records that one agent examined for sensitive data.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AgentCounts {
+    /// What matched, or why it is not verified.
+    pub detail: String,
+    pub examined: u64,
+    pub matched: u64,
+    /// As in `muster leaks`, such as `clean` or `idle`.
+    pub status: String,
 }
 
 /// A Merkle inclusion proof: the agent's leaf index and the sibling hashes up to the root.

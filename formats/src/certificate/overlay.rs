@@ -1,6 +1,9 @@
 //! What the certificate of an overlay's rollout adds to the statement. Fields are in alphabetical order, as in
 //! [`super::document`].
 
+use std::collections::BTreeMap;
+
+use fleet::wording::{plural, thousands};
 use serde::{Deserialize, Serialize};
 
 use super::document::Role;
@@ -20,6 +23,9 @@ pub const EXCLUDED: &str = "excluded";
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Overlay {
+    /// Set if the overlay has `spec.sensitive`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<Counts>,
     /// Every active family, by name.
     pub families: Vec<Family>,
     /// The certified version as YAML, without secrets. Empty for a removal.
@@ -27,6 +33,60 @@ pub struct Overlay {
     /// This version removes the overlay from every family.
     pub removal: bool,
     pub tests: Vec<Test>,
+}
+
+/// The exported records that the collectors examined with this version's patterns.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Counts {
+    /// `mask` or `count`.
+    pub action: String,
+    /// The empty name has the agents without a family.
+    pub families: BTreeMap<String, Records>,
+    /// The earliest start of an agent's counts. Empty if there are none.
+    pub from: String,
+    pub patterns: Vec<String>,
+    /// Below 100 if only that share of the records was examined.
+    pub sample_percent: u32,
+    pub to: String,
+    pub total: Records,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Records {
+    pub examined: u64,
+    /// The number of agents that are exceptions because of a match.
+    pub leaking: u64,
+    pub matched: u64,
+    /// The number of agents without counts, or with some records uncounted.
+    pub not_verified: u64,
+    /// The matches of each pattern that has any.
+    pub patterns: BTreeMap<String, u64>,
+}
+
+impl Counts {
+    /// `0 of 1,200 examined records matched email or card, from … to …`.
+    pub fn summary(&self) -> String {
+        let Records {
+            examined, matched, ..
+        } = self.total;
+        if examined == 0 {
+            return "no record was examined".to_owned();
+        }
+        let sample = match self.sample_percent {
+            100 => String::new(),
+            percent => format!(", in a sample of {percent}%"),
+        };
+        format!(
+            "{} of {} matched {}{sample}, from {} to {}",
+            thousands(matched),
+            plural(examined, "examined record"),
+            self.patterns.join(" or "),
+            self.from,
+            self.to
+        )
+    }
 }
 
 /// A family when the overlay's rollout completed.
@@ -88,6 +148,11 @@ pub struct OverlayVersion {
 }
 
 impl Overlay {
+    /// False for a removal, and for an overlay that only counts. Neither needs a leak test.
+    pub fn changes_data(&self) -> bool {
+        !self.removal && self.counts.as_ref().is_none_or(|it| it.action != "count")
+    }
+
     pub fn families_with(&self, status: &str) -> u64 {
         let families = self.families.iter();
         families.filter(|family| family.status == status).count() as u64

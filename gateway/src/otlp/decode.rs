@@ -5,7 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use proto::edge::{ComponentSample, Sample};
+use proto::counting::{self, Id};
+use proto::edge::{ComponentSample, CountSample, Sample};
 use proto::uid::Uid;
 
 use crate::opamp::wire::{Cursor, FIXED64, LEN, VARINT, WireError};
@@ -15,6 +16,8 @@ const TRACKED_MAX: usize = 512;
 /// Components in one sample.
 pub const COMPONENTS_MAX: usize = 32;
 const ID_BYTES_MAX: usize = 128;
+/// Enough for four overlays with the most patterns.
+pub const COUNTS_MAX: usize = 160;
 
 // Values of `ComponentSample.kind` and `ComponentSample.signal`.
 const RECEIVER: u32 = 0;
@@ -170,6 +173,12 @@ impl<'a> Totals<'a> {
             Meaning::Cpu => sample.cpu_seconds = point.value,
             Meaning::Rss => sample.rss_bytes = count,
             Meaning::Component(kind, signal, field) => {
+                if let Some(id) = str::from_utf8(point.component)
+                    .ok()
+                    .filter(|it| counting::is_component(it))
+                {
+                    return self.add_count(id, point, field);
+                }
                 let total = match (kind, field) {
                     (RECEIVER, Field::Passed) => Some(&mut sample.accepted),
                     (RECEIVER, Field::Other) => Some(&mut sample.refused),
@@ -187,6 +196,34 @@ impl<'a> Totals<'a> {
                 }
             }
         }
+    }
+
+    /// The components that count sensitive data work on copies, so they are no part of the collector's flow.
+    fn add_count(&mut self, id: &str, point: &Point<'_>, field: Field) {
+        let Some((Id { counter, pattern }, signal)) = Id::of_filter(id).zip(point.signal) else {
+            return;
+        };
+        let key = (counter, pattern.map(u32::from), signal as u32);
+        let counts = &mut self.sample.counts;
+        let known = counts
+            .iter()
+            .position(|it| (it.counter, it.pattern, it.signal) == key);
+        let at = known.unwrap_or(counts.len());
+        if known.is_none() && at < COUNTS_MAX {
+            let (counter, pattern, signal) = key;
+            counts.push(CountSample {
+                counter,
+                pattern,
+                signal,
+                ..CountSample::default()
+            });
+        }
+        let total = match (counts.get_mut(at), field) {
+            (Some(count), Field::Passed) => count.outgoing.get_or_insert(0),
+            (Some(count), Field::Other) => &mut count.incoming,
+            _ => return,
+        };
+        *total = total.saturating_add(point.value as u64);
     }
 
     /// None without the process metrics that every collector exports.

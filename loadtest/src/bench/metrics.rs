@@ -25,7 +25,11 @@ struct Exporting {
 /// # Errors
 ///
 /// See [`Error`]; a broken connection ends the bench.
-pub async fn metrics(plan: Plan, interval: Duration) -> Result<Outcome, Error> {
+pub async fn metrics(
+    plan: Plan,
+    interval: Duration,
+    pipelines: Pipelines,
+) -> Result<Outcome, Error> {
     if plan.endpoint.tls {
         return Err(Error::Tls);
     }
@@ -40,7 +44,7 @@ pub async fn metrics(plan: Plan, interval: Duration) -> Result<Outcome, Error> {
     };
     let bearer = |token| ("authorization".to_owned(), format!("Bearer {token}"));
     let headers: Vec<_> = plan.token.iter().map(bearer).collect();
-    let pipelines = Arc::new(Pipelines::typical());
+    let pipelines = Arc::new(pipelines);
     let started = unix_time().saturating_sub(Duration::from_secs(60));
     let agent = |index: usize| {
         let identity = Identity::drawn(plan.seed, index as u64, "agent");

@@ -17,6 +17,7 @@ use prost::Message;
 use proto::uid::Uid;
 use serde_json::Value;
 
+use super::counters::{self, Counters};
 use crate::identity::Identity;
 
 const MIB: f64 = 1024.0 * 1024.0;
@@ -43,6 +44,7 @@ pub struct Condition {
     pub blocked_exporter: bool,
     /// The processors pass nothing on.
     pub drops_data: bool,
+    pub data: counters::Data,
 }
 
 impl Default for Condition {
@@ -53,6 +55,7 @@ impl Default for Condition {
             dead_exporter: false,
             blocked_exporter: false,
             drops_data: false,
+            data: counters::Data::Harmless,
         }
     }
 }
@@ -66,6 +69,7 @@ pub struct Pipelines {
     receivers: Shares,
     processors: Shares,
     exporters: Shares,
+    counters: Counters,
 }
 
 impl Pipelines {
@@ -75,6 +79,7 @@ impl Pipelines {
             .as_object()
             .into_iter()
             .flatten();
+        let pipelines = pipelines.filter(|(_, it)| !counters::is_branch(it));
         let pipelines = pipelines.filter_map(|(name, pipeline)| {
             let signal = name.split('/').next()?;
             Some((
@@ -101,20 +106,43 @@ impl Pipelines {
             for key in keys(pipeline, "processors") {
                 *all.processors.entry(key).or_default() += flow;
             }
-            for key in keys(pipeline, "exporters") {
+            let exporters = keys(pipeline, "exporters").into_iter();
+            for key in exporters.filter(|(id, _)| !proto::counting::is_component(id)) {
                 *all.exporters.entry(key).or_default() += flow;
             }
+            all.counters.connect(config, pipeline.1, pipeline.0, flow);
         }
         all
     }
 
     /// Three pipelines of otlp, redaction, batch and otlphttp.
     pub fn typical() -> Pipelines {
-        let pipeline = serde_json::json!({
-            "receivers": ["otlp"], "processors": ["redaction", "batch"], "exporters": ["otlphttp"],
+        Pipelines::of_typical(
+            serde_json::json!({
+                "receivers": ["otlp"], "processors": ["redaction", "batch"], "exporters": ["otlphttp"],
+            }),
+            &Value::Null,
+        )
+    }
+
+    /// As [`Pipelines::typical`], under an overlay that masks and counts sensitive data.
+    pub fn typical_counted() -> Pipelines {
+        let entry = proto::counting::entry(1);
+        let own = |kind: &str| entry.replacen("forward", kind, 1);
+        let counted = serde_json::json!({
+            "receivers": ["otlp"], "processors": ["redaction", "transform/personal-data", "batch"],
+            "exporters": ["otlphttp", entry],
         });
-        let pipelines =
-            serde_json::json!({ "traces": pipeline, "metrics": pipeline, "logs": pipeline });
+        let branch = serde_json::json!({
+            "receivers": [entry], "processors": [own("transform"), own("filter") + ".personal-data"],
+        });
+        Pipelines::of_typical(counted, &branch)
+    }
+
+    fn of_typical(pipeline: Value, branch: &Value) -> Pipelines {
+        let pipelines = serde_json::json!({
+            "traces": pipeline, "metrics": pipeline, "logs": pipeline, "logs/branch": branch,
+        });
         Pipelines::of(&serde_json::json!({ "service": { "pipelines": pipelines } }))
     }
 }
@@ -126,6 +154,8 @@ struct Totals {
     cpu_seconds: f64,
     accepted: f64,
     processed: f64,
+    /// Those of them that had sensitive data, and unmaskable data.
+    sensitive: [f64; 2],
     sent: f64,
     send_failed: f64,
     enqueue_failed: f64,
@@ -229,6 +259,11 @@ impl Meter {
         totals.cpu_seconds += cores * f64::from(condition.cpu) * seconds;
         totals.accepted += load * seconds;
         totals.processed += processed * seconds;
+        match condition.data {
+            counters::Data::Harmless => {}
+            counters::Data::Sensitive => totals.sensitive[0] += processed * seconds,
+            counters::Data::Unmaskable => totals.sensitive[1] += processed * seconds,
+        }
         if condition.blocked_exporter {
             let queued_seconds = seconds.min((1.0 - self.queue_fill) * QUEUE_SECONDS);
             self.queue_fill += queued_seconds / QUEUE_SECONDS;
@@ -293,17 +328,23 @@ impl Meter {
 
     fn processors(&self) -> Vec<Metric> {
         let counters = [
-            ("processor_incoming_items", self.totals.accepted),
-            ("processor_outgoing_items", self.totals.processed),
+            ("processor_incoming_items", self.totals.accepted, 0),
+            ("processor_outgoing_items", self.totals.processed, 1),
         ];
-        let metric = |(name, total): (&str, f64)| {
+        let counting = self
+            .pipelines
+            .counters
+            .totals(self.totals.processed, self.totals.sensitive);
+        let metric = |(name, total, side): (&str, f64, usize)| {
             // The batch processor reports no item counts.
             let shares = self.pipelines.processors.iter();
             let shares = shares.filter(|((id, _), _)| id.split('/').next() != Some("batch"));
-            let points = shares.map(|((id, signal), share)| {
+            let items = shares.map(|((id, signal), share)| ((id.as_str(), *signal), total * share));
+            let items = items.chain(counting.iter().map(|(key, totals)| (*key, totals[side])));
+            let points = items.map(|((id, signal), items)| {
                 self.point(
-                    total * share,
-                    &[("processor", id), ("otel.signal", SIGNALS[*signal].0)],
+                    items,
+                    &[("processor", id), ("otel.signal", SIGNALS[signal].0)],
                 )
             });
             self.sum(name, "{item}", points.collect())

@@ -53,11 +53,29 @@ fn check_regex(regex: &str, examples: &[String]) -> Result<(), String> {
         }
         if !compiled.is_match(&format!("before {example} after")) {
             return Err(format!(
-                r"its regex misses the example {example:?} within other text: use \b in place of ^ and $"
+                "its regex misses the example {example:?} within other text"
             ));
         }
+        check_in_json(&compiled, example)?;
     }
     Ok(())
+}
+
+/// Nested values are searched and masked as JSON, and many log bodies are JSON.
+fn check_in_json(regex: &Regex, example: &str) -> Result<(), String> {
+    let start = format!(
+        r#"{{"a":"{}"#,
+        example.replace('\\', r"\\").replace('"', r#"\""#)
+    );
+    match regex.find(&format!(r#"{start}","b":"c"}}"#)) {
+        None => Err(format!(
+            r#"its regex misses the example {example:?} within JSON, where quotes and backslashes are escaped: write \\*" for a quote"#
+        )),
+        Some(found) if found.end() > start.len() => Err(format!(
+            r#"its regex goes on beyond the example {example:?} within JSON, and would destroy what follows: end it at quotes, as [^\s"]+ does"#
+        )),
+        Some(_) => Ok(()),
+    }
 }
 
 fn as_re2(regex: &str) -> Result<Regex, String> {
@@ -65,8 +83,12 @@ fn as_re2(regex: &str) -> Result<Regex, String> {
     let parsed = parsed.map_err(|error| error.kind().to_string())?;
     let text_of = |span: Span| &regex[span.start.offset..span.end.offset];
     let replacements = ast::visit(&parsed, Re2::default());
-    let replacements =
-        replacements.map_err(|span| format!("RE2 does not support `{}` here", text_of(span)))?;
+    let replacements = replacements.map_err(|span| match text_of(span) {
+        "^" | "$" => {
+            r"a record's fields are searched as one text, so use \b in place of ^ and $".to_owned()
+        }
+        other => format!("RE2 does not support `{other}` here"),
+    })?;
     let mut ascii = regex.to_owned();
     for (span, text) in replacements.into_iter().rev() {
         ascii.replace_range(span.start.offset..span.end.offset, &text);
@@ -82,7 +104,7 @@ fn as_re2(regex: &str) -> Result<Regex, String> {
     })
 }
 
-/// Collects, from left to right, what makes Rust read the regex as RE2 does. Fails at syntax that RE2 lacks.
+/// Collects, from left to right, what makes Rust read the regex as RE2 does. Fails at anchors, and at syntax that RE2 lacks.
 #[derive(Default)]
 struct Re2(Vec<(Span, String)>);
 
@@ -127,10 +149,7 @@ impl ast::Visitor for Re2 {
                 self.0.push((it.span, r"(?-u:\b)".to_owned()));
                 true
             }
-            Ast::Assertion(it) => matches!(
-                it.kind,
-                AssertionKind::StartLine | AssertionKind::EndLine | AssertionKind::NotWordBoundary
-            ),
+            Ast::Assertion(it) => it.kind == AssertionKind::NotWordBoundary,
             Ast::Literal(it) => is_re2_literal(it),
             Ast::Flags(it) => has_only_re2_flags(&it.flags),
             Ast::Group(it) => it.flags().is_none_or(has_only_re2_flags),
@@ -186,7 +205,11 @@ mod tests {
                 "EMP-4711",
                 Some("does not match its example \"EMP-4711\""),
             ),
-            ("^EMP$", "EMP", Some("within other text")),
+            ("^SSN1|EMP", "EMP", Some("in place of ^ and $")),
+            (r"pw=\S+", "pw=a", Some("would destroy what follows")),
+            (r#"pw=[^\s"]+"#, "pw=a", None),
+            (r#""pw":"\w+""#, r#""pw":"a""#, Some("within JSON")),
+            (r#"pw\\*":\\*"\w+"#, r#""pw":"a""#, None),
             (r"id-\w\w", "id-éa", Some("does not match")),
             ("[a-z&&[^b]]", "a", Some("RE2 does not support")),
             (r"\u00e9", "é", Some(r"RE2 does not support `\u00e9`")),

@@ -160,6 +160,7 @@ fn validation_and_policies_see_each_row() {
     );
 
     let policy = FleetPolicy {
+        exceptions: vec![],
         name: "p".into(),
         owner: String::new(),
         enforced: true,

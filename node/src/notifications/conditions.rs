@@ -1,24 +1,23 @@
-//! Events for conditions that last: pending approvals, coverage gaps, outliers and policy violations.
+//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations and leaks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use control::approvals::still_missing;
 use control::survey::{self, Group, GroupKey};
-use fleet::digest::Digest;
 use fleet::gaps::Cause;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
 use fleet::wording::{plural, thousands};
 use partition::client::Info;
-use partition::ledger::{Fatal, entry, now_ms, put, table};
+use partition::ledger::{Fatal, act, entry, now_ms, put, table};
 use proto::api::{CoverageGap, EventType, GapKind};
 use proto::operator::type_name;
 use proto::store::{self, RolloutState};
 use serde_json::{Value, json};
 
 use super::Error;
-use super::event::{Event, one_line, target};
+use super::event::{Condition, Event, key, one_line, target};
 use super::known::Known;
 use super::outbox::{self, Webhook};
 use crate::local::Node;
@@ -26,15 +25,6 @@ use crate::usage::{self, Outlier};
 
 /// Items that one event lists, and approval events in one pass.
 const LISTED_MAX: usize = 20;
-
-/// Something that holds now.
-struct Condition {
-    /// Identifies it across passes and leaders.
-    key: u64,
-    /// One line for people.
-    text: String,
-    data: Value,
-}
 
 /// Announces the conditions of one kind as they appear.
 pub(super) struct Watcher {
@@ -45,6 +35,8 @@ pub(super) struct Watcher {
     find: fn(&Node) -> Result<Vec<Condition>, Fatal>,
     /// The noun for one event about all new conditions. None: each has an event of its own.
     batch: Option<&'static str>,
+    /// The action of an audit event for each new condition. Such a watcher runs without webhooks, and during an outage.
+    audit: Option<&'static str>,
 }
 
 impl Watcher {
@@ -55,6 +47,7 @@ impl Watcher {
             hold_ms: |_| 0,
             find: |node| Ok(approvals(node)),
             batch: None,
+            audit: None,
         }
     }
 
@@ -72,6 +65,7 @@ impl Watcher {
                     .collect())
             },
             batch: Some("new coverage gap"),
+            audit: None,
         }
     }
 
@@ -82,6 +76,7 @@ impl Watcher {
             hold_ms: |_| 0,
             find: |node| Ok(usage::outliers(node).iter().map(outlier).collect()),
             batch: Some("new outlier"),
+            audit: None,
         }
     }
 
@@ -93,6 +88,18 @@ impl Watcher {
             hold_ms: lost_after_ms,
             find: |node| Ok(violations(node)),
             batch: Some("new policy violation"),
+            audit: None,
+        }
+    }
+
+    pub(super) fn leaks() -> Self {
+        Watcher {
+            kind: EventType::PolicyViolated,
+            known: Known::new(LISTED_MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(super::leaks::conditions(node)),
+            batch: Some("new leak"),
+            audit: Some("overlay.leak"),
         }
     }
 
@@ -101,21 +108,20 @@ impl Watcher {
         node: &Arc<Node>,
         webhooks: &[Webhook],
     ) -> Result<(), Error> {
-        if !webhooks
-            .iter()
-            .any(|webhook| outbox::subscribes(webhook, self.kind))
-        {
+        if self.audit.is_none() && !webhooks.iter().any(|it| outbox::subscribes(it, self.kind)) {
             self.known.reset();
             return Ok(());
         }
-        let (find, scanned) = (self.find, node.clone());
-        let Ok(conditions) =
-            tokio::task::spawn_blocking(move || scanned.current(|| find(&scanned))).await?
-        else {
+        let (find, audit, scanned) = (self.find, self.audit, node.clone());
+        let scan = move || match audit {
+            Some(_) => Ok(find(&scanned)),
+            None => scanned.current(|| find(&scanned)),
+        };
+        let Ok(conditions) = tokio::task::spawn_blocking(scan).await? else {
             return Ok(()); // the agents of an unreadable partition would look missing
         };
         let mut conditions = conditions?;
-        let source = type_name(self.kind);
+        let source = self.audit.unwrap_or(type_name(self.kind));
         let (version, before) = outbox::progress(&node.control_ledger.view()?, source)?;
         let mut progress = before.clone();
         let current: BTreeSet<u64> = conditions.iter().map(|condition| condition.key).collect();
@@ -127,10 +133,19 @@ impl Watcher {
         }
         conditions.retain(|condition| new.remove(&condition.key));
         let mut writes = vec![put(table::NOTIFIER, source, version, &progress)];
+        let audited = |it: &Condition| {
+            Some(act(
+                "controller",
+                self.audit?,
+                it.data["rule"].as_str()?.to_owned(),
+                it.text.clone(),
+            ))
+        };
+        let acts = conditions.iter().filter_map(audited).collect();
         for event in self.events(conditions) {
             writes.extend(outbox::enqueue(webhooks, &event));
         }
-        node.control_ledger.propose(entry(writes, vec![])).await?;
+        node.control_ledger.propose(entry(writes, acts)).await?;
         Ok(())
     }
 
@@ -170,12 +185,6 @@ impl Watcher {
 fn lost_after_ms(node: &Node) -> u64 {
     let partitions = node.gather(&Info);
     partitions.map(|info| info.lost_after_ms).max().unwrap_or(0)
-}
-
-fn key(parts: &[&str]) -> u64 {
-    let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
-    let digest = Digest::of("muster.condition.v1", &parts);
-    u64::from_be_bytes(std::array::from_fn(|index| digest.as_bytes()[index]))
 }
 
 fn approvals(node: &Node) -> Vec<Condition> {
@@ -312,9 +321,10 @@ fn violations(node: &Node) -> Vec<Condition> {
     };
     let report = has_rules.then(|| survey::compliance(node, request).ok());
     let groups = report.flatten().unwrap_or_default().groups.sorted();
+    // Leaks have a watcher of their own, which does not wait.
     let certain = groups
         .iter()
-        .filter(|(of, _)| of.cause != Cause::UnknownConfig);
+        .filter(|(of, _)| ![Cause::UnknownConfig, Cause::Leaking].contains(&of.cause));
     certain.map(|(of, group)| violation(of, group)).collect()
 }
 

@@ -1,6 +1,7 @@
 //! Events, and the request bodies that carry them.
 
 use control::certificate::timestamp;
+use fleet::digest::Digest;
 use proto::api::{EventType, WebhookFormat};
 use proto::operator::type_name;
 use serde_json::{Value, json};
@@ -17,6 +18,21 @@ pub struct Event {
     pub details: Vec<String>,
     /// A JSON object with the fields of this type.
     pub data: Value,
+}
+
+/// Something that holds now.
+pub(super) struct Condition {
+    /// Identifies it across passes and leaders.
+    pub key: u64,
+    /// One line for people.
+    pub text: String,
+    pub data: Value,
+}
+
+pub(super) fn key(parts: &[&str]) -> u64 {
+    let parts: Vec<&[u8]> = parts.iter().map(|part| part.as_bytes()).collect();
+    let digest = Digest::of("muster.condition.v1", &parts);
+    u64::from_be_bytes(std::array::from_fn(|index| digest.as_bytes()[index]))
 }
 
 /// Text from outside as one line of bounded length.

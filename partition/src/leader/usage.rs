@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
+use fleet::sensitive::branch::Id;
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
+use fleet::usage::counts::Reading;
 use fleet::usage::series::{Export, Series, Totals};
-use proto::edge::{ComponentSample, Sample};
+use proto::edge::{ComponentSample, CountSample, Sample};
 use proto::uid::Uid;
 
 use super::Partition;
@@ -130,9 +132,23 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
         },
         components: sample.components.into_iter().filter_map(counters).collect(),
         omitted_components: sample.omitted_components,
+        readings: sample.counts.iter().filter_map(reading).collect(),
         received_ms: now_ms.saturating_sub(sample.age_ms.into()),
         reported_start_ms,
     }
+}
+
+/// None without the number of matches, which a view can drop. The examined records alone would look clean.
+fn reading(count: &CountSample) -> Option<Reading> {
+    Some(Reading {
+        id: Id {
+            counter: count.counter,
+            pattern: count.pattern.map(u8::try_from).transpose().ok()?,
+        },
+        signal: u8::try_from(count.signal).ok()?,
+        incoming: count.incoming,
+        outgoing: count.outgoing?,
+    })
 }
 
 /// None for a kind or signal that only a newer gateway knows.

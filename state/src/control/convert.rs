@@ -662,14 +662,18 @@ pub fn rollout(stored: &store::Rollout, mut after: impl FnMut(&str) -> Vec<Strin
         accepted_untested: r.accepted_untested,
     };
     let plan = stored.plan.as_ref().map_or_else(default_plan, plan_spec);
+    let plan = match stored.flow_by_default {
+        true => plan.with_flow(stored.back),
+        false => plan,
+    };
     Rollout {
         state: rollout_state(stored.state()),
         direction: match stored.back {
             false => Direction::Forward,
             true => Direction::Back,
         },
-        plan: match stored.flow_by_default {
-            true => plan.with_flow(stored.back),
+        plan: match stored.checks_leaks {
+            true => plan.with_leaks(stored.back),
             false => plan,
         },
         roles: stored.roles.iter().map(&mut progress).collect(),

@@ -3,10 +3,11 @@
 //! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
 
 use fleet::components::Kind;
+use fleet::exception::Exception;
 use fleet::leak_test::LeakTest;
 use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
 use fleet::policy::FleetPolicy;
-use fleet::selector::Version;
+use fleet::selector::{Selector, Version};
 use fleet::sensitive::{Pattern, Sensitive};
 use proto::store;
 
@@ -44,6 +45,24 @@ impl Documents {
         let found =
             |used: &'r store::OverlayUse| Some((used, self.overlay(&used.name, used.version)?));
         uses(revision).iter().filter_map(found).collect()
+    }
+
+    /// As [`Documents::overlay`], without copying its config.
+    pub fn overlay_spec(&self, name: &str, version: u64) -> Option<&store::OverlaySpec> {
+        let stored = self.revisions.get(&(qualified(name), version))?;
+        stored.value.overlay.as_ref()
+    }
+
+    /// The overlays that mask sensitive data in a revision, each with its counter.
+    pub fn masking<'r>(&self, revision: &'r store::Revision) -> Vec<(&'r store::OverlayUse, u32)> {
+        let counter = |used: &'r store::OverlayUse| {
+            let sensitive = self
+                .overlay_spec(&used.name, used.version)?
+                .sensitive
+                .as_ref()?;
+            sensitive.masks.then_some((used, sensitive.counter))
+        };
+        uses(revision).iter().filter_map(counter).collect()
     }
 
     /// `None` if the family is not active.
@@ -137,6 +156,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         tests: leak_tests(&version.tests),
         min_version: Version::parse(&spec.min_version),
         sensitive: spec.sensitive.map(sensitive),
+        exceptions: exceptions(&spec.exceptions),
     })
 }
 
@@ -149,7 +169,34 @@ fn sensitive(stored: store::Sensitive) -> Sensitive {
     Sensitive {
         patterns: stored.patterns.into_iter().map(pattern).collect(),
         generated_tests: stored.generated_tests as usize,
+        masks: stored.masks,
+        sample_percent: stored.sample_percent,
+        counter: stored.counter,
     }
+}
+
+/// One whose selector only a newer release can read is left out, so it accepts nothing.
+pub fn exceptions(stored: &[store::Exception]) -> Vec<Exception> {
+    let exception = |it: &store::Exception| {
+        let selector = (!it.selector.is_empty()).then(|| Selector::parse(&it.selector));
+        Some(Exception {
+            family: it.family.clone(),
+            selector: selector.transpose().ok()?,
+            reason: it.reason.clone(),
+            until_ms: it.until_ms,
+        })
+    };
+    stored.iter().filter_map(exception).collect()
+}
+
+fn exceptions_to_store(exceptions: &[Exception]) -> Vec<store::Exception> {
+    let exception = |it: &Exception| store::Exception {
+        family: it.family.clone(),
+        selector: it.selector.iter().map(Selector::to_string).collect(),
+        reason: it.reason.clone(),
+        until_ms: it.until_ms,
+    };
+    exceptions.iter().map(exception).collect()
 }
 
 fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
@@ -161,6 +208,9 @@ fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
     store::Sensitive {
         patterns: sensitive.patterns.into_iter().map(pattern).collect(),
         generated_tests: sensitive.generated_tests as u32,
+        masks: sensitive.masks,
+        sample_percent: sensitive.sample_percent,
+        counter: sensitive.counter,
     }
 }
 
@@ -186,6 +236,7 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
             insert: overlay.insert.iter().map(insertion).collect(),
             min_version: overlay.min_version.iter().map(Version::to_string).collect(),
             sensitive: overlay.sensitive.clone().map(sensitive_to_store),
+            exceptions: exceptions_to_store(&overlay.exceptions),
         }),
         ..store::Revision::default()
     }
@@ -217,6 +268,7 @@ pub fn fleet_policy(stored: &store::FleetPolicy) -> FleetPolicy {
         rules: stored.rules.iter().filter_map(convert::policy).collect(),
         destinations: stored.destinations.clone(),
         tests: leak_tests(&stored.tests),
+        exceptions: exceptions(&stored.exceptions),
     }
 }
 
@@ -230,5 +282,6 @@ pub fn fleet_policy_to_store(policy: &FleetPolicy) -> store::FleetPolicy {
         destinations: policy.destinations.clone(),
         tests: leak_tests_to_store(&policy.tests),
         source: String::new(),
+        exceptions: exceptions_to_store(&policy.exceptions),
     }
 }

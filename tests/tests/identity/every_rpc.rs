@@ -30,7 +30,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         ALL,
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
-         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance \
+         ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
          ListCompletions GetUpgradeReadiness",
     ),
     (

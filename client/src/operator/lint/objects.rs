@@ -196,8 +196,10 @@ impl Rules<'_> {
         let census = Census::of(&family.roles, &family.policies);
         let variables = family.variables.as_ref();
         findings.extend(checks::conditional(&family.roles, &census, variables));
+        let policies = self.policies.iter().cloned();
+        let policies = policies.map(|it| it.for_family(&family.name, crate::output::now_ms()));
         findings.extend(checks::fleet_policies(
-            &self.policies,
+            &policies.collect::<Vec<_>>(),
             &family.roles,
             variables,
             |roles, rules| Census::of(roles, rules),

@@ -12,6 +12,7 @@ pub fn of_wave(wave: &WaveRollout) -> impl Iterator<Item = (CheckKind, &CheckEvi
         [
             (CheckKind::Flow, &it.flow),
             (CheckKind::Resources, &it.resources),
+            (CheckKind::Leaks, &it.leaks),
         ]
     });
     checks.filter_map(|(kind, evidence)| Some((kind, evidence.as_ref()?)))
@@ -43,10 +44,10 @@ pub fn check(
         ),
         _ => (Tone::InProgress, "undecided"),
     };
-    let name = if kind == CheckKind::Flow {
-        "Data-flow"
-    } else {
-        "Resource"
+    let name = match kind {
+        CheckKind::Flow => "Data-flow",
+        CheckKind::Leaks => "Leak",
+        _ => "Resource",
     };
     let note = if observed { " (not enforced)" } else { "" };
     let text = format!("{name} check {outcome}{note}. {}", clean(&evidence.summary));

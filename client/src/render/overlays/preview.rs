@@ -46,7 +46,9 @@ pub fn sections(
 /// The families that a start must skip.
 pub fn blocked(overlay: &OverlayPreview) -> impl Iterator<Item = &str> {
     let families = overlay.families.iter();
-    families.filter(|it| !it.blocked.is_empty()).map(name)
+    families
+        .filter(|it| !it.blocked.is_empty() && it.exception.is_empty())
+        .map(name)
 }
 
 fn name(family: &FamilyPreview) -> &str {

@@ -6,9 +6,10 @@ import { GapGroups } from '../../components/GapGroups'
 import { FamilyLink, RuleLink } from '../../components/links'
 import { SelectorFilter } from '../../components/SelectorFilter'
 import { Unreadable } from '../../components/Unreadable'
+import type { AcceptedException } from '../../gen/muster/v1/overlay_types_pb'
 import type { Compliance, Violation } from '../../gen/muster/v1/overlays_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { capitalize, percent } from '../../model/format'
+import { capitalize, count, percent, timestamp } from '../../model/format'
 import { overlayKey } from '../../model/overlay'
 import { causeStatus } from '../../model/status'
 import { paths } from '../../paths'
@@ -18,6 +19,7 @@ import { DataTable, type Column } from '../../ui/DataTable'
 import { Select } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
+import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
 import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
@@ -32,6 +34,16 @@ const COLUMNS: Column<Violation>[] = [
   { header: 'Rule', cell: ({ rule }) => <RuleLink rule={rule} /> },
   { header: 'Cause', cell: ({ cause }) => <Badge {...causeStatus(cause)} /> },
   { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
+]
+
+const EXCEPTION_COLUMNS: Column<AcceptedException>[] = [
+  { header: 'Rule', cell: ({ rule }) => <RuleLink rule={rule} /> },
+  { header: 'Family', cell: ({ family }) => (family ? <FamilyLink name={family} /> : '–') },
+  { header: 'Selector', cell: ({ selector }) => (selector ? <code>{selector}</code> : '–') },
+  { header: 'Until', cell: ({ untilMs }) => timestamp(untilMs).slice(0, 10) },
+  { header: 'Reason', layout: 'wrap', cell: ({ reason }) => reason },
+  { header: 'Agents', layout: 'number', cell: ({ agents }) => count(agents) },
+  { header: 'Examples', layout: 'wrap', cell: ({ examples }) => examples.join(', ') },
 ]
 
 export default function CompliancePage() {
@@ -101,6 +113,9 @@ function Report({ compliance }: { compliance: Compliance }) {
         {compliance.unaffected > 0n && (
           <Stat label="Unaffected" value={compliance.unaffected} note="no pipeline that an overlay selects" />
         )}
+        {compliance.excepted > 0n && (
+          <Stat label="Excepted" value={compliance.excepted} note="by an accepted exception" />
+        )}
         <Stat label="Absent" value={absent} note="lost or left, not judged" />
       </div>
       {groups.length > 0 && (
@@ -119,6 +134,16 @@ function Report({ compliance }: { compliance: Compliance }) {
         />
         <Pager next={nextPageToken} />
       </Card>
+      {compliance.exceptions.length > 0 && (
+        <Card title="Accepted exceptions" flush>
+          <LongTable
+            label="Accepted exceptions"
+            rows={compliance.exceptions}
+            rowId={(_, index) => String(index)}
+            columns={EXCEPTION_COLUMNS}
+          />
+        </Card>
+      )}
     </>
   )
 }

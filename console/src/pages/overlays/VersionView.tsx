@@ -66,7 +66,7 @@ export function VersionView({ name, summary, detail: { manifest, generated, outd
         )}
         {generated && (
           <details className="card-body" onToggle={(event) => setShowsGenerated(event.currentTarget.open)}>
-            <summary>Generated processor and tests</summary>
+            <summary>Generated components and tests</summary>
             {showsGenerated && <YamlEditor label="Generated manifest" initialText={generated} />}
           </details>
         )}

@@ -124,6 +124,7 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
           'Approved by': rollout.approvals.map(({ by }) => by).join(', '),
           Families: summary.families > 0 && count(summary.families),
           'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
+          'Live traffic': summary.counts && capitalize(summary.counts.summary),
           'Not members': others.filter(Boolean).join(', '),
         }}
       />

@@ -44,7 +44,7 @@ fn rank(uid: &[u8]) -> u64 {
 }
 
 /// When the agent was offered what it runs. 0 if it ran that already, so that its collector did not restart.
-fn offered_ms(row: &Row) -> u64 {
+pub(super) fn offered_ms(row: &Row) -> u64 {
     let delivery = row.delivery.as_deref();
     let restarted = delivery.filter(|d| d.converged_ms == 0 || d.converged_ms > d.offered_ms);
     restarted.map_or(0, |delivery| delivery.offered_ms)

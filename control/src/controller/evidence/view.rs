@@ -49,6 +49,10 @@ pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
             total,
             detail,
         }),
+        (api::Outcome::Fail, Check::Leaks) => Verdict::Fail(Cause::CheckFailed {
+            name: check.to_string(),
+            detail,
+        }),
         (api::Outcome::Fail, _) => Verdict::Fail(Cause::ResourceRegression {
             agents,
             total,
@@ -78,6 +82,7 @@ fn example(example: Example) -> api::AgentEvidence {
         Symptom::NoInput => api::Symptom::NoInput,
         Symptom::Cpu => api::Symptom::Cpu,
         Symptom::Memory => api::Symptom::Memory,
+        Symptom::Leaking => api::Symptom::Leaking,
     };
     api::AgentEvidence {
         uid: Uid::from_wire(&example.uid)

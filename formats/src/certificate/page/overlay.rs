@@ -7,8 +7,8 @@ use fleet::wording::{plural, thousands};
 use super::{HASH_DIGITS, Text};
 use crate::certificate::document::{Kind, Statement};
 use crate::certificate::overlay::{
-    EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED, Test,
-    UPDATED,
+    Counts, EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, Records,
+    SKIPPED, Test, UPDATED,
 };
 
 pub(super) fn verdict(out: &mut String, statement: &Statement, overlay: &Overlay) -> fmt::Result {
@@ -51,7 +51,11 @@ fn headline(statement: &Statement, overlay: &Overlay) -> String {
         (_, true) => format!("{count} in scope applied a config without this overlay"),
         (_, false) => format!("{count} in scope ran this overlay"),
     };
-    let is_tested = overlay.removal || overlay.tests_with(PASSED) > 0;
+    let is_counted = overlay
+        .counts
+        .as_ref()
+        .is_some_and(|it| it.total.examined > 0);
+    let is_tested = overlay.removal || is_counted || overlay.tests_with(PASSED) > 0;
     let is_whole = statement.agents == statement.members && statement.caveats.is_empty();
     match statement.exceptions {
         0 if !is_tested => format!("{claim}. Its effect on data was not verified."),
@@ -76,8 +80,22 @@ fn findings(statement: &Statement, overlay: &Overlay) -> Vec<String> {
         format!("Agents in scope: {}.", agents.as_deref().unwrap_or("none")),
         format!("Families: {}.", families.as_deref().unwrap_or("none")),
     ];
+    if let Some(counts) = &overlay.counts {
+        let Records { not_verified, .. } = counts.total;
+        let mut traffic = format!("Live traffic: {}.", counts.summary());
+        if !overlay.changes_data() {
+            traffic += " This version only counts, and masks nothing.";
+        }
+        if not_verified > 0 {
+            traffic += &format!(
+                " The traffic of {} is not verified.",
+                plural(not_verified, "agent")
+            );
+        }
+        sentences.insert(0, traffic);
+    }
     sentences.extend(others.map(|others| format!("Agents that this does not cover: {others}.")));
-    if !overlay.removal {
+    if overlay.changes_data() {
         let tests = tests
             .as_deref()
             .unwrap_or("none, so the overlay is not tested");
@@ -111,6 +129,7 @@ pub(super) fn details(out: &mut String, overlay: &Overlay) -> fmt::Result {
         }
         writeln!(out, "</pre>")?;
     }
+    overlay.counts.iter().try_for_each(|it| traffic(out, it))?;
     if !overlay.tests.is_empty() {
         writeln!(
             out,
@@ -119,6 +138,29 @@ pub(super) fn details(out: &mut String, overlay: &Overlay) -> fmt::Result {
         overlay.tests.iter().try_for_each(|it| test(out, it))?;
     }
     families(out, overlay)
+}
+
+fn traffic(out: &mut String, counts: &Counts) -> fmt::Result {
+    writeln!(
+        out,
+        "<h2>Live traffic</h2>\n<p>Each collector examined the records that reached its exporters, after all processors, and reported how many matched a pattern: {}. Nothing is claimed for other records.</p>\n<table>\n<tr><th>Family<th>Examined<th>Matched<th>By pattern<th>Agents leaking<th>Agents not verified",
+        Text(&counts.summary())
+    )?;
+    for (family, records) in &counts.families {
+        let patterns = records.patterns.iter();
+        let patterns = self::counts(patterns.map(|(name, matched)| (*matched, name.as_str())));
+        writeln!(
+            out,
+            "<tr><td>{}<td>{}<td>{}<td>{}<td>{}<td>{}",
+            Text(if family.is_empty() { "(none)" } else { family }),
+            thousands(records.examined),
+            thousands(records.matched),
+            Text(&patterns.unwrap_or_default()),
+            thousands(records.leaking),
+            thousands(records.not_verified),
+        )?;
+    }
+    writeln!(out, "</table>")
 }
 
 fn test(out: &mut String, test: &Test) -> fmt::Result {
@@ -199,7 +241,7 @@ pub(super) fn section(kind: Kind) -> (&'static str, &'static str) {
         ),
         Kind::LeftOut => (
             "Agents out of scope",
-            "The overlay does not select them or any of their pipelines, or they run no collector.",
+            "The overlay does not select them or any of their pipelines, they run no collector, or they have an accepted exception.",
         ),
         Kind::Member => (
             "Confirmed agents",

@@ -1,0 +1,165 @@
+//! The output of `muster leaks`.
+
+use proto::api::{self, LeakStatus};
+
+use crate::render::table::table;
+use crate::render::text::{clean, head, or_dash, plural, thousands, timestamp};
+use crate::render::{Style, Tone};
+
+/// `-o wide` shows every family, and details in full.
+const FAMILY_LINES: usize = 40;
+const DETAIL_WIDTH: usize = 70;
+
+pub fn report(leaks: &api::Leaks, style: &Style) -> String {
+    let overlays = leaks.overlays.iter().map(|it| overlay(it, style));
+    overlays.collect::<Vec<_>>().join("\n")
+}
+
+fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
+    let total = leaks.total.clone().unwrap_or_default();
+    let statuses = total.statuses.iter().map(|it| {
+        let (name, tone) = status(it.status());
+        style.paint(tone, &format!("{} {name}", thousands(it.agents)))
+    });
+    let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
+    let summary = format!(
+        "{}\nOverlay: {} v{} {} {}\nAgents:  {}\nLimits:  {}\n",
+        headline(&total, style),
+        clean(&leaks.name),
+        leaks.version,
+        if leaks.masks { "masks" } else { "counts" },
+        clean(&leaks.patterns.join(", ")),
+        Some(statuses.chain(absent).collect::<Vec<_>>().join(", "))
+            .filter(|it| !it.is_empty())
+            .as_deref()
+            .unwrap_or("none"),
+        clean(&leaks.limits),
+    );
+    let lines = if style.wide { usize::MAX } else { FAMILY_LINES };
+    summary
+        + &style.sections([
+            ("By pattern", patterns(&total)),
+            ("By family", head(&families(&leaks.families), lines)),
+            ("Agents", agents(&leaks.agents, style)),
+        ])
+}
+
+fn headline(total: &api::LeakCounts, style: &Style) -> String {
+    if total.examined == 0 {
+        return style.paint(Tone::InProgress, "No record was examined");
+    }
+    let figure = format!(
+        "{} of {} matched",
+        thousands(total.matched),
+        plural(total.examined, "examined record")
+    );
+    let sample = match total.sample_percent {
+        100 => String::new(),
+        percent => format!(", in a sample of {percent}%"),
+    };
+    format!(
+        "{}{sample}, from {} to {}",
+        style.paint(
+            if total.matched == 0 {
+                Tone::Good
+            } else {
+                Tone::Bad
+            },
+            &figure
+        ),
+        timestamp(total.from_ms),
+        timestamp(total.to_ms)
+    )
+}
+
+fn patterns(total: &api::LeakCounts) -> String {
+    let mut rows = vec![];
+    for signal in &total.signals {
+        rows.extend(signal.patterns.iter().map(|(pattern, matched)| {
+            vec![
+                clean(pattern),
+                clean(&signal.signal),
+                thousands(signal.examined),
+                thousands(*matched),
+            ]
+        }));
+    }
+    rows.sort();
+    match rows.is_empty() {
+        true => String::new(),
+        false => table(&["PATTERN", "SIGNAL", ">EXAMINED", ">MATCHED"], rows),
+    }
+}
+
+fn families(families: &[api::FamilyLeaks]) -> String {
+    let mut rows = vec![];
+    for family in families {
+        for signal in family.counts.iter().flat_map(|it| &it.signals) {
+            let patterns = signal
+                .patterns
+                .iter()
+                .map(|(name, it)| format!("{} {name}", thousands(*it)));
+            rows.push(vec![
+                or_dash(&family.family),
+                clean(&signal.signal),
+                thousands(signal.examined),
+                thousands(signal.matched),
+                or_dash(&patterns.collect::<Vec<_>>().join(", ")),
+            ]);
+        }
+    }
+    match rows.is_empty() {
+        true => String::new(),
+        false => table(
+            &["FAMILY", "SIGNAL", ">EXAMINED", ">MATCHED", "PATTERNS"],
+            rows,
+        ),
+    }
+}
+
+fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
+    if agents.is_empty() {
+        return String::new();
+    }
+    let row = |it: &api::AgentLeaks| {
+        let mut row = vec![
+            clean(if it.name.is_empty() {
+                &it.uid
+            } else {
+                &it.name
+            }),
+            or_dash(&it.family),
+            status(it.status()).0.to_owned(),
+            thousands(it.examined),
+            thousands(it.matched),
+            style.fit(or_dash(&it.detail), DETAIL_WIDTH),
+        ];
+        row.extend(style.wide.then(|| clean(&it.uid)));
+        row
+    };
+    let mut headers = vec![
+        "NAME",
+        "FAMILY",
+        "STATUS",
+        ">EXAMINED",
+        ">MATCHED",
+        "DETAIL",
+    ];
+    headers.extend(style.wide.then_some("UID"));
+    table(&headers, agents.iter().map(row))
+}
+
+fn status(status: LeakStatus) -> (&'static str, Tone) {
+    match status {
+        LeakStatus::Leaking => ("leaking", Tone::Bad),
+        LeakStatus::Leaked => ("leaked", Tone::Bad),
+        LeakStatus::Matched => ("matched", Tone::Bad),
+        LeakStatus::Uncounted => ("uncounted (not verified)", Tone::InProgress),
+        LeakStatus::Blind => ("blind (not verified)", Tone::InProgress),
+        LeakStatus::Waiting => ("waiting (not verified)", Tone::InProgress),
+        LeakStatus::Idle => ("idle (not verified)", Tone::InProgress),
+        LeakStatus::Excepted => ("excepted", Tone::Quiet),
+        LeakStatus::Clean => ("clean", Tone::Good),
+        LeakStatus::Unspecified => ("other", Tone::InProgress),
+    }
+}

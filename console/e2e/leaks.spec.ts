@@ -1,0 +1,44 @@
+import type { Page } from '@playwright/test'
+import { expectAccessible } from './support/axe'
+import { act, button, card, goTo, heading, rolloutStatus, signIn } from './support/console'
+import { family, plan } from './support/manifests'
+import { expect, test } from './support/test'
+
+test.use({ requireTokens: true })
+
+async function rollOut(page: Page, version: string) {
+  await expect(heading(page, `Preview of ${version}`)).toBeVisible()
+  const first = page.url()
+  await page.getByLabel('Plan', { exact: true }).selectOption('quick')
+  await expect(page).not.toHaveURL(first)
+  await act(page, 'Start rollout')
+  await expect(rolloutStatus(page)).toHaveText('completed', { timeout: 60_000 })
+}
+
+test('one page leads from where data leaks to a chart that falls to zero', async ({ page, server }) => {
+  await server.simulate({ gateway: 1, agent: 1 }, 'agents: [{role: agent, does: [sensitive_data]}]')
+  const spec = 'telemetry: {interval: 1s}'
+  await server.apply(
+    [plan('quick'), family({ spec }), family({ name: 'edge', role: 'gateway', precedence: 200, spec })].join('---\n'),
+  )
+  await Promise.all([server.rollOut('logs', 'quick'), server.rollOut('edge', 'quick')])
+  await page.goto('/leaks')
+  await signIn(page, await server.operatorToken('editor'))
+  await expect(page.getByRole('main')).toContainText('Nothing is counted yet')
+  await act(page, 'Find sensitive data')
+  await rollOut(page, 'v1')
+
+  await goTo(page, 'Leaks')
+  const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
+  await expect(row(/^logs/)).toContainText('email in logs')
+  await expect(row(/^edge/)).toContainText('1 clean')
+  await expectAccessible(page, 'leaks')
+  await act(page, 'Mask')
+  await rollOut(page, 'v2')
+  await expect(card(page, 'Certificate')).toContainText(/0 of [\d,]+ examined records matched/)
+
+  await goTo(page, 'Leaks')
+  await expect(row(/^logs/)).toContainText('1 clean')
+  await expect(page.getByRole('img', { name: /peaked at (?!0%).*, and is now 0%/ })).toBeVisible()
+  await expect(button(page, 'Mask')).toHaveCount(0)
+})

@@ -1,0 +1,67 @@
+import { useNavigate } from 'react-router'
+import { call, rpc } from '../../api/client'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { countingOverlay, withAction } from '../../model/leaks'
+import { overlayKey } from '../../model/overlay'
+import { paths } from '../../paths'
+import { Action } from '../../ui/Action'
+import { TextField } from '../../ui/fields'
+import { asManifests } from '../editor/validate'
+
+/** Stores the version after `latest`, and opens the preview of its rollout. */
+function useSaveAndPreview() {
+  const navigate = useNavigate()
+  return async (name: string, latest: bigint, yaml: string, idempotencyKey: string) => {
+    const family = overlayKey(name)
+    await call(rpc.apply, { manifests: asManifests(yaml), expectedRevisions: { [family]: latest }, idempotencyKey })
+    const { id } = await call(rpc.preview, { family })
+    await navigate(paths.preview(id))
+    return undefined
+  }
+}
+
+export function StartCounting() {
+  const save = useSaveAndPreview()
+  return (
+    <Action
+      label="Find sensitive data"
+      variant="primary"
+      title="Count sensitive data in every family"
+      description="This saves an overlay that counts matches and changes no data. You then preview its rollout."
+      permission={Permission.EDIT}
+      run={({ value, idempotencyKey }) => {
+        const patterns = value('patterns')
+          .split(/[\s,]+/)
+          .filter(Boolean)
+        return save(value('name'), 0n, countingOverlay(value('name'), value('owner'), patterns), idempotencyKey)
+      }}
+    >
+      <TextField label="Name" name="name" defaultValue="personal-data" required autoFocus />
+      <TextField label="Owner" name="owner" defaultValue="security" />
+      <TextField
+        label="Patterns"
+        name="patterns"
+        defaultValue="email, card, token"
+        hint="To add your own, edit the overlay afterwards."
+        required
+      />
+    </Action>
+  )
+}
+
+export function StartMasking({ name, patterns }: { name: string; patterns: string[] }) {
+  const save = useSaveAndPreview()
+  return (
+    <Action
+      label="Mask"
+      variant="primary"
+      title={`Mask ${patterns.join(', ')}`}
+      description={`This saves a version of ${name} that replaces each match with ****. You then preview its rollout.`}
+      permission={Permission.EDIT}
+      run={async ({ idempotencyKey }) => {
+        const { yaml, latestRevision } = await call(rpc.getManifest, { object: { case: 'overlay', value: name } })
+        return save(name, latestRevision, withAction(yaml, 'mask'), idempotencyKey)
+      }}
+    />
+  )
+}

@@ -1,0 +1,111 @@
+//! What the certificate of an overlay with `spec.sensitive` states about live traffic.
+
+use std::collections::BTreeMap;
+
+use fleet::sensitive::status::Status;
+use formats::certificate::document::{AgentCounts, Caveat, Kind, Line};
+use formats::certificate::overlay::{Counts, Records};
+use partition::control::Documents;
+use proto::store;
+
+use super::caveats::NOT_VERIFIED;
+use super::survey::ACCEPTED;
+use super::timestamp;
+use crate::Context;
+use crate::leaks::{self, Leaks, Request};
+
+/// Agents that one caveat names. Their lines name all.
+const NAMED_MAX: usize = 10;
+
+/// `None` if the certified version counts nothing.
+pub(super) fn read(cx: &Context, documents: &Documents, rollout: &store::Rollout) -> Option<Leaks> {
+    let request = Request {
+        limit: usize::MAX,
+        list_clean: true,
+        ..Request::default()
+    };
+    leaks::of_versions(cx, documents, &rollout.family, vec![rollout.to], &request)
+}
+
+/// A member that leaks becomes an exception, whatever its config.
+pub(super) fn add_to_lines(leaks: &Leaks, lines: &mut [Line]) {
+    let agents = leaks.report.agents.iter();
+    let agents: BTreeMap<String, _> = agents.map(|it| (it.uid.to_string(), it)).collect();
+    for line in lines {
+        let Some(agent) = agents.get(&line.uid) else {
+            continue;
+        };
+        let apart = match agent.status {
+            Status::Leaking => Some((Kind::Exception, agent.status.name())),
+            Status::Excepted if agent.matched > 0 => Some((Kind::LeftOut, ACCEPTED)),
+            _ => None,
+        };
+        if let Some((kind, status)) = apart.filter(|_| line.kind == Kind::Member) {
+            (line.kind, line.status, line.detail) = (kind, status.to_owned(), agent.detail.clone());
+        }
+        line.counts = Some(AgentCounts {
+            detail: agent.detail.clone(),
+            examined: agent.examined,
+            matched: agent.matched,
+            status: agent.status.name().to_owned(),
+        });
+    }
+}
+
+pub(super) fn statement(leaks: &Leaks) -> Counts {
+    let records = |counts: &leaks::Counts| Records {
+        examined: counts.examined(),
+        leaking: counts.agents(|it| it == Status::Leaking),
+        matched: counts.matched(),
+        not_verified: counts.agents(Status::is_unverified),
+        patterns: counts.patterns(),
+    };
+    let (total, families) = (leaks.report.total(), leaks.report.families.iter());
+    let [from, to] = total.period_ms().map(timestamp);
+    Counts {
+        action: leaks
+            .overlay
+            .sensitive
+            .iter()
+            .map(|it| it.action())
+            .collect(),
+        families: families
+            .map(|(name, it)| (name.clone(), records(it)))
+            .collect(),
+        from,
+        patterns: leaks.patterns(),
+        sample_percent: total.sample_percent.unwrap_or(100),
+        to,
+        total: records(&total),
+    }
+}
+
+/// One for each status that a member's line does not show by its kind.
+pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
+    let groups = leaks.report.agents.chunk_by(|a, b| a.status == b.status);
+    let caveat = |agents: &[leaks::Agent]| {
+        let (kind, detail) = match agents[0].status {
+            Status::Leaked => (
+                "leaked",
+                "matches were exported before the collector last stopped",
+            ),
+            Status::Uncounted => (NOT_VERIFIED, "records are exported without being counted"),
+            Status::Blind => (NOT_VERIFIED, "the counts do not reach Muster"),
+            Status::Waiting => (NOT_VERIFIED, "the first counts had not arrived"),
+            Status::Idle => (NOT_VERIFIED, "no record was examined"),
+            _ => return None,
+        };
+        let names: Vec<&str> = agents.iter().take(NAMED_MAX).map(|it| &*it.name).collect();
+        let more = match agents.len() - names.len() {
+            0 => String::new(),
+            more => format!(" and {more} more"),
+        };
+        Some(Caveat {
+            by: String::new(),
+            detail: detail.to_owned(),
+            kind: kind.to_owned(),
+            subject: format!("traffic of {}{more}", names.join(", ")),
+        })
+    };
+    groups.filter_map(caveat).collect()
+}

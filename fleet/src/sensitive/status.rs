@@ -1,0 +1,157 @@
+//! What the counts of one agent show.
+
+/// From worst to best.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
+pub enum Status {
+    /// Its collector has exported a match that should have been masked.
+    Leaking,
+    /// As `Leaking`, but the collector has restarted or left since.
+    Leaked,
+    /// It has matches that the overlay only counts.
+    Matched,
+    /// It exports records that are not counted.
+    Uncounted,
+    /// Its counts do not reach Muster.
+    Blind,
+    /// Its first counts are not due yet.
+    Waiting,
+    /// No record was examined.
+    Idle,
+    /// It would be a violation or not verified, but an exception covers it.
+    Excepted,
+    /// Records were examined, and none matched.
+    Clean,
+}
+
+/// Whether the own metrics of an agent's present config arrive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reporting {
+    /// With whether its exporters sent records in the latest interval.
+    Yes {
+        has_exported: bool,
+    },
+    NotYet,
+    No,
+}
+
+/// What is known about an agent for one period.
+#[derive(Clone, Copy, Debug)]
+pub struct Evidence {
+    /// Its effective config counts every pipeline that exports.
+    pub is_counted: bool,
+    /// The version of the overlay that it runs.
+    pub masks: bool,
+    pub is_sampled: bool,
+    /// The overlay's stable version masks, and no rollout is moving it to the version that it runs.
+    pub should_mask: bool,
+    pub reporting: Reporting,
+    pub examined: u64,
+    pub matched: u64,
+    /// Some of the matches are from the collector that runs now.
+    pub matches_now: bool,
+}
+
+impl Status {
+    pub const ALL: [Status; 9] = [
+        Status::Leaking,
+        Status::Leaked,
+        Status::Matched,
+        Status::Uncounted,
+        Status::Blind,
+        Status::Waiting,
+        Status::Idle,
+        Status::Excepted,
+        Status::Clean,
+    ];
+
+    /// Never [`Status::Excepted`].
+    pub fn of(agent: Evidence) -> Status {
+        match agent.reporting {
+            _ if agent.matches_now && (agent.masks || agent.should_mask) => Status::Leaking,
+            _ if agent.matched > 0 && agent.masks => Status::Leaked,
+            _ if !agent.is_counted => Status::Uncounted,
+            _ if agent.matched > 0 => Status::Matched,
+            Reporting::No => Status::Blind,
+            Reporting::NotYet => Status::Waiting,
+            _ if agent.examined > 0 => Status::Clean,
+            // A view can drop the counters from the own metrics.
+            Reporting::Yes { has_exported: true } if !agent.is_sampled => Status::Uncounted,
+            Reporting::Yes { .. } => Status::Idle,
+        }
+    }
+
+    pub fn is_violation(self) -> bool {
+        matches!(self, Status::Leaking | Status::Leaked)
+    }
+
+    pub fn is_unverified(self) -> bool {
+        (Status::Uncounted..=Status::Idle).contains(&self)
+    }
+
+    /// Certificates and metrics carry these names, so they must not change.
+    pub fn name(self) -> &'static str {
+        match self {
+            Status::Leaking => "leaking",
+            Status::Leaked => "leaked",
+            Status::Matched => "matched",
+            Status::Uncounted => "uncounted",
+            Status::Blind => "blind",
+            Status::Waiting => "waiting",
+            Status::Idle => "idle",
+            Status::Excepted => "excepted",
+            Status::Clean => "clean",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(change: fn(&mut Evidence)) -> &'static str {
+        let mut agent = Evidence {
+            is_counted: true,
+            masks: true,
+            is_sampled: false,
+            should_mask: true,
+            reporting: Reporting::Yes { has_exported: true },
+            examined: 100,
+            matched: 0,
+            matches_now: false,
+        };
+        change(&mut agent);
+        Status::of(agent).name()
+    }
+
+    #[test]
+    fn only_examined_records_of_a_whole_and_current_counter_are_clean() {
+        assert_eq!(status(|_| {}), "clean");
+        assert_eq!(status(|it| it.is_counted = false), "uncounted");
+        assert_eq!(status(|it| it.reporting = Reporting::No), "blind");
+        assert_eq!(status(|it| it.reporting = Reporting::NotYet), "waiting");
+        assert_eq!(status(|it| it.examined = 0), "uncounted");
+        assert_eq!(
+            status(|it| (it.examined, it.is_sampled) = (0, true)),
+            "idle"
+        );
+    }
+
+    #[test]
+    fn a_match_is_a_violation_wherever_it_should_have_been_masked() {
+        assert_eq!(status(|it| it.matched = 1), "leaked");
+        assert_eq!(
+            status(|it| (it.matches_now, it.is_counted) = (true, false)),
+            "leaking"
+        );
+        assert_eq!(
+            status(|it| (it.matches_now, it.masks) = (true, false)),
+            "leaking"
+        );
+        let counting = |it: &mut Evidence| {
+            (it.matched, it.matches_now, it.masks, it.should_mask) = (1, true, false, false);
+        };
+        assert_eq!(status(counting), "matched");
+    }
+}

@@ -1,0 +1,54 @@
+//! The control leader's latest scan of the counts of sensitive data. Notifications, metrics and the API share it.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use control::leaks::{self, Request};
+use partition::ledger::Log;
+
+use crate::local::{LeakScan, Node};
+use crate::replicas::lock;
+
+/// Agents that a scan lists for each overlay. Those that leak come first.
+const LISTED: usize = 200;
+
+/// A scan stands in for a new one this many times as long as it took. A small fleet is thus always read afresh, and a large
+/// one by the scans that look for leaks anyway.
+const REUSE: u32 = 150;
+const MAX_AGE: Duration = Duration::from_secs(15);
+
+impl Node {
+    /// Reads every overlay's counts of the last hour, with their history. Blocks like any read of the partitions.
+    pub(crate) fn scan_leaks(&self) -> Arc<LeakScan> {
+        let (began, applied) = (Instant::now(), self.control_ledger.applied());
+        let documents = self.control.read().clone();
+        let request = Request {
+            limit: LISTED,
+            history: true,
+            ..Request::default()
+        };
+        let read = |name: &String| leaks::of(self, &documents, name, &request);
+        let (overlays, unreadable) = self.partial(|| {
+            leaks::overlays(&documents)
+                .iter()
+                .filter_map(read)
+                .collect()
+        });
+        let reuse = if unreadable.is_empty() { REUSE } else { 0 };
+        let reusable_until = began + (began.elapsed() * reuse).min(MAX_AGE);
+        let scan = Arc::new(LeakScan {
+            overlays,
+            applied,
+            reusable_until,
+        });
+        *lock(&self.leak_scan) = Some(scan.clone());
+        scan
+    }
+
+    /// The latest scan, unless it is old or incomplete, or an operator or a rollout has changed anything since.
+    pub fn recent_leaks(&self) -> Option<Arc<LeakScan>> {
+        let scan = lock(&self.leak_scan).clone()?;
+        (scan.applied == self.control_ledger.applied() && Instant::now() < scan.reusable_until)
+            .then_some(scan)
+    }
+}
