@@ -8,6 +8,7 @@ mod changes;
 mod findings;
 mod groups;
 mod kept;
+mod keys;
 mod lost;
 mod matrix;
 mod settings;
@@ -146,6 +147,9 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let mut shown = inputs.empty_response();
     inputs.check_revision(&plan, &mut shown);
     let mut against = inputs.check_policies(&mut shown);
+    let keys = Vec::from_iter(inputs.unused_rows());
+    against.extend(crate::checks::errors(&request.family, &keys));
+    shown.findings.extend(keys);
     let baselines = baseline::warnings(&inputs.roles, candidates);
     shown.findings.extend(baselines);
 

@@ -62,6 +62,10 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
         let message = "spec.variables has no effect: no config uses ${var:NAME}";
         findings.push(warning("", message.to_owned()));
     }
+    if let Some(variables) = &family.variables {
+        let of_role = |role| told(role, crate::variables::types::warnings(role, variables));
+        findings.extend(family.roles.iter().flat_map(of_role));
+    }
     // A host's local files may supply what a config lacks.
     findings.extend(configs_where(family, |found| !found.incomplete));
     findings.extend(blind_spots(family));

@@ -66,7 +66,7 @@ pub(super) fn family(
         .enumerate()
         .filter_map(|(i, value)| policy(value, &format!("spec.policies[{i}]"), reader))
         .collect();
-    let variables = variables::read(spec, files, reader);
+    let variables = variables::read(spec, &roles, files, reader);
     // Only whole roles can be judged together; a role with a mistake has told it already.
     let mut roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
     for error in family::check(&name, &roles) {

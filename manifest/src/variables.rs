@@ -1,7 +1,9 @@
 //! `spec.variables` of a family.
 
 mod csv;
+mod header;
 mod secrets;
+pub(crate) mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +17,7 @@ use fleet::wording::thousands;
 use proto::{api, store};
 use state::control::variables::Template;
 
+use header::Wanted;
 pub(crate) use secrets::redacted;
 pub use secrets::{hide_in_revision, hide_in_spec, secret_warning, secrets};
 
@@ -40,17 +43,26 @@ type Rows = BTreeMap<String, Values>;
 /// `None` if the family has no variables, or they have a mistake.
 pub(super) fn read(
     spec: &Map,
+    roles: &[Option<Role>],
     files: &BTreeMap<String, String>,
     reader: &mut Reader,
 ) -> Option<Variables> {
     let fields = reader.map(spec.get("variables")?, AT)?;
     let before = reader.mistakes.len();
-    reader.known(fields, AT, &["by", "values", "valuesFile", "default"]);
+    reader.known(fields, AT, &["by", "values", "valuesFile", "keyColumn", "default"]);
     let by = reader.text(fields, AT, "by");
     if let Some(by) = by.as_ref().filter(|by| !fleet::waves::is_key(by)) {
         reader.mistake(format!(
             "{AT}.by is `{by}`: use one attribute, such as k8s.cluster.name, or label:KEY"
         ));
+    }
+    let wanted = Wanted {
+        by: by.as_deref().unwrap_or_default(),
+        key_column: reader.optional(fields, AT, "keyColumn"),
+        used: names(roles),
+    };
+    if wanted.key_column.is_some() && !fields.contains_key("valuesFile") {
+        reader.mistake(format!("{AT}.keyColumn has no effect without valuesFile: remove it"));
     }
     let rows = match (
         fields.get("values"),
@@ -61,7 +73,7 @@ pub(super) fn read(
             Rows::new()
         }
         (Some(values), None) => rows(values, &format!("{AT}.values"), reader),
-        (None, Some(path)) => file(&path, by.as_deref().unwrap_or_default(), files, reader),
+        (None, Some(path)) => file(&path, &wanted, files, reader),
         (None, None) => Rows::new(),
     };
     let default = fields
@@ -85,7 +97,19 @@ pub(super) fn read(
     (reader.mistakes.len() == before).then_some(variables)
 }
 
-fn file(path: &str, by: &str, files: &BTreeMap<String, String>, reader: &mut Reader) -> Rows {
+/// The variables that the roles' configs use.
+fn names(roles: &[Option<Role>]) -> BTreeSet<String> {
+    let templates = roles.iter().flatten().filter_map(|it| Template::of(&it.config));
+    let mut names = BTreeSet::new();
+    for template in templates {
+        for reference in template.references() {
+            names.insert(reference.name.clone());
+        }
+    }
+    names
+}
+
+fn file(path: &str, wanted: &Wanted, files: &BTreeMap<String, String>, reader: &mut Reader) -> Rows {
     let at = format!("{AT}.valuesFile `{path}`");
     let extension = path
         .rsplit('.')
@@ -97,7 +121,7 @@ fn file(path: &str, by: &str, files: &BTreeMap<String, String>, reader: &mut Rea
             "{at} was not found: it is read relative to the manifest"
         )),
         (Some(text), "csv" | "tsv" | "txt") => {
-            csv::read(text, by).map_err(|(line, why)| format!("{at}, line {line}: {why}"))
+            csv::read(text, wanted).map_err(|(line, why)| format!("{at}, line {line}: {why}"))
         }
         (Some(text), "yaml" | "yml" | "json") => match proto::yaml::parse_rows(text) {
             Ok(Value::Null) => Ok(Rows::new()),

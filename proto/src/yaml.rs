@@ -109,6 +109,11 @@ fn options(nodes_max: usize) -> Options {
             max_total_scalar_bytes: SCALAR_BYTES_MAX,
             max_recorded_anchor_bytes: SCALAR_BYTES_MAX,
             max_documents: DOCUMENTS_MAX,
+            // The limits above bound what aliases expand to, so their number needs none.
+            enforce_alias_anchor_ratio: false,
+            max_aliases: NODES_MAX,
+            max_anchors: NODES_MAX,
+            max_merge_keys: NODES_MAX,
         },
         alias_limits: serde_saphyr::alias_limits! {
             max_total_replayed_events: REPLAYED_MAX,
@@ -187,8 +192,10 @@ fn reword(message: String) -> String {
     } else if has(&["breached: Documents"]) {
         format!("the file has more than {DOCUMENTS_MAX} documents: split it")
     } else if has(&["budget breached", "alias replay", "alias expansion"]) {
-        "anchors and aliases expand to too much data: use fewer of them, or split the file"
-            .to_owned()
+        format!(
+            "anchors and aliases expand to too much data, over {REPLAYED_MAX} keys and values or {} MiB: split the file",
+            SCALAR_BYTES_MAX >> 20
+        )
     } else {
         message
     }
@@ -401,6 +408,13 @@ mod tests {
             "]".repeat(30)
         );
         assert!(parse(&chained).is_err());
+    }
+
+    #[test]
+    fn aliases_are_limited_only_by_what_they_expand_to() {
+        let rows: String = (0..12_000).map(|n| format!("r{n}: {{<<: *base}}\n")).collect();
+        let read = parse(&format!("base: &base {{ca: a}}\n{rows}")).unwrap();
+        assert_eq!(read.at(&["r11999", "ca"]), Some(&Value::from("a")));
     }
 
     #[test]

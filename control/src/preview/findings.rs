@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use fleet::family::Role;
 use fleet::rollout::{Check, PlanSpec};
 use fleet::validate::Policy;
-use fleet::variables::{DEFAULT_KEY, row_names};
 use fleet::wording::plural;
 use manifest::settings_change;
 use partition::client::Query;
@@ -40,7 +39,6 @@ impl Inputs<'_> {
         findings.extend(impossible_checks(cx, plan));
         findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));
         findings.extend(self.refusing_members());
-        findings.extend(self.unused_rows());
     }
 
     /// Repeats the checks that depend on which agents exist, and returns the errors among the findings.
@@ -109,31 +107,6 @@ impl Inputs<'_> {
         let change = settings_change(&effective(current), &effective(new));
         let message = format!("once it is complete, the family has {change}");
         (!change.is_empty()).then(|| warning("", message))
-    }
-
-    /// A mistyped key would otherwise go unnoticed, because its agents get the default row.
-    fn unused_rows(&self) -> Option<Finding> {
-        let mut roles = self.revision.roles.iter();
-        let rendered = roles.find_map(|role| variables::rendered(&self.revision, role))?;
-        // All roles have the same rows, in the same order.
-        let mut unused: Vec<&str> = rendered
-            .rows
-            .all()
-            .iter()
-            .map(|(key, _)| key.as_str())
-            .collect();
-        for at in self.all_candidates().filter_map(|c| c.row) {
-            if let Some(key) = unused.get_mut(at as usize) {
-                *key = DEFAULT_KEY;
-            }
-        }
-        unused.retain(|key| *key != DEFAULT_KEY);
-        let message = format!(
-            "no agent would get {}: check the spelling against the agents' {}",
-            row_names(&unused),
-            rendered.rows.by()
-        );
-        (!unused.is_empty()).then(|| warning("", message))
     }
 
     fn refusing_members(&self) -> Option<Finding> {

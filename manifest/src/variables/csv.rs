@@ -1,13 +1,15 @@
-//! Reads a values file as spreadsheets save it. The first row names the variables, and one column has the keys.
+//! Reads a values file as spreadsheets save it. A header names the variables, and one column has the keys.
 //!
 //! Where a file could mean two things, it is refused. That is why this does not use the `csv` crate, which accepts a
 //! stray quote and then joins the rows behind it.
 
-use std::collections::BTreeSet;
-
 use fleet::variables::{Values, row_name};
 
-use super::{Rows, check_key, check_name, check_value};
+use super::header::{Header, Wanted};
+use super::{Rows, check_key, check_value};
+
+/// Rows with a single cell that may stand above the header.
+const TITLES_MAX: usize = 3;
 
 const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 const FORMULA_ERRORS: [&str; 9] = [
@@ -22,27 +24,24 @@ struct Records<'t> {
     /// Of the start of `rest`.
     line: usize,
     delimiter: char,
+    /// `None` until the header has been read.
+    header: Option<Header>,
 }
 
-/// The keys are in the column that is named like `by`, or else in the first.
-pub(super) fn read(text: &str, by: &str) -> Result<Rows, Error> {
+pub(super) fn read(text: &str, wanted: &Wanted) -> Result<Rows, Error> {
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
         .replace('\r', "\n");
     let mut records = Records::of(&text);
-    let Some((line, header)) = records.next()? else {
+    let Some((line, cells)) = records.after_titles()? else {
         return Ok(Rows::new());
     };
-    let by = by.strip_prefix("label:").unwrap_or(by);
-    let key = header
-        .iter()
-        .position(|name| name.eq_ignore_ascii_case(by))
-        .unwrap_or(0);
-    check_header(&header, key).map_err(|why| (line, why))?;
-    let mut rows = Rows::new();
+    let header = Header::new(cells, wanted).map_err(|why| (line, why))?;
+    records.header = Some(header.clone());
+    let (mut rows, key) = (Rows::new(), header.key);
     while let Some((line, cells)) = records.next()? {
-        let values = values(&header, &cells, key).map_err(|why| (line, why))?;
+        let values = values(&header, &cells).map_err(|why| (line, why))?;
         if rows.insert(cells[key].clone(), values).is_some() {
             return Err((
                 line,
@@ -57,30 +56,9 @@ pub(super) fn read(text: &str, by: &str) -> Result<Rows, Error> {
     Ok(rows)
 }
 
-fn check_header(header: &[String], key: usize) -> Result<(), String> {
-    const FIX: &str =
-        "the first row must name the key column and then the variables, as in `cluster,endpoint`";
-    let columns = || {
-        (1..)
-            .zip(header)
-            .filter(|(column, name)| *column != key + 1 && !name.is_empty())
-    };
-    if columns().next().is_none() {
-        return Err(format!("there is only one column: {FIX}"));
-    }
-    let mut seen = BTreeSet::new();
-    for (column, name) in columns() {
-        check_name(name)
-            .map_err(|why| format!("column {column} has an invalid header: {why}; {FIX}"))?;
-        if !seen.insert(name) {
-            return Err(format!("the column `{name}` is there twice: remove one"));
-        }
-    }
-    Ok(())
-}
-
 /// An empty cell defines nothing.
-fn values(header: &[String], cells: &[String], key: usize) -> Result<Values, String> {
+fn values(header: &Header, cells: &[String]) -> Result<Values, String> {
+    let (key, variables, header) = (header.key, &header.variables, &header.cells);
     if cells == header {
         return Err("the header is repeated: remove this line".to_owned());
     }
@@ -102,19 +80,18 @@ fn values(header: &[String], cells: &[String], key: usize) -> Result<Values, Str
     check_key(&cells[key])?;
     let row = row_name(&cells[key]);
     let mut values = Values::new();
-    for (at, cell) in cells
-        .iter()
-        .enumerate()
-        .filter(|(at, cell)| *at != key && !cell.is_empty())
-    {
-        let Some(name) = header.get(at).filter(|name| !name.is_empty()) else {
+    for (at, cell) in cells.iter().enumerate().filter(|(_, it)| !it.is_empty()) {
+        // Data frames write their index in a first column without a header.
+        if at != key && at > 0 && header.get(at).is_none_or(String::is_empty) {
             return Err(format!(
                 "{row} has a value in column {}, which has no header: quote values that contain the delimiter",
                 at + 1
             ));
-        };
-        check_value(name, cell).map_err(|why| format!("{row}: {why}"))?;
-        values.insert(name.clone(), cell.clone());
+        }
+        if let Some(name) = &variables[at] {
+            check_value(name, cell).map_err(|why| format!("{row}: {why}"))?;
+            values.insert(name.clone(), cell.clone());
+        }
     }
     Ok(values)
 }
@@ -145,6 +122,13 @@ fn is_comment(line: &str) -> bool {
     line.starts_with('#') && !FORMULA_ERRORS.iter().any(|error| line.starts_with(error))
 }
 
+/// Whether a line looks like a header whose first column is `#`, for row numbers.
+fn numbers_rows(line: &str) -> bool {
+    let rest = line.strip_prefix('#').and_then(|it| it.strip_prefix(DELIMITERS));
+    rest.and_then(|it| it.lines().next())
+        .is_some_and(|it| it.starts_with(char::is_alphabetic) && it.contains(DELIMITERS))
+}
+
 impl<'t> Records<'t> {
     /// The delimiter is the one that Excel's `sep=` line names, or else the last one in the header, whose variable names
     /// cannot contain any.
@@ -156,26 +140,53 @@ impl<'t> Records<'t> {
                 rest,
                 line: 2,
                 delimiter,
+                header: None,
             };
         }
         let header = text
             .lines()
-            .find(|it| !it.trim().is_empty() && !is_comment(it));
+            .find(|it| it.trim().contains(DELIMITERS) && (!is_comment(it) || numbers_rows(it)));
         let mut header = header.unwrap_or_default().trim_end().chars().rev();
         Records {
             rest: text,
             line: 1,
             delimiter: header.find(|c| DELIMITERS.contains(c)).unwrap_or(','),
+            header: None,
         }
+    }
+
+    /// The first row that is no title. If there are only titles, the first of them.
+    fn after_titles(&mut self) -> Result<Option<(usize, Vec<String>)>, Error> {
+        let mut first = None;
+        for _ in 0..=TITLES_MAX {
+            match self.next()? {
+                Some(row) if row.1[1..].iter().all(String::is_empty) => first = first.or(Some(row)),
+                row => return Ok(row.or(first)),
+            }
+        }
+        Ok(first)
+    }
+
+    /// Moves to the end of the line if it is a comment.
+    fn skip_comment(&mut self) -> Result<(), String> {
+        if !is_comment(self.rest) || self.header.is_none() && numbers_rows(self.rest) {
+            return Ok(());
+        }
+        let (line, rest) = self.rest.split_at(self.rest.find('\n').unwrap_or(self.rest.len()));
+        // No key begins with `#`, but a value such as a chat channel can.
+        let could_be_row = |it: &Header| it.key > 0 && line.split(self.delimiter).count() == it.cells.len();
+        if self.header.as_ref().is_some_and(could_be_row) {
+            return Err("it could be a comment or a row: remove it, or put its first value in quotes".to_owned());
+        }
+        self.rest = rest;
+        Ok(())
     }
 
     /// The next row that is neither blank nor a comment, with its line.
     fn next(&mut self) -> Result<Option<(usize, Vec<String>)>, Error> {
         while !self.rest.is_empty() {
             let (line, mut cells) = (self.line, Vec::new());
-            if is_comment(self.rest) {
-                self.rest = &self.rest[self.rest.find('\n').unwrap_or(self.rest.len())..];
-            }
+            self.skip_comment().map_err(|why| (line, why))?;
             loop {
                 cells.push(self.cell().map_err(|why| (line, why.to_owned()))?);
                 match self.rest.strip_prefix(self.delimiter) {

@@ -215,3 +215,66 @@ fn the_revision_hash_of_variables_is_frozen() {
     let family = with_values("{a: {host: x}}, default: {host: y}", CONFIG).unwrap();
     assert_eq!(family.revision_hash().to_string(), "fed17628d7ac");
 }
+
+fn by_cluster(more: &str, text: &str) -> Result<Variables, String> {
+    let variables = format!("variables: {{by: k8s.cluster.name, valuesFile: v.csv, {more}}}");
+    read(&variables, CONFIG, ("v.csv", text)).map(|it| it.variables.unwrap())
+}
+
+#[test]
+fn the_keys_are_found_among_other_columns_in_any_order() {
+    let extras = [("region", "eu"), ("", "0"), ("id", "1"), ("#", "1"), ("Owner team", "ops")];
+    for key in ["cluster", "Cluster Name", "k8s.cluster.name", "K8S_CLUSTER"] {
+        for (extra, host) in extras.into_iter().zip(["host", "Host"].into_iter().cycle()) {
+            let columns = [(key, "prod"), (host, "h"), extra];
+            for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+                let (header, row) = (order.map(|at| columns[at].0), order.map(|at| columns[at].1));
+                for title in ["", "Clusters\n", "Clusters,,\n,,\n"] {
+                    let text = format!("{title}{}\n{}\n", header.join(","), row.join(","));
+                    match by_cluster("", &text) {
+                        Ok(read) => assert_eq!(read.rows["prod"]["host"], "h", "{text}"),
+                        // Further right, it could be a value with an unquoted comma.
+                        Err(why) => assert!(extra.0.is_empty() && order[0] != 2, "{text}{why}"),
+                    }
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn the_manifest_can_name_the_key_column() {
+    let text = "region,site,host\neu,prod,h\n";
+    assert!(by_cluster("", text).unwrap().rows.contains_key("eu"));
+    assert!(by_cluster("keyColumn: site", text).unwrap().rows.contains_key("prod"));
+    let error = by_cluster("keyColumn: sight", text).unwrap_err();
+    assert!(error.contains("line 1: no column is named `sight`"), "{error}");
+    let own_key = by_cluster("keyColumn: host", text).unwrap();
+    assert_eq!(own_key.rows["h"]["host"], "h");
+}
+
+#[test]
+fn a_row_that_begins_like_a_comment_is_not_dropped() {
+    let with = |row| by_cluster("", &format!("channel,cluster,host\n# a note\n{row}\n"));
+    let error = with("#eu-ops,prod,h").unwrap_err();
+    assert!(error.contains("line 3: it could be a comment or a row"), "{error}");
+    assert_eq!(with("\"#eu-ops\",prod,h").unwrap().rows["prod"]["channel"], "#eu-ops");
+}
+
+#[test]
+fn a_value_that_changes_a_settings_type_is_warned_about() {
+    for (setting, values, expected) in [
+        ("headers: {X: '${var:v}'}", ["1", "2", "3"], "a number or boolean in row `a`, row `b`, row `c`"),
+        ("user: '${var:v}'", ["blue", "12345", "007"], "a number or boolean in row `b`: for text, write `${var:v:string}`"),
+        ("size: '${var:v}'", ["400", "0.5", "1,400"], "text in row `c`"),
+        ("size: '${var:v}'", ["400", "800", "${env:SIZE}"], ""),
+        ("headers: {X: '${var:v:string}', Y: 'x${var:v}'}", ["blue", "1", "true"], ""),
+    ] {
+        let rows = json!({"a": {"v": values[0]}, "b": {"v": values[1]}, "c": {"v": values[2]}});
+        let family = with_values(&rows.to_string(), &CONFIG.replace("endpoint: '${var:host}'", setting)).unwrap();
+        let findings = checks::by_itself(&family);
+        let found = findings.iter().find(|it| it.message.contains(":string"));
+        let found = found.map_or("", |it| &it.message);
+        assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{setting}: {found}");
+    }
+}

@@ -1,0 +1,89 @@
+//! Decides which column of a values file has the keys, and which variable each of the others holds.
+
+use std::collections::BTreeSet;
+
+use fleet::variables::is_name;
+
+use super::check_name;
+
+const FIX: &str =
+    "the first row must name the key column and then the variables, as in `cluster,endpoint`";
+
+/// Words of an attribute's name that do not say what it describes.
+const FILLERS: [&str; 3] = ["k8s", "name", "id"];
+
+/// What the manifest expects of the file.
+pub(super) struct Wanted<'a> {
+    pub by: &'a str,
+    pub key_column: Option<String>,
+    /// The variables that the configs use.
+    pub used: BTreeSet<String>,
+}
+
+#[derive(Clone)]
+pub(super) struct Header {
+    pub cells: Vec<String>,
+    pub key: usize,
+    /// For each cell. `None` for a column that defines no variable.
+    pub variables: Vec<Option<String>>,
+}
+
+impl Header {
+    pub fn new(cells: Vec<String>, wanted: &Wanted) -> Result<Self, String> {
+        let used = |cell: &String| {
+            let is_respelled = |it: &&String| words(it) == words(cell) && !cells.contains(it);
+            let exact = wanted.used.get(cell);
+            exact.or_else(|| wanted.used.iter().find(is_respelled)).cloned()
+        };
+        let mut variables: Vec<_> = cells.iter().map(used).collect();
+        let key = key_column(&cells, &variables, wanted)?;
+        let others = cells.iter().enumerate();
+        let others: Vec<_> = others.filter(|(at, it)| *at != key && !it.is_empty()).collect();
+        if others.is_empty() {
+            return Err(format!("there is only one column: {FIX}"));
+        }
+        // Otherwise this may be the first row of a file that has no header.
+        let is_header = variables.iter().any(Option::is_some);
+        for (at, cell) in others {
+            if let (Err(why), false) = (check_name(cell), is_header) {
+                return Err(format!("column {} has an invalid header: {why}; {FIX}", at + 1));
+            }
+            let name = variables[at].take();
+            variables[at] = name.or_else(|| is_name(cell).then(|| cell.clone()));
+        }
+        // As in `host,host`, whose first column has the keys.
+        if variables.iter().filter(|it| **it == variables[key]).count() > 1 {
+            variables[key] = None;
+        }
+        let mut seen = BTreeSet::new();
+        if let Some(name) = variables.iter().flatten().find(|it| !seen.insert(*it)) {
+            return Err(format!("the column `{name}` is there twice: remove one"));
+        }
+        Ok(Header { cells, key, variables })
+    }
+}
+
+/// The column that the manifest names, or that is named like `by`, or else the first.
+fn key_column(cells: &[String], used: &[Option<String>], wanted: &Wanted) -> Result<usize, String> {
+    let named = |name: &str| cells.iter().position(|it| it.eq_ignore_ascii_case(name));
+    if let Some(name) = &wanted.key_column {
+        return named(name).ok_or_else(|| format!("no column is named `{name}`: correct `keyColumn`"));
+    }
+    let by = wanted.by.strip_prefix("label:").unwrap_or(wanted.by);
+    let telling = |text: &str| {
+        let mut words = words(text);
+        words.retain(|it| !FILLERS.contains(&it.as_str()));
+        words
+    };
+    // `cluster` and `Cluster Name` abbreviate `k8s.cluster.name`.
+    let abbreviates = |at: &usize| {
+        let cell = telling(&cells[*at]);
+        !cell.is_empty() && telling(by).ends_with(&cell) && (*at == 0 || used[*at].is_none())
+    };
+    Ok(named(by).or_else(|| (0..cells.len()).find(abbreviates)).unwrap_or(0))
+}
+
+fn words(text: &str) -> Vec<String> {
+    let words = text.split(|c: char| !c.is_alphanumeric());
+    words.filter(|it| !it.is_empty()).map(str::to_lowercase).collect()
+}
