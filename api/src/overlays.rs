@@ -90,6 +90,7 @@ fn policy_view(stored: &store::FleetPolicy) -> api::Policy {
         owner: policy.owner,
         enforced: policy.enforced,
         destinations: policy.destinations,
+        refuses_unknown: policy.refuses_unknown,
         source: stored.source.clone(),
     }
 }

@@ -15,6 +15,9 @@ pub struct FleetPolicy {
     pub rules: Vec<Policy>,
     /// Globs of the allowed destinations. Empty allows any.
     pub destinations: Vec<String>,
+    /// Whether a destination that the config does not show counts as one that is not allowed.
+    #[serde(default)]
+    pub refuses_unknown: bool,
     pub tests: Vec<LeakTest>,
     #[serde(default)]
     pub exceptions: Vec<Exception>,
@@ -34,14 +37,15 @@ impl FleetPolicy {
     }
 }
 
-/// An error for each destination that is not allowed, and a warning for each that only the agent knows.
-pub fn check_destinations(config: &Value, allowed: &Allowlist) -> Vec<Finding> {
+/// An error for each destination that is not allowed. One that only the agent knows is a warning, unless `refuses_unknown`.
+pub fn check_destinations(config: &Value, allowed: &Allowlist, refuses_unknown: bool) -> Vec<Finding> {
+    let unknown = |path, why: String| match refuses_unknown {
+        true => Finding::error(path, format!("{why}: write it out")),
+        false => Finding::warning(path, why),
+    };
     let Some(topology) = Topology::of(config) else {
         let message = "the pipelines come from a reference or a local file, so their destinations cannot be checked";
-        return vec![Finding::warning(
-            Path::of(["service", "pipelines"]),
-            message,
-        )];
+        return vec![unknown(Path::of(["service", "pipelines"]), message.to_owned())];
     };
     let finding = |stray: Stray| {
         let path = Path::of(["exporters", &stray.exporter]);
@@ -50,7 +54,7 @@ pub fn check_destinations(config: &Value, allowed: &Allowlist) -> Vec<Finding> {
                 path,
                 format!("{stray}: change its address, or ask the policy's owner to allow it"),
             ),
-            None => Finding::warning(path, format!("{stray}, so it cannot be checked")),
+            None => unknown(path, format!("{stray}, so it cannot be checked")),
         }
     };
     topology.strays(allowed).into_iter().map(finding).collect()

@@ -349,7 +349,7 @@ pub fn fleet_policies(
             let found = of_rows(role, variables, |config| {
                 let forbidden = allowed
                     .iter()
-                    .flat_map(|allowed| destinations(config, allowed));
+                    .flat_map(|allowed| destinations(config, allowed, policy.refuses_unknown));
                 policy_findings(config, &rules)
                     .into_iter()
                     .chain(forbidden)
@@ -364,8 +364,8 @@ pub fn fleet_policies(
     findings
 }
 
-fn destinations(merged: &Value, allowed: &Allowlist) -> Vec<validate::Finding> {
-    let check = |(path, config)| validate::within(&path, check_destinations(config, allowed));
+fn destinations(merged: &Value, allowed: &Allowlist, refuses_unknown: bool) -> Vec<validate::Finding> {
+    let check = |(path, config)| validate::within(&path, check_destinations(config, allowed, refuses_unknown));
     let collectors = fleet::bridge::configs(merged).into_iter();
     collectors.flat_map(check).collect()
 }

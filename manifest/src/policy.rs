@@ -20,7 +20,7 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
     reader.known(
         spec,
         "spec",
-        &["mode", "rules", "destinations", "tests", "exceptions"],
+        &["mode", "rules", "destinations", "unknownDestinations", "tests", "exceptions"],
     );
     let mode = reader.optional(spec, "spec", "mode");
     if let Some(other) = mode
@@ -36,6 +36,7 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
         rules: rules.collect(),
         enforced: mode.as_deref() == Some("enforce"),
         destinations: reader.words(spec, "spec", "destinations"),
+        refuses_unknown: refuses_unknown(spec, reader),
         tests: leak_tests::read(spec, reader),
         exceptions: exceptions::read(spec, reader),
         owner: reader
@@ -69,6 +70,18 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
     Some(policy)
 }
 
+fn refuses_unknown(spec: &Map, reader: &mut Reader) -> bool {
+    let choice = reader.optional(spec, "spec", "unknownDestinations");
+    match choice.as_deref() {
+        Some("warn" | "refuse") if !spec.contains_key("destinations") => {
+            reader.mistake("spec.unknownDestinations has no effect without spec.destinations");
+        }
+        None | Some("warn" | "refuse") => {}
+        Some(other) => reader.mistake(format!("spec.unknownDestinations is `{other}`: use `warn` or `refuse`")),
+    }
+    choice.as_deref() == Some("refuse")
+}
+
 /// The fields of `spec`.
 pub(super) fn write(policy: &FleetPolicy) -> Map {
     let mode = if policy.enforced { "enforce" } else { "warn" };
@@ -76,6 +89,7 @@ pub(super) fn write(policy: &FleetPolicy) -> Map {
     let rules = Value::List(policy.rules.iter().map(write::policy).collect());
     fields.extend((!policy.rules.is_empty()).then(|| ("rules".to_owned(), rules)));
     fields.extend(texts("destinations", &policy.destinations));
+    fields.extend(policy.refuses_unknown.then(|| ("unknownDestinations".to_owned(), text("refuse"))));
     fields.extend(leak_tests::write(&policy.tests));
     fields.extend(exceptions::write(&policy.exceptions));
     fields

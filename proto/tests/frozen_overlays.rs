@@ -91,6 +91,7 @@ fn a_policy_is_frozen() {
             only: "c".into(),
         }],
         destinations: texts("d"),
+        refuses_unknown: false,
         tests: leak_tests(),
         source: "e".into(),
         exceptions: vec![],

@@ -16,6 +16,7 @@ pub fn list(response: &api::ListPoliciesResponse, style: &Style) -> String {
     let row = |policy: &api::Policy| {
         let destinations = match policy.destinations.as_slice() {
             [] => "any".to_owned(),
+            some if policy.refuses_unknown => clean(&format!("{}; none unknown", some.join(", "))),
             some => clean(&some.join(", ")),
         };
         vec![

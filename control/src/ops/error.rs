@@ -176,8 +176,7 @@ pub enum Refused {
     Reach { error: ReachExceeded, members: u64, taken_over: u64 },
     #[error("family {0} cannot be rolled out while agents lack components: {1}")]
     MissingComponents(String, String),
-    #[error("{0} violates policy for agents that it now matches: {1}; apply a revision that complies, or exclude those \
-             agents in its selectors")]
+    #[error("{0} cannot be rolled out to the agents that it now matches: {1}")]
     Policy(RevisionName, String),
     #[error("two roles match the same agent: {agents}; make the selectors of family {family} mutually exclusive")]
     RolesOverlap { family: String, agents: String },

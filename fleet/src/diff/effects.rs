@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::bridge;
 use crate::components::{Kind, type_of};
 use crate::redact::{REDACTED, redact_path, redact_text};
-use crate::search::destinations::{self, IMPLIED};
+use crate::search::destinations::{self, Purpose};
 use crate::search::ids;
 use crate::value::{Path, Value};
 use crate::variables::Mask;
@@ -102,6 +102,8 @@ enum Subject {
     Text(String),
     /// The value of a setting, which is redacted only if it is shown.
     Setting(Path),
+    /// Likewise, for the address of a proxy.
+    Proxy(Path),
     /// The component's name, and the settings that say where it sends.
     Location,
 }
@@ -224,14 +226,16 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
     for destination in destinations::of(config, exporter.id) {
         let mut signals = exporter.signals.clone();
         signals.retain(|signal| destination.takes(signal));
-        if signals.is_empty() && !exporter.signals.is_empty() {
+        if signals.is_empty() && !exporter.signals.is_empty() || destination.purpose == Purpose::Fallback {
             continue;
         }
         let address = destination.address();
-        let is_it = |text: &str| text.to_lowercase() == address;
+        let is_proxy = destination.purpose == Purpose::Proxy;
+        let is_it = |text: &str| !text.is_empty() && text.to_lowercase() == destination.written();
         let setting = find(&|_, value| value.as_str().is_some_and(is_it))
             .or_else(|| find(&|_, value| value.as_str().is_some_and(|it| is_it(&redact_text(it)))));
-        let (identity, subject) = match setting.filter(|_| address != IMPLIED) {
+        let (identity, subject) = match setting {
+            Some(setting) if is_proxy => (format!("proxy {address}"), Subject::Proxy(setting.clone())),
             Some(setting) => {
                 let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
                 (
@@ -245,6 +249,8 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
         let setting = setting.unwrap_or(&root);
         // The scheme overrides `insecure`.
         let plain = match address.split_once("://") {
+            // A proxy tunnels an encrypted connection as it is.
+            _ if is_proxy => None,
             Some(("http", _)) => Some(setting),
             Some(("https", _)) => None,
             _ => insecure,
@@ -254,7 +260,7 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
             (EffectKind::TlsOff, plain),
             (
                 EffectKind::VerificationOff,
-                unverified.filter(|_| plain.is_none()),
+                unverified.filter(|_| plain.is_none() && !is_proxy),
             ),
         ] {
             facts.extend(setting.map(|setting| Fact {
@@ -285,14 +291,16 @@ fn shown(component: &Component, facts: Vec<Fact>) -> Vec<Effect> {
         return vec![];
     }
     let redacted = component.redacted();
+    let text_at = |path: &Path| {
+        let text = redacted.get(path).and_then(Value::as_str);
+        redact_text(text.unwrap_or(REDACTED))
+    };
     let effect = |fact: Fact| Effect {
         kind: fact.kind,
         subject: match fact.subject {
             Subject::Text(text) => text,
-            Subject::Setting(path) => {
-                let text = redacted.get(&path).and_then(Value::as_str);
-                redact_text(text.unwrap_or(REDACTED))
-            }
+            Subject::Setting(path) => text_at(&path),
+            Subject::Proxy(path) => format!("the proxy {}", text_at(&path)),
             Subject::Location => location(component, &redacted),
         },
         signals: fact.signals,

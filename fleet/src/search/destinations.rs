@@ -1,5 +1,7 @@
 //! Where an exporter sends data, judged by the names of its settings.
 
+mod vendors;
+
 use super::SIGNALS;
 use crate::components::type_of;
 use crate::redact::{is_marked, redact_text};
@@ -23,16 +25,37 @@ const ADDRESS_KEYS: [&str; 9] = [
     "site",
 ];
 
+/// Address settings that take a list. The collector splits a string at its commas.
+const LIST_KEYS: [&str; 4] = ["endpoints", "urls", "brokers", "addresses"];
+
+/// The last words of maps whose keys the user chooses.
+const FREE_FORM: [&str; 6] = ["headers", "labels", "tags", "attributes", "metadata", "dimensions"];
+
 /// The address of an exporter that has no address setting.
-pub(crate) const IMPLIED: &str = "${}";
+const IMPLIED: &str = "${}";
 
 /// Exporters whose data stays on the host.
 const LOCAL_EXPORTERS: [&str; 4] = ["debug", "file", "logging", "nop"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Backend,
+    Proxy,
+    /// Where the exporter gets its credentials.
+    Authentication,
+    /// The default of a reference. It applies only on hosts that lack the variable.
+    Fallback,
+}
 
 #[derive(Debug)]
 pub(crate) struct Destination {
     /// In lower case, without secrets.
     address: String,
+    /// The whole setting, in the same form. Empty if the address is derived from other settings.
+    written: String,
+    pub(crate) purpose: Purpose,
+    /// For a vendor's `site` or `domain`, what stands before it in the name of the host.
+    subdomain: &'static str,
     is_known: bool,
     has_known_host: bool,
     /// Set for a setting such as `logs_endpoint`.
@@ -50,51 +73,88 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     // A load balancer reports a placeholder endpoint under `protocol`, and sends only to its resolver's hosts.
     let resolver = config.at(&["exporters", id, "resolver"]);
     let resolver = resolver.filter(|_| type_of(id).replace('_', "") == "loadbalancing");
-    if let Some(settings) = resolver.or(config.at(&["exporters", id])) {
-        collect(settings, "", &mut found);
-    }
-    // The address comes from a reference, a default or other settings, such as a cloud region.
-    if found.iter().all(|it| it.only.is_some()) {
-        found.push(Destination::new(IMPLIED, ""));
+    let settings = resolver.or(config.at(&["exporters", id])).unwrap_or(&Value::Null);
+    collect(settings, "", Purpose::Backend, &mut found);
+    // The address comes from a default or from other settings, such as a cloud region.
+    if !found.iter().any(|it| it.purpose == Purpose::Backend && it.only.is_none()) {
+        let derived = vendors::addresses(type_of(id), settings);
+        found.extend(derived.iter().map(|it| Destination::new(it, "", "", Purpose::Backend)));
+        found.extend(derived.is_empty().then(|| Destination::new(IMPLIED, "", "", Purpose::Backend)));
     }
     let specific: Vec<_> = found.iter().filter_map(|it| it.only).collect();
     found
         .iter_mut()
-        .filter(|it| it.only.is_none())
+        .filter(|it| it.only.is_none() && it.purpose != Purpose::Proxy)
         .for_each(|it| it.except.clone_from(&specific));
     found
 }
 
-fn collect(value: &Value, key: &str, found: &mut Vec<Destination>) {
+fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destination>) {
     match value {
-        Value::Map(settings) => {
-            for (name, value) in settings.iter().filter(|(name, _)| *name != "headers") {
-                // The load-balancing exporter's resolvers have hosts. Elsewhere, `hostname` describes the sender.
-                let is_resolved = matches!(
-                    (key, name.as_str()),
-                    ("dns", "hostname") | ("static", "hostnames") | ("k8s", "service")
-                );
-                collect(value, if is_resolved { "endpoint" } else { name }, found);
+        Value::Map(settings) if !FREE_FORM.contains(&last_word(key)) => {
+            for (name, value) in settings {
+                let (name, purpose) = match (key, name.as_str()) {
+                    // The load-balancing exporter's resolvers have hosts. Elsewhere, `hostname` describes the sender.
+                    ("dns", "hostname") | ("static", "hostnames") | ("k8s", "service") => ("endpoints", purpose),
+                    (_, name) if name.starts_with("proxy") => (name, Purpose::Proxy),
+                    (_, name @ ("auth" | "token_url" | "sts_endpoint")) => (name, Purpose::Authentication),
+                    (_, name) => (name, purpose),
+                };
+                collect(value, name, purpose, found);
             }
         }
-        Value::List(items) => items.iter().for_each(|item| collect(item, key, found)),
-        Value::String(text)
-            if !text.is_empty() && (is_address(key) || key.is_empty() && is_unresolved(value)) =>
-        {
-            found.push(Destination::new(text, key));
+        Value::List(items) => items.iter().for_each(|item| collect(item, key, purpose, found)),
+        Value::String(text) if key.is_empty() && is_unresolved(value) => {
+            found.push(Destination::new(text, text, key, purpose));
+        }
+        Value::String(text) if is_address(key) => {
+            let literal = resolved(text, false);
+            let fallback = Some(resolved(text, true)).filter(|it| *it != literal);
+            let fallback = fallback.map(|it| (it, Purpose::Fallback));
+            for (addresses, purpose) in [(literal, purpose)].into_iter().chain(fallback) {
+                let is_list = LIST_KEYS.contains(&last_word(key)) && !has_reference(&addresses);
+                let addresses = addresses.split(|c| c == ',' && is_list).map(str::trim);
+                let addresses = addresses.filter(|it| !it.is_empty());
+                found.extend(addresses.map(|it| Destination::new(it, text, key, purpose)));
+            }
         }
         _ => {}
     }
 }
 
+/// The text with the content of each `${yaml:…}` in its place, and if asked, each reference's default.
+fn resolved(text: &str, defaults: bool) -> String {
+    let (mut out, mut rest) = (String::new(), text);
+    while let Some((before, (inner, after))) =
+        rest.split_once("${").and_then(|(before, it)| Some((before, it.split_once('}')?)))
+    {
+        let default = inner.split_once(":-").filter(|_| defaults).map(|(_, it)| it);
+        let content = inner.strip_prefix("yaml:").or(default);
+        // Escapes, tags and anchors could spell anything.
+        let content = content.filter(|it| !before.ends_with('$') && !it.contains(['$', '{', '\\', '!', '&', '\n']));
+        out += before;
+        match content {
+            Some(content) => {
+                let list = content.trim().strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+                out += &list.unwrap_or(content).replace(['"', '\''], "");
+            }
+            None => out += &format!("${{{inner}}}"),
+        }
+        rest = after;
+    }
+    out + rest
+}
+
+fn last_word(key: &str) -> &str {
+    key.rsplit('_').next().unwrap_or(key)
+}
+
 fn is_address(key: &str) -> bool {
-    key.rsplit('_')
-        .next()
-        .is_some_and(|last| ADDRESS_KEYS.contains(&last))
+    ADDRESS_KEYS.contains(&last_word(key)) || key == "proxy_address"
 }
 
 impl Destination {
-    fn new(text: &str, key: &str) -> Self {
+    fn new(text: &str, written: &str, key: &str, purpose: Purpose) -> Self {
         // Redacted again, or a glob could guess a secret that an older release has stored.
         let address = redact_text(text);
         let authority = authority(&address);
@@ -111,6 +171,9 @@ impl Destination {
                 .find(|signal| key.strip_suffix("_endpoint") == Some(signal)),
             except: vec![],
             address: address.to_lowercase(),
+            written: redact_text(written).to_lowercase(),
+            purpose,
+            subdomain: vendors::subdomain(key),
         }
     }
 
@@ -130,6 +193,10 @@ impl Destination {
         &self.address
     }
 
+    pub(crate) fn written(&self) -> &str {
+        &self.written
+    }
+
     /// The glob may match the whole address, its host and port, or its host.
     pub(super) fn matches(&self, glob: &Pattern) -> bool {
         glob.matches(&self.address) || self.is_at(glob)
@@ -144,7 +211,8 @@ impl Destination {
         let host = port
             .map_or(authority, |(host, _)| host)
             .trim_matches(['[', ']']);
-        glob.matches(authority) || glob.matches(host)
+        let is_below = || !self.subdomain.is_empty() && glob.matches(&format!("{}{host}", self.subdomain));
+        glob.matches(authority) || glob.matches(host) || is_below()
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::destinations::{self, Destination};
+use super::destinations::{self, Destination, Purpose};
 use super::{Allowlist, Component, Stray};
 use crate::components::{Kind, type_of};
 use crate::selector::Pattern;
@@ -125,7 +125,8 @@ impl Topology {
     /// `None` if no destination matches, but one is not fully known.
     pub(super) fn sends_to(&self, signal: &str, glob: &Pattern) -> Option<bool> {
         let mut answer = Some(false);
-        for (_, destination) in self.reached(signal) {
+        let reached = self.reached(signal).map(|(_, it)| it);
+        for destination in reached.filter(|it| it.purpose != Purpose::Fallback) {
             if destination.matches(glob) {
                 return Some(true);
             }
@@ -140,7 +141,11 @@ impl Topology {
             let is_allowed = allowed.allows(destination);
             (is_allowed != Some(true)).then(|| Stray {
                 exporter: exporter.to_owned(),
-                address: is_allowed.map(|_| destination.address().to_owned()),
+                address: is_allowed.map(|_| match (destination.purpose, destination.address()) {
+                    (Purpose::Proxy, address) => format!("the proxy {address}"),
+                    (Purpose::Fallback, address) => format!("{address} by default"),
+                    (_, address) => address.to_owned(),
+                }),
             })
         };
         self.reached("").filter_map(stray).collect()

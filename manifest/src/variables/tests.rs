@@ -166,6 +166,7 @@ fn validation_and_policies_see_each_row() {
         enforced: true,
         rules: vec![],
         destinations: vec!["*.example.com".into()],
+        refuses_unknown: false,
         tests: vec![],
     };
     let family = with_values(
@@ -214,6 +215,24 @@ fn a_diff_lists_changed_values_without_secrets() {
 fn the_revision_hash_of_variables_is_frozen() {
     let family = with_values("{a: {host: x}}, default: {host: y}", CONFIG).unwrap();
     assert_eq!(family.revision_hash().to_string(), "fed17628d7ac");
+}
+
+#[test]
+fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
+    let family = with_values("{a: {host: a.example.com}, b: {host: '${env:HOST}'}}", CONFIG).unwrap();
+    for (choice, severity) in [("warn", "warning"), ("refuse", "error")] {
+        let yaml = format!(
+            "{{apiVersion: muster/v1, kind: Policy, metadata: {{name: p}}, \
+              spec: {{mode: enforce, destinations: ['*.example.com'], unknownDestinations: {choice}}}}}"
+        );
+        let read = parse("", &yaml, &[].into()).unwrap();
+        assert_eq!(parse("", &inline(&read[0]), &[].into()).unwrap(), read);
+        let Manifest::Policy(policy) = read[0].clone() else { panic!("{read:?}") };
+        let found = checks::fleet_policies(&[policy], &family.roles, family.variables.as_ref(), |roles, rules| {
+            fleet::census::Census::of(roles, rules)
+        });
+        assert!(found.len() == 1 && found[0].severity == severity && found[0].message.contains("row `b`"), "{found:?}");
+    }
 }
 
 fn by_cluster(more: &str, text: &str) -> Result<Variables, String> {

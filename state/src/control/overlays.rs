@@ -267,6 +267,7 @@ pub fn fleet_policy(stored: &store::FleetPolicy) -> FleetPolicy {
         enforced: stored.enforced,
         rules: stored.rules.iter().filter_map(convert::policy).collect(),
         destinations: stored.destinations.clone(),
+        refuses_unknown: stored.refuses_unknown,
         tests: leak_tests(&stored.tests),
         exceptions: exceptions(&stored.exceptions),
     }
@@ -280,6 +281,7 @@ pub fn fleet_policy_to_store(policy: &FleetPolicy) -> store::FleetPolicy {
         enforced: policy.enforced,
         rules: policy.rules.iter().map(convert::policy_to_store).collect(),
         destinations: policy.destinations.clone(),
+        refuses_unknown: policy.refuses_unknown,
         tests: leak_tests_to_store(&policy.tests),
         source: String::new(),
         exceptions: exceptions_to_store(&policy.exceptions),

@@ -18,9 +18,10 @@ import { Message } from '../../ui/Message'
 import { Empty } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 
-const requirements = ({ rules, destinations, tests }: Policy) => [
+const requirements = ({ rules, destinations, refusesUnknown, tests }: Policy) => [
   ...rules.map(capitalize),
   ...(destinations.length > 0 ? [`Sends only to ${destinations.join(', ')}`] : []),
+  ...(refusesUnknown ? ['Shows every destination in the config'] : []),
   ...tests.map((value) => `Never exports ${value}`),
 ]
 

@@ -102,6 +102,12 @@ fn each_risky_edit_is_named() {
 }
 
 #[test]
+fn a_proxy_is_shown_as_one_and_leaves_tls_on() {
+    let proxied = edited(&[("b.example", "b.example, proxy_url: http://proxy:3128")]);
+    assert_eq!(lines(BASE, &proxied), ["NewDestination the proxy http://proxy:3128 [traces]"]);
+}
+
+#[test]
 fn harmless_edits_and_unused_components_have_no_effect() {
     let cases: [&[(&str, &str)]; 6] = [
         &[("batch: {}", "batch: {timeout: 5s}")],
