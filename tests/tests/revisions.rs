@@ -120,7 +120,7 @@ async fn a_rule_for_some_agents_counts_from_when_a_role_has_such_an_agent() {
     );
     let said = scene.refused(&["rollout", "start", "edge", "--plan", "quick", "--yes"]);
     assert!(
-        said.contains("edge revision 1 violates policy for agents that it now matches"),
+        said.contains("edge revision 1 cannot be rolled out to the agents that it now matches"),
         "{said}"
     );
     let said = apply(&scene, &with("two"), &[]).unwrap_err();

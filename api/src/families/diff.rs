@@ -87,11 +87,9 @@ fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api
             if is_same_text && was == is {
                 continue;
             }
-            // A new row had no config.
-            let old = old
-                .as_ref()
-                .filter(|_| old_table.is_none() || was.is_some());
-            let old = old.map_or(Value::Null, |it| it.with(was));
+            // A new row had no config, but what all rows share is not new.
+            let was = was.or_else(|| old_table?.rows.values().next());
+            let old = old.as_ref().map_or(Value::Null, |it| it.with(was));
             all.add(&role.name, &masked_effects(&old, &new.with(is), &mask), 0);
         }
     }

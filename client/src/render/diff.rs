@@ -105,10 +105,7 @@ pub fn chapters(
     let held = |it: &api::ObjectDiff| clean(it.result.as_ref().map_or("", |it| &it.held));
     let overview = [
         ("Errors", errors(response)),
-        (
-            "Effects",
-            of_each(&|it| effects::list(&effects_of(it), style)),
-        ),
+        ("Effects", effects::list(&all_effects(response, diff_lines != usize::MAX), style)),
         ("Refusals", of_each(&|it| lines(&it.refusals))),
         ("Warnings", of_each(&|it| findings(&findings_of(it), style))),
         ("Not rolled out", of_each(&held)),
@@ -167,6 +164,22 @@ fn errors(response: &api::DiffManifestsResponse) -> String {
     match response.problems.is_empty() {
         true => clean_lines(&response.errors.join("\n")),
         false => response.problems.iter().map(located).collect(),
+    }
+}
+
+/// The effects of all objects, each behind its object's name.
+fn all_effects(response: &api::DiffManifestsResponse, is_short: bool) -> Vec<api::Effect> {
+    /// So many of every kind fit into one section of a comment.
+    const PER_KIND: usize = 4;
+    let named = |diff: &api::ObjectDiff| {
+        let (name, mut effects) = (diff.result.as_ref().map(object).unwrap_or_default(), effects_of(diff));
+        effects.iter_mut().for_each(|it| it.message = format!("{name}: {}", it.message));
+        effects
+    };
+    let all: Vec<_> = response.objects.iter().flat_map(named).collect();
+    match is_short {
+        true => effects::first_of_each_kind(&all, PER_KIND),
+        false => all,
     }
 }
 

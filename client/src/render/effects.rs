@@ -16,3 +16,44 @@ pub fn list(effects: &[api::Effect], style: &Style) -> String {
     };
     effects.iter().map(line).collect()
 }
+
+/// The first `limit` effects of each kind, and a line for the rest, so that many of one kind hide no other.
+pub fn first_of_each_kind(effects: &[api::Effect], limit: usize) -> Vec<api::Effect> {
+    let mut kinds = vec![];
+    for effect in effects {
+        kinds.extend((!kinds.contains(&effect.kind)).then_some(effect.kind));
+    }
+    let of_kind = |kind| {
+        let mut listed: Vec<_> = effects.iter().filter(|it| it.kind == kind).cloned().collect();
+        let rest = listed.split_off(listed.len().min(limit));
+        // The server sums up what exceeds its own limit in an effect without a subject.
+        let over = if rest.iter().any(|it| it.subject.is_empty()) { "over " } else { "" };
+        listed.extend((!rest.is_empty()).then(|| api::Effect {
+            message: format!("… and {over}{} more of this kind", rest.len()),
+            ..api::Effect::default()
+        }));
+        listed
+    };
+    kinds.into_iter().flat_map(of_kind).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn forty_destinations_do_not_hide_that_tls_is_off() {
+        let effect = |kind: api::EffectKind, subject: &str| api::Effect {
+            kind: kind.into(),
+            subject: subject.into(),
+            message: subject.into(),
+            ..api::Effect::default()
+        };
+        let mut all = vec![effect(api::EffectKind::NewDestination, "site"); 40];
+        all.push(effect(api::EffectKind::TlsOff, "no TLS"));
+        assert_eq!(
+            list(&first_of_each_kind(&all, 2), &Style::default()),
+            "site\nsite\n… and 38 more of this kind\nno TLS\n"
+        );
+    }
+}

@@ -176,10 +176,12 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
 
 fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {
     let counts = wave.counts.unwrap_or_default();
+    // Like the preview, progress counts only the agents that change.
+    let changed = proto::api::Counts { unchanged: 0, ..counts };
     let there = format!(
         "{}/{}",
-        thousands(sum(&counts, Kind::Good)),
-        thousands(wave.agents)
+        thousands(sum(&changed, Kind::Good)),
+        thousands(wave.agents.saturating_sub(counts.unchanged))
     );
     let soak = if wave.wave_state() == WaveState::Soaking && wave.soak_ms > 0 {
         format!(" {} of {}", age(wave.soaked_ms), age(wave.soak_ms))
@@ -189,11 +191,11 @@ fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String
     let mut line = format!(
         "    wave {} {}  {there}  {}{soak}",
         wave.number,
-        bar(&counts, BAR, style),
+        bar(&changed, BAR, style),
         style.state(&wave.state)
     );
     // The counts add nothing if all of the wave's agents are waiting or all have converged.
-    if sum(&counts, Kind::Waiting) < wave.agents && sum(&counts, Kind::Good) < wave.agents {
+    if sum(&counts, Kind::Waiting) < wave.agents && sum(&changed, Kind::Good) < wave.agents {
         let counted = match counts == Default::default() {
             // The wave's agents are in partitions that could not be read.
             true => "not counted".to_owned(),
@@ -233,6 +235,14 @@ pub mod tests {
             rollout_state: state.into(),
             ..running()
         }
+    }
+
+    #[test]
+    fn a_wave_counts_only_the_agents_that_change() {
+        let counts = Counts { members: 79, unchanged: 78, waiting: 1, ..Default::default() };
+        let unopened = WaveRollout { agents: 79, counts: Some(counts), ..Default::default() };
+        let line = &wave(&unopened, None, &Style::default())[0];
+        assert!(line.contains(" 0/1 ") && line.contains("78 unchanged") && !line.contains('█'), "{line}");
     }
 
     pub fn running() -> Rollout {

@@ -14,7 +14,7 @@ use crate::render::{Style, Tone, effects, family, leak_tests, overlays};
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
 const LIST_LINES: usize = 10;
-const EFFECT_LINES: usize = 20;
+const EFFECTS_PER_KIND: usize = 5;
 
 /// `rollout start` also prints this before it asks for confirmation.
 pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> String {
@@ -28,7 +28,7 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
     let obstacles = [
         (
             "Effects",
-            head(&effects::list(&preview.effects, style), limit(EFFECT_LINES)),
+            effects::list(&effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND)), style),
         ),
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),

@@ -77,7 +77,8 @@ fn figures(role: &str, wave: &WaveRollout) -> String {
     } else {
         String::new()
     };
-    let (number, agents) = (wave.number, plural(wave.agents, "agent"));
+    let changed = wave.agents.saturating_sub(counts.unchanged);
+    let (number, agents) = (wave.number, plural(changed, "agent"));
     format!(
         "{} wave {number} {}{soak}, {agents}: {}",
         clean(role),

@@ -12,7 +12,8 @@ const SHOWN_PER_KIND = 3
 
 function effectStatus(kind: EffectKind): Status {
   if (kind === EffectKind.TLS_OFF) return { label: 'TLS off', tone: 'bad' }
-  return { label: enumLabel(EffectKind, kind), tone: kind === EffectKind.PIPELINE_REMOVED ? 'bad' : 'warn' }
+  const losesData = kind === EffectKind.PIPELINE_REMOVED || kind === EffectKind.LISTENER_REMOVED
+  return { label: enumLabel(EffectKind, kind), tone: losesData ? 'bad' : 'warn' }
 }
 
 /** The consequences of a change that a reviewer must not miss. Renders nothing if there are none. */

@@ -70,7 +70,18 @@ impl Inputs<'_> {
         shown
             .findings
             .extend(checks::for_start(findings, self.request.back));
+        shown.findings.extend(self.config_warnings(&shown.findings));
         errors
+    }
+
+    /// What `apply` said about the configs, since an approver has not seen its output. Policies have just been checked again.
+    fn config_warnings(&self, known: &[Finding]) -> Vec<Finding> {
+        let mut found = checks::found(&self.revision);
+        found.retain(|it| {
+            let is_about_config = !it.path.is_empty() || it.message.contains(" was not validated: ");
+            is_about_config && !checks::is_error(it) && !it.message.contains("(policy/") && !known.contains(it)
+        });
+        found
     }
 
     /// Warns when a return to an earlier revision has no role for some of the family's agents.

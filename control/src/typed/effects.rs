@@ -9,9 +9,9 @@ use proto::api;
 
 const EFFECTS_MAX: usize = 100;
 
-/// Where there are more than [`EFFECTS_MAX`], each of the API's seven kinds keeps this many and one line for the rest.
+/// Where there are more than [`EFFECTS_MAX`], each of the API's eight kinds keeps this many and one line for the rest.
 /// A thousand new destinations must not hide that TLS is turned off.
-const PER_KIND_MAX: usize = 13;
+const PER_KIND_MAX: usize = 11;
 
 /// Kind, role, subject and signals.
 type Key = (EffectKind, String, String, BTreeSet<String>);
@@ -67,6 +67,7 @@ fn more(kind: api::EffectKind) -> &'static str {
         api::EffectKind::NewSecretReference => "more new secret reference",
         api::EffectKind::NewFilePath => "more new file path",
         api::EffectKind::NewListener => "more new listening port",
+        api::EffectKind::ListenerRemoved => "more closed listening port",
         api::EffectKind::PipelineRemoved => "more removed pipeline",
         api::EffectKind::CollectorVersion => "more new collector version",
         api::EffectKind::Unspecified => "more effect",
@@ -105,6 +106,7 @@ fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64)
             Api::NewListener,
             format!("listen on a new address, {subject}"),
         ),
+        EffectKind::ListenerRemoved => (Api::ListenerRemoved, format!("no longer listen on {subject}")),
         EffectKind::PipelineRemoved => (
             Api::PipelineRemoved,
             format!("no longer run the pipeline {subject}"),
@@ -181,7 +183,7 @@ mod tests {
         assert_eq!(
             messages[PER_KIND_MAX..],
             [
-                "Not listed: 987 more new destinations",
+                "Not listed: 989 more new destinations",
                 "2 agents would no longer run the pipeline logs/audit"
             ]
         );

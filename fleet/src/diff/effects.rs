@@ -33,6 +33,7 @@ pub enum EffectKind {
     NewSecretReference,
     NewFilePath,
     NewListener,
+    ListenerRemoved,
     PipelineRemoved,
 }
 
@@ -69,6 +70,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
     };
     let mut found = removed_pipelines(before, after);
     found.extend(new_images(before, after));
+    found.extend(removed_listeners((before, &old), (after, &new)));
     let mut known: Option<Known> = None;
     for component in new.iter().filter(is_changed) {
         let mut facts = facts(after, component);
@@ -333,6 +335,26 @@ fn lost_tls(old: &Component, new: &Component) -> Vec<Effect> {
         .iter()
         .map(|path| fact(EffectKind::VerificationOff, path));
     shown(new, plain.chain(unverified).collect())
+}
+
+/// The addresses at which senders or scrapers would no longer reach the collector.
+fn removed_listeners(before: (&Value, &[Component]), after: (&Value, &[Component])) -> Vec<Effect> {
+    let listeners = |config, component: &Component| {
+        // A Supervisor adds extensions of its own, and they carry no data.
+        let carries_data = component.kind == Kind::Receiver
+            || component.kind == Kind::Exporter && settings::is_server(component);
+        let mut found = if carries_data { facts(config, component) } else { vec![] };
+        found.retain(|it| it.kind == EffectKind::NewListener);
+        found
+    };
+    let kept: Vec<Fact> = after.1.iter().flat_map(|it| listeners(after.0, it)).collect();
+    let removed = |component| {
+        let mut facts = listeners(before.0, component);
+        facts.retain(|old| !kept.iter().any(|new| settings::may_serve(&new.identity, &old.identity)));
+        facts.iter_mut().for_each(|it| it.kind = EffectKind::ListenerRemoved);
+        shown(component, facts)
+    };
+    before.1.iter().flat_map(removed).collect()
 }
 
 /// The collectors behind a bridge whose `spec.image` changes. Without one, the Operator chooses the image.

@@ -54,7 +54,7 @@ fn problems_with_agents_refuse_a_start_but_not_a_rollback() {
     );
     assert_eq!(
         refusal(|it| it.against = vec!["1 agent has no version".into()]),
-        "web revision 2 violates policy for agents that it now matches: 1 agent has no version; apply a revision that \
+        "web revision 2 cannot be rolled out to the agents that it now matches: 1 agent has no version; apply a revision that \
          complies, or exclude those agents in its selectors"
     );
     assert_eq!(

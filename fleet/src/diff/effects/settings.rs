@@ -2,7 +2,7 @@
 
 use crate::components::Kind;
 use crate::redact::{expects_secret, redact_text};
-use crate::spelling::scalar;
+use crate::spelling::{has_reference, scalar};
 use crate::value::{Path, Segment, Value};
 
 use super::usage::Component;
@@ -78,6 +78,18 @@ pub(super) fn is_listener(component: &Component, path: &Path, text: &str) -> boo
         "listen_address" => true,
         "endpoint" => is_wildcard || is_server(component),
         _ => false,
+    }
+}
+
+/// Whether a listener at `new` may accept the connections that one at `old` did.
+pub(super) fn may_serve(new: &str, old: &str) -> bool {
+    let is_loopback = |host: &str| host == "localhost" || host == "[::1]" || host.starts_with("127.");
+    let split = |it| str::rsplit_once(it, ':').filter(|(_, port)| port.parse::<u16>().is_ok());
+    match (split(new), split(old)) {
+        (Some((new, port)), Some((old, old_port))) => {
+            port == old_port && (is_loopback(old) || !is_loopback(new))
+        }
+        _ => new == old || has_reference(new),
     }
 }
 
