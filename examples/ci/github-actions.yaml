@@ -17,7 +17,8 @@ env:
 jobs:
   review:
     if: github.event_name == 'pull_request'
-    runs-on: self-hosted # needs muster, a current gh, and a route to the server
+    # Needs muster, gh and a route to the server. Pull requests run their own code, so never use the deploy job's runners.
+    runs-on: [self-hosted, muster-review]
     permissions:
       contents: read
       pull-requests: write
@@ -30,17 +31,37 @@ jobs:
       # A failed diff is posted too: it says what would be refused.
       - if: ${{ !cancelled() }}
         run: |
-          if [ -s "$RUNNER_TEMP/comment.md" ]; then
-            gh pr comment "$NUMBER" --body-file "$RUNNER_TEMP/comment.md" --edit-last --create-if-none
+          file=$RUNNER_TEMP/comment.md
+          [ -s "$file" ] || exit 0
+          printf '\n<!-- muster diff -->\n' >> "$file"
+          ours='.[] | select(.user.login == "github-actions[bot]" and (.body | contains("<!-- muster diff -->"))) | .id'
+          id=$(gh api --paginate "repos/{owner}/{repo}/issues/$NUMBER/comments" --jq "$ours" | tail -n 1)
+          if [ -n "$id" ]; then
+            gh api --silent --method PATCH "repos/{owner}/{repo}/issues/comments/$id" --field "body=@$file"
+          else
+            gh pr comment "$NUMBER" --body-file "$file"
           fi
         env:
           GH_TOKEN: ${{ github.token }}
           NUMBER: ${{ github.event.pull_request.number }}
   deploy:
     if: github.event_name == 'push'
-    runs-on: self-hosted
+    runs-on: [self-hosted, muster-deploy]
     environment: fleet
     concurrency: fleet # one commit at a time
+    steps:
+      - uses: actions/checkout@v4
+      - run: |
+          git fetch --quiet origin main
+          git diff --quiet HEAD FETCH_HEAD -- fleet/ || { echo "A later commit has changed fleet/"; exit 1; }
+      - run: muster apply -f fleet/ --source platform-git --commit "$GITHUB_SHA" --activate
+        env:
+          MUSTER_TOKEN: ${{ secrets.MUSTER_DEPLOY_TOKEN }}
+  # A job of its own, so that a revert does not queue behind the wait for a bad commit.
+  verify:
+    needs: deploy
+    runs-on: [self-hosted, muster-deploy]
+    environment: fleet
     steps:
       - uses: actions/checkout@v4
       - run: muster apply -f fleet/ --source platform-git --commit "$GITHUB_SHA" --activate --wait --timeout 2h

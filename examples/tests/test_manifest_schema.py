@@ -169,7 +169,8 @@ CASES: list[tuple[str, list[object], list[object]]] = [
 
 # Where each closed map of the schema occurs in a manifest.
 LEVELS = {
-    "ownedMetadata": "Family.metadata",
+    "familyMetadata": "Family.metadata",
+    "ownedMetadata": "Overlay.metadata",
     "family": "Family.spec",
     "role": "Family.spec.roles.0",
     "collector": "Family.spec.roles.0.collector",

@@ -31,7 +31,7 @@ pub(super) fn family(
     let metadata = reader.field(document, "", "metadata");
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
-    reader.metadata(metadata, &["name", "owner"]);
+    reader.metadata(metadata, &["name", "owner", "reach"]);
     let keys = [
         "precedence",
         "roles",
@@ -80,6 +80,7 @@ pub(super) fn family(
         variables::check(&roles, variables.as_ref(), reader);
     }
     Some(FamilySpec {
+        reach: super::reach::read(metadata, reader),
         name,
         owner,
         precedence: precedence?,

@@ -13,6 +13,7 @@ pub mod locate;
 mod overlay;
 mod plan;
 mod policy;
+mod reach;
 mod reader;
 mod safeguards;
 mod scalar;
@@ -40,6 +41,7 @@ pub use family::policy_text;
 pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
 pub use plan::size_text;
+pub use reach::ConfirmedReach;
 pub use safeguards::{weakened, weakened_plan};
 pub use sensitive::{generated_manifest, is_outdated};
 pub use settings::{
@@ -98,6 +100,8 @@ pub struct FamilySpec {
     pub settings: Settings,
     /// Where its configs were read from.
     pub paths: ConfigPaths,
+    /// How far `apply --activate` may roll it out beyond the reach limit.
+    pub reach: ConfirmedReach,
 }
 
 /// The values of `configFile` and `baselineFile`, for messages. They are not stored, and do not make families unequal.
@@ -146,6 +150,7 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
         approvals: revision.approvals,
         settings: revision_settings(family, revision),
         paths: ConfigPaths::default(),
+        reach: ConfirmedReach::default(),
     }
 }
 

@@ -18,6 +18,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         owner: _,
         precedence: _,
         paths: _,
+        reach: _,
         variables: _,
         roles,
         policies,

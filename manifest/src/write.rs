@@ -94,6 +94,7 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         name,
         owner: _,
         paths: _,
+        reach: _,
         precedence,
         roles,
         variables,

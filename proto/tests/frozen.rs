@@ -1058,6 +1058,7 @@ fn freezes_pins_budgets_and_sources_are_frozen() {
         applied_ms: 86,
         applied_by: text("ci"),
         appliers: vec![],
+        commits: vec![],
     };
     frozen("source", &source);
     let bound = store::Source {

@@ -92,6 +92,13 @@ impl Repository {
         std::fs::write(self.checkout.path().join("fleet").join(name), text).unwrap();
     }
 
+    fn git(&self, line: &str) {
+        let mut git = Command::new("git");
+        git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
+        let output = git.env_clear().current_dir(self.checkout.path()).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    }
+
     /// Resolves `$NAME` and `${{ context.NAME }}`.
     fn expand(&self, value: &str) -> &str {
         let name = value.rsplit(['.', '$']).next().unwrap();
@@ -103,7 +110,9 @@ impl Repository {
         let _ = std::fs::remove_file(checkout.join("comment.md"));
         let posted = temp.path().join("posted");
         let (mut code, mut log) = (0, String::new());
-        for step in (self.steps)(job) {
+        let mut steps = (self.steps)(job);
+        steps.extend(if job == "deploy" { (self.steps)("verify") } else { vec![] });
+        for step in steps {
             if code != 0 && !step.always {
                 continue;
             }
@@ -117,7 +126,7 @@ impl Repository {
                     ("RUNNER_TEMP", temp.path()),
                     ("POSTED", &posted),
                 ])
-                .envs([("GITHUB_SHA", commit), ("CI_COMMIT_SHA", commit)])
+                .envs([("GITHUB_SHA", commit), ("CI_COMMIT_SHA", commit), ("CI_DEFAULT_BRANCH", "main")])
                 .envs(
                     step.env
                         .iter()
@@ -231,6 +240,9 @@ fn repository(scene: &Scene, steps: fn(&str) -> Vec<Step>) -> Repository {
     }
     repository.write("logs.yaml", &family("logs", 10));
     repository.write("agent.yaml", &config("one"));
+    for line in ["init --initial-branch=main", "remote add origin .", "add fleet", "commit -m first"] {
+        repository.git(line);
+    }
     repository.expect("deploy", "c1", 0, &["family/logs r1 created"]);
     repository
 }
@@ -286,6 +298,11 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
     repository.write("other.yaml", &family("other", 20));
     let takeover = repository.expect("review", "", 4, &["4 agents from family logs"]);
     assert!(takeover.comment.contains("**Refusals**"), "{takeover:#?}");
+    assert!(takeover.comment.contains("reach: {upTo: 4, from: [logs]}"), "{takeover:#?}");
+    for (reach, code) in [("upTo: 10", 4), ("upTo: 3, from: [logs]", 4), ("upTo: 10, from: [logs]", 0)] {
+        repository.write("other.yaml", &with_reach(reach));
+        repository.expect("review", "", code, &["4 agents from family logs"]);
+    }
     std::fs::remove_file(repository.checkout.path().join("fleet/other.yaml")).unwrap();
     let families = scene.cli.json(&["families", "list"]);
     assert_eq!(families["families"].as_array().unwrap().len(), 1);
@@ -302,6 +319,31 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
     repository.write("agent.yaml", &config("one"));
     repository.expect("deploy", "c3", 0, &["r3 new revision"]);
     repository.expect("deploy", "c3", 0, &["r3 unchanged"]);
+
+    // A rerun of the second job fails although its files are the branch's, as after a force push.
+    repository.write("agent.yaml", &config(BROKEN));
+    repository.expect("deploy", "c2", 4, &["has moved on from commit c2 to c3"]);
+    // So does a job that was overtaken before it ever ran.
+    repository.git("commit --all -m later");
+    repository.git("checkout --detach HEAD~");
+    repository.expect("deploy", "c4", 1, &["A later commit has changed fleet/"]);
+    repository.git("checkout -B main");
+    let logs = scene.cli.json(&["families", "list"])["families"][0].take();
+    assert_eq!([&logs["stable"], &logs["latest"]], [3, 3]);
+
+    repository.write("other.yaml", &with_reach("upTo: 10, from: [logs]"));
+    repository.expect("deploy", "c5", 0, &["family/other r1 created"]);
+    let owned = scene.cli.ok(&["agents", "list", "--family", "other", "-o", "name"]);
+    assert_eq!(owned.lines().count(), 4, "{owned}");
+    let fleet = repository.checkout.path().join("fleet");
+    let again = "apply --source platform-git --commit c3 --allow-earlier-commit -f".split(' ');
+    let deploy = scene.cli.with_token(&repository.settings["MUSTER_DEPLOY_TOKEN"]);
+    deploy.ok(&Vec::from_iter(again.chain(fleet.to_str())));
+}
+
+/// A family that takes over every agent.
+fn with_reach(reach: &str) -> String {
+    family("other", 20).replace("name: other", &format!("name: other, reach: {{{reach}}}"))
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -61,7 +61,7 @@ pub struct ApplyArgs {
     /// Keep the source's objects that are missing from the manifests
     #[arg(long, requires = "source")]
     pub keep_gone: bool,
-    /// Source commit to record with the new revisions
+    /// Source commit to record with the new revisions; one that the source has moved on from is refused
     #[arg(
         long,
         value_name = "SHA",
@@ -70,6 +70,9 @@ pub struct ApplyArgs {
         hide_default_value = true
     )]
     pub commit: String,
+    /// Apply the commit although the source has applied a later one
+    #[arg(long, requires = "commit")]
+    pub allow_earlier_commit: bool,
     /// Start rollouts of new revisions, using the source's plan
     #[arg(long)]
     pub activate: bool,
@@ -110,6 +113,7 @@ pub async fn run(
         source: args.source.unwrap_or_default(),
         keep_gone: args.keep_gone,
         commit: args.commit,
+        allow_earlier_commit: args.allow_earlier_commit,
         activate: args.activate,
         draft: args.draft,
         refresh_patterns: args.refresh_patterns,

@@ -4,14 +4,18 @@ use fleet::source::{Kind, check_activation};
 use fleet::wording::plural;
 use partition::chain;
 use partition::control::{Documents, plan_spec, rollout_state};
+use partition::runtime::block_in_place;
 use proto::api::{ApplyRequest, Finding, PreviewResponse, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 
 use super::error::{Error, Refused};
-use super::objects::Outcome;
+use super::objects::{self, Outcome};
 use super::start::start;
 use super::{Caller, lookup, validation};
 use crate::{Context, checks, preview};
+
+/// A start confirms an exact number of agents, which can change between two attempts.
+const REACH_ATTEMPTS: usize = 3;
 
 /// Completes the outcomes of an apply. A start that is refused undoes nothing: its outcome says why. For a dry run,
 /// see [`super::rehearsal::dry_run`].
@@ -26,8 +30,15 @@ pub async fn activate(
         let Some(plan) = plan else {
             continue;
         };
-        let order = order(outcome, &plan, &request.idempotency_key);
-        match Box::pin(start(cx, order, caller)).await {
+        let mut order = order(outcome, &plan, &request.idempotency_key);
+        let mut started = Box::pin(start(cx, order.clone(), caller)).await;
+        for _ in 0..REACH_ATTEMPTS {
+            let confirmed = started.as_ref().err().and_then(|it| confirmed_reach(request, outcome, it));
+            let Some(members) = confirmed else { break };
+            order.reach = members;
+            started = Box::pin(start(cx, order.clone(), caller)).await;
+        }
+        match started {
             Ok(rollout) => {
                 let preview = preview::shown(&cx.control.read(), &rollout.preview);
                 outcome.findings.extend(preview.iter().flat_map(left_out));
@@ -36,6 +47,17 @@ pub async fn activate(
             Err(error) => outcome.not_started = not_started(&error, &name_of(outcome), &plan),
         }
     }
+}
+
+/// The number of agents, if the start was refused for its reach and the family's manifest confirms that.
+pub(super) fn confirmed_reach(request: &ApplyRequest, outcome: &Outcome, error: &Error) -> Option<u64> {
+    let Error::Refused(Refused::Reach { members, taken_from, .. }) = error else {
+        return None;
+    };
+    let parse = |it: &proto::api::Manifest| manifest::parse(&it.path, &it.yaml, &it.files).ok();
+    let manifests: Vec<_> = block_in_place(|| request.manifests.iter().filter_map(parse).flatten().collect());
+    let family = objects::families(&manifests).find(|it| it.name == name_of(outcome))?;
+    family.reach.covers(*members, taken_from).then_some(*members)
 }
 
 /// A pipeline sees no preview, and the rollout completes without these agents.
@@ -170,15 +192,20 @@ pub(super) fn not_started(error: &Error, family: &str, plan: &str) -> String {
     }
     let Error::Refused(Refused::Reach {
         members,
-        taken_over,
+        taken_from,
         ..
     }) = error
     else {
         return chain(error) + &format!("; an operator can start it with `{command}`");
     };
-    let effect = match taken_over {
-        0 => format!("reach {}", plural(*members, "agent")),
-        agents => format!("take over {}", plural(*agents, "agent")),
+    let agents = plural(*members, "agent");
+    let (taken, from) = match taken_from.join(", ").as_str() {
+        "" => Default::default(),
+        names => (format!(" and take agents over from {names}"), format!(", from: [{names}]")),
     };
-    format!("to {effect}, run `{command} --reach {members}`")
+    let in_manifest = match crate::overlays::is_overlay(family) {
+        true => String::new(),
+        false => format!("add `reach: {{upTo: {members}{from}}}` to its metadata, or after the apply "),
+    };
+    format!("to reach {agents}{taken}, {in_manifest}run `{command} --reach {members}`")
 }

@@ -102,6 +102,7 @@ fn decide(
     // Another team may have created one of the families since the first check.
     caller.check_apply(tx.documents, &request.source, manifests)?;
     expected::check(tx.documents, request, manifests)?;
+    sources::check_commit(tx.documents, request)?;
     let to_prune = families_to_prune(tx.documents, request, manifests);
     let usage = usage::count(cx, tx.documents, &to_prune)?;
     let outcomes = stage(tx, request, manifests, findings, &usage)?;

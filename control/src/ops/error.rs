@@ -173,7 +173,7 @@ pub enum Refused {
     #[error("preview {id} used plan `{plan}`: pass `--plan {plan}`, or create a new preview with `{command}`")]
     PreviewPlan { id: String, plan: String, command: String },
     #[error("{error}")]
-    Reach { error: ReachExceeded, members: u64, taken_over: u64 },
+    Reach { error: ReachExceeded, members: u64, taken_from: Vec<String> },
     #[error("family {0} cannot be rolled out while agents lack components: {1}")]
     MissingComponents(String, String),
     #[error("{0} cannot be rolled out to the agents that it now matches: {1}")]
@@ -261,6 +261,9 @@ pub enum Refused {
     // Sources and deletion.
     #[error(transparent)]
     Source(#[from] source::Refused),
+    #[error("source {name} has moved on from commit {commit} to {latest}, so applying it would undo later changes: revert \
+             them in a new commit, or pass --allow-earlier-commit")]
+    EarlierCommit { name: String, commit: String, latest: String },
     /// One line for each object, then the patches to commit instead. Clients cut the patches off the end.
     #[error("{}", .0.join("\n"))]
     Ownership(Vec<String>),

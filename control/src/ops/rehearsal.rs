@@ -8,7 +8,7 @@ use prost::Message;
 use proto::api::{ApplyRequest, DiffManifestsRequest, PreviewResponse};
 use proto::store;
 
-use super::activate::{name_of, not_started, order, plan_to_start, source_plan};
+use super::activate::{confirmed_reach, name_of, not_started, order, plan_to_start, source_plan};
 use super::error::{Denied, Result};
 use super::objects::{self, Outcome};
 use super::validation::Findings;
@@ -131,13 +131,14 @@ async fn activation(
             String::new()
         });
         let plan = if plan.is_empty() { &own } else { plan };
-        let errors = match start::rehearse(cx, &order(&outcome, plan, ""), caller).await {
+        let mut errors = match start::rehearse(cx, &order(&outcome, plan, ""), caller).await {
             Ok((shown, errors)) => {
                 preview = Some(shown);
                 errors
             }
             Err(error) => vec![error],
         };
+        errors.retain(|it| confirmed_reach(request, &outcome, it).is_none());
         let family = name_of(&outcome);
         refusals.extend(errors.iter().map(|it| not_started(it, &family, plan)));
         let mut seen = std::collections::BTreeSet::new();

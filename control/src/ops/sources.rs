@@ -19,6 +19,9 @@ use crate::Context;
 /// Enough for any hash or tag.
 const COMMIT_CHARS_MAX: usize = 200;
 
+/// Commits that a source remembers.
+const COMMITS_MAX: usize = 200;
+
 /// Refuses options of an apply that contradict each other.
 pub(super) fn check_request(request: &ApplyRequest) -> Result<(), Invalid> {
     let (source, commit) = (&request.source, &request.commit);
@@ -58,6 +61,31 @@ pub(super) fn check_applier(documents: &Documents, name: &str, actor: &str) -> R
     }
 }
 
+/// A rerun of an old CI job would otherwise return the fleet to that job's commit. A revert has a new hash.
+pub(super) fn check_commit(documents: &Documents, request: &ApplyRequest) -> Result<(), Refused> {
+    match commits(&stored_or_new(documents, &request.source)).split_last() {
+        Some((latest, earlier)) if earlier.contains(&request.commit) && !request.allow_earlier_commit => {
+            Err(Refused::EarlierCommit {
+                name: request.source.clone(),
+                commit: request.commit.clone(),
+                latest: latest.clone(),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Oldest first. Releases before 0.3.0 stored only the last.
+fn commits(source: &store::Source) -> Vec<String> {
+    appended(source.commits.clone(), &source.commit)
+}
+
+fn appended(mut commits: Vec<String>, commit: &str) -> Vec<String> {
+    commits.retain(|it| it != commit);
+    commits.extend((!commit.is_empty()).then(|| commit.to_owned()));
+    commits.split_off(commits.len().saturating_sub(COMMITS_MAX))
+}
+
 fn stored_or_new(documents: &Documents, name: &str) -> store::Source {
     match documents.sources.get(name) {
         Some(doc) => store::Source::clone(&doc.value),
@@ -76,11 +104,13 @@ pub(super) fn record_sync(tx: &mut Transaction<'_>, request: &ApplyRequest, outc
     if request.source.is_empty() || is_known && tx.writes.is_empty() {
         return;
     }
+    let stored = stored_or_new(tx.documents, &request.source);
     let source = store::Source {
+        commits: appended(commits(&stored), &request.commit),
         commit: request.commit.clone(),
         applied_ms: now_ms(),
         applied_by: tx.actor.to_owned(),
-        ..stored_or_new(tx.documents, &request.source)
+        ..stored
     };
     let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
     for outcome in outcomes {

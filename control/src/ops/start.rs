@@ -255,11 +255,10 @@ fn preview_refusals(request: &StartRolloutRequest, preview: &Preview) -> Vec<Ref
     let members = preview.kept.members.len() as u64;
     let confirmed = (request.reach != 0).then_some(request.reach);
     if let Err(error) = check_reach(&reach(preview, members), confirmed) {
-        let taken_over = preview.takeovers.iter().map(|(_, agents)| agents).sum();
         refusals.push(Refused::Reach {
             error,
             members,
-            taken_over,
+            taken_from: previous_owners(preview),
         });
     }
     let (shown, family) = (&preview.shown, request.family.clone());

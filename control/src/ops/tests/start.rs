@@ -54,8 +54,7 @@ fn problems_with_agents_refuse_a_start_but_not_a_rollback() {
     );
     assert_eq!(
         refusal(|it| it.against = vec!["1 agent has no version".into()]),
-        "web revision 2 cannot be rolled out to the agents that it now matches: 1 agent has no version; apply a revision that \
-         complies, or exclude those agents in its selectors"
+        "web revision 2 cannot be rolled out to the agents that it now matches: 1 agent has no version"
     );
     assert_eq!(
         refusal(|it| it.shown.conflicts = vec!["host-1: agent, edge".into()]),
@@ -71,7 +70,8 @@ fn an_activation_that_needs_reach_prints_the_complete_command() {
     };
     assert_eq!(
         not_started(&check(&takeover, false).unwrap_err(), "web", "quick"),
-        "to take over 2 agents, run `muster rollout start web --plan quick --reach 3`"
+        "to reach 3 agents and take agents over from db, add `reach: {upTo: 3, from: [db]}` to its metadata, or after the apply \
+         run `muster rollout start web --plan quick --reach 3`"
     );
 }
 
