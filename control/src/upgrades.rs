@@ -2,8 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use fleet::components::Kind;
+use fleet::desired_state::Snapshot;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, delivery_hash};
+use fleet::gaps::{Demand, Verdict};
+use fleet::validate::{Policy, Rule};
 use fleet::selector::{Facts, Selector};
 use fleet::versions::Spread;
 use partition::Partition;
@@ -11,8 +15,10 @@ use partition::client::Query;
 use partition::control::{Documents, config_map, variables};
 use proto::store::Link;
 use proto::{api, store};
+use state::inventory::{Columns, Row};
 use state::partition::merged_config;
 
+use crate::survey::verdicts::{Judge, Verdicts};
 use crate::{Context, leak_tests, typed};
 
 /// The stable revisions and their connected agents at one moment.
@@ -31,6 +37,7 @@ pub struct Delivery<'a> {
     hash: Digest,
     rows: Vec<String>,
     agents: u64,
+    is_supervised: bool,
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -39,6 +46,8 @@ struct Agents {
     /// By what the stable revision delivers to them.
     by_delivery: Vec<(Digest, u64)>,
     accept_packages: u64,
+    #[serde(default)]
+    is_supervised: bool,
 }
 
 impl Inventory {
@@ -133,6 +142,7 @@ impl Inventory {
                 hash,
                 rows,
                 agents: counts.get(&hash).copied().unwrap_or(0),
+                is_supervised: agents.is_supervised,
             }));
         }
         all
@@ -146,7 +156,7 @@ impl Delivery<'_> {
         format!("{family} {role} {}", self.hash.to_hex())
     }
 
-    /// One config, or one for each collector behind a bridge.
+    /// The config and the role's own baseline, or one config for each collector behind a bridge.
     pub fn configs(&self) -> Vec<api::StableConfig> {
         let rendered = variables::rendered(self.revision, self.role);
         let config = rendered.and_then(|it| it.config(self.hash));
@@ -157,6 +167,7 @@ impl Delivery<'_> {
             revision: self.revision.number,
             rows: self.rows.clone(),
             agents: self.agents,
+            feature_gates: self.role.feature_gates.clone(),
             ..api::StableConfig::default()
         };
         let file = |name, body| api::ConfigFile {
@@ -172,12 +183,19 @@ impl Delivery<'_> {
             };
             return bridge_configs(&config).into_iter().map(collector).collect();
         }
-        let files = config.into_iter().map(|(name, it)| file(name, it.body));
-        vec![api::StableConfig {
-            files: files.collect(),
+        let files = |config: ConfigMap| config.into_iter().map(|(name, it)| file(name, it.body)).collect();
+        let baseline = (!self.role.baseline.is_empty()).then(|| api::StableConfig {
+            resource: "baseline".to_owned(),
+            files: files(config_map(&self.role.baseline)),
+            ..frame.clone()
+        });
+        let config = api::StableConfig {
+            files: files(config),
             tests: self.tests(),
+            supervised: self.is_supervised,
             ..frame
-        }]
+        };
+        [config].into_iter().chain(baseline).collect()
     }
 
     /// Without those of policies that only warn, which may fail on any version.
@@ -221,6 +239,7 @@ impl Agents {
         }
         self.by_delivery.extend(other.by_delivery);
         self.accept_packages += other.accept_packages;
+        self.is_supervised |= other.is_supervised;
     }
 
     fn spread(&self) -> Spread {
@@ -240,29 +259,43 @@ impl Query for CountByRole {
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
-        let columns = partition.index().read();
+        // A config breaks this rule if it has the extension.
+        let no_opamp = Demand::Rule(Policy {
+            rule: Rule::ForbidComponent { kind: Kind::Extension, component: "opamp".to_owned() },
+            only: None,
+        });
+        let count = |columns: &Columns, verdicts: &Verdicts| self.count(&snapshot, columns, verdicts);
+        Judge::new(vec![&no_opamp]).scan(partition, |row| self.counts(row), count)
+    }
+}
+
+impl CountByRole {
+    fn counts(&self, row: &Row) -> bool {
+        let matches = || self.0.as_ref().is_none_or(|it| it.matches(row));
+        row.link == Link::Connected && !row.alias && !row.is_sdk() && matches()
+    }
+
+    fn count(&self, snapshot: &Snapshot, columns: &Columns, verdicts: &Verdicts) -> <Self as Query>::Reply {
         let mut groups = BTreeMap::<_, u64>::new();
-        for row in columns.rows.values() {
-            let matches = || self.0.as_ref().is_none_or(|it| it.matches(row));
-            if row.link != Link::Connected || row.alias || row.is_sdk() || !matches() {
-                continue;
-            }
+        for row in columns.rows.values().filter(|row| self.counts(row)) {
             let (family, role) = row.owner().unwrap_or_default();
             let stable = snapshot
                 .family(family)
                 .and_then(|it| it.role(it.stable?, role));
             let version = row.get("service.version").unwrap_or_default();
             let delivery = stable.and_then(|it| it.delivery_for(row));
-            let group = (family, role, version, delivery, row.accepts_packages());
+            let is_supervised = matches!(verdicts.of(row), [Verdict::Broken(_)]);
+            let group = (family, role, version, delivery, row.accepts_packages(), is_supervised);
             *groups.entry(group).or_default() += 1;
         }
         let mut owners = BTreeMap::<_, Agents>::new();
-        for ((family, role, version, delivery, accepts), count) in groups {
+        for ((family, role, version, delivery, accepts, is_supervised), count) in groups {
             let agents = owners.entry((family.to_owned(), role.to_owned()));
             agents.or_default().merge(Agents {
                 by_version: [(version.to_owned(), count)].into(),
                 by_delivery: delivery.map(|hash| (hash, count)).into_iter().collect(),
                 accept_packages: if accepts { count } else { 0 },
+                is_supervised,
             });
         }
         owners.into_iter().collect()

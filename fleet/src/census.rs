@@ -145,7 +145,7 @@ mod tests {
             after: vec![],
             config: ConfigMap::new(),
             baseline: ConfigMap::new(),
-            collector: None,
+            collector: None, feature_gates: vec![],
         }
     }
 

@@ -38,6 +38,15 @@ pub struct Role {
     /// If set, `config` has its marker.
     #[serde(default)]
     pub collector: Option<Collector>,
+    /// What its collectors are started with, as `--feature-gates` takes it. Muster only validates with them.
+    #[serde(default)]
+    pub feature_gates: Vec<String>,
+}
+
+/// A gate's ID, with `-` in front to turn it off.
+pub fn is_feature_gate(text: &str) -> bool {
+    let id = text.strip_prefix(['+', '-']).unwrap_or(text);
+    (1..=128).contains(&id.len()) && id.bytes().all(|it| it.is_ascii_alphanumeric() || b"._".contains(&it))
 }
 
 /// What is wrong with a family as written.

@@ -50,16 +50,22 @@ impl Candidate {
     pub async fn check(&self, stable: &StableConfig) -> Outcome {
         let config = config_map(stable);
         let used = used(&config);
-        let outcome = match validate(&self.collector.path, &config).await {
-            Verdict::Sound => self.test(&config, &stable.tests).await,
+        let verdict = validate(&self.collector.path, &config, &stable.feature_gates).await;
+        let for_supervisor = components::lacking(&supervisors_components(), &self.available);
+        let outcome = match (verdict, for_supervisor.filter(|_| stable.supervised)) {
+            (Verdict::Sound | Verdict::NotValidated(_), Some(names)) => Outcome::new(
+                Readiness::Blocked,
+                format!("a Supervisor cannot start this build, which lacks {names}"),
+            ),
+            (Verdict::Sound, _) => self.test(&config, &stable.tests).await,
             // For an unknown type the collector lists every known one, which pushes the cause out of the quote.
-            Verdict::Refused(error) => match components::lacking(&used, &self.available) {
+            (Verdict::Refused(error), _) => match components::lacking(&used, &self.available) {
                 Some(names) => {
                     Outcome::new(Readiness::Blocked, format!("this build lacks {names}"))
                 }
                 None => Outcome::new(Readiness::Blocked, error),
             },
-            Verdict::NotValidated(why) => Outcome::new(Readiness::Unknown, why),
+            (Verdict::NotValidated(why), _) => Outcome::new(Readiness::Unknown, why),
         };
         Outcome {
             deprecations: deprecations(&used, &self.available, &self.retiring),
@@ -165,6 +171,12 @@ fn config_map(stable: &StableConfig) -> ConfigMap {
         (it.name.clone(), ConfigFile { body, content_type })
     };
     stable.files.iter().map(file).collect()
+}
+
+/// What a Supervisor adds to every config, and starts a collector with before it has one.
+fn supervisors_components() -> Used {
+    let config = proto::yaml::parse("{extensions: {opamp: }, receivers: {nop: }, exporters: {nop: }}");
+    Used::by(&config.unwrap_or_default())
 }
 
 fn used(config: &ConfigMap) -> Used {

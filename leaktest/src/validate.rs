@@ -2,7 +2,9 @@
 //!
 //! That starts no component, but it runs the build's factories on what an editor wrote. So the collector gets an empty
 //! environment, and every reference (`${env:X}`, `${file:/x}`) is replaced by a stand-in. A refusal counts only if it
-//! does not depend on the stand-in's value.
+//! does not depend on the stand-in's value or on this machine.
+
+mod host;
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -33,12 +35,20 @@ const NAMED_MAX: usize = 3;
 /// The variables that replace a reference that is a whole value, and one that is part of a value.
 const WHOLE: &str = "MUSTER_WHOLE";
 const PART: &str = "MUSTER_PART";
+/// In place of [`WHOLE`] in a setting for a secret, whose length is often checked.
+const SECRET: &str = "MUSTER_SECRET";
+
+/// Feature gates that are tried because the collector asks for them.
+const NEEDED_GATES_MAX: usize = 3;
 
 /// Never set, so that a reference's default applies.
 const UNSET: &str = "MUSTER_UNSET";
 
-/// The values of [`WHOLE`] and [`PART`] in the first run and in the second: an address or text, then a number.
-const STAND_INS: [(&str, &str); 2] = [("localhost:4317", "1"), ("1", "2")];
+/// The values of [`WHOLE`] and [`PART`], and the length of [`SECRET`].
+type StandIns = (&'static str, &'static str, usize);
+
+/// For the first run and for the second: an address or text, then a number.
+const STAND_INS: [StandIns; 2] = [("localhost:4317", "1", 64), ("1", "2", 32)];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -56,21 +66,48 @@ struct Files {
     paths: Vec<PathBuf>,
     /// Those that were replaced by stand-ins.
     references: BTreeSet<String>,
+    /// The names of the settings that had them.
+    settings: BTreeSet<String>,
 }
 
 /// `binary` must be an absolute path, because it runs in another directory.
-pub async fn validate(binary: &Path, config: &ConfigMap) -> Verdict {
+pub async fn validate(binary: &Path, config: &ConfigMap, feature_gates: &[String]) -> Verdict {
     let files = match Files::write(config) {
         Ok(files) => files,
         Err(why) => return Verdict::NotValidated(format!("its files cannot be written: {why}")),
     };
+    let mut gates = feature_gates.to_vec();
+    loop {
+        let verdict = with_stand_ins(binary, &files, &gates).await;
+        let added = &gates[feature_gates.len()..];
+        let is_new = |gate: &&str| !gates.iter().any(|it| it.trim_start_matches(['+', '-']) == *gate);
+        // With the gate, the collector goes on to the mistakes behind it.
+        let needed = match &verdict {
+            Verdict::NotValidated(why) if added.len() < NEEDED_GATES_MAX => host::needed_gate(why).filter(is_new),
+            Verdict::Sound if !added.is_empty() => {
+                return Verdict::NotValidated(format!(
+                    "it needs the feature gate {}: if the agents run with it, list it in the role's featureGates",
+                    added.join(" and ")
+                ));
+            }
+            _ => None,
+        };
+        match needed {
+            Some(gate) => gates.push(gate.to_owned()),
+            None => return verdict,
+        }
+    }
+}
+
+async fn with_stand_ins(binary: &Path, files: &Files, gates: &[String]) -> Verdict {
     let [first, second] = STAND_INS;
-    let error = match run(binary, &files, first).await {
-        Verdict::Refused(error) if !files.references.is_empty() => error,
+    let error = match run(binary, files, gates, first).await {
+        Verdict::Refused(error) if !files.references.is_empty() && !host::is_misspelling(&error) => error,
         verdict => return verdict,
     };
-    match run(binary, &files, second).await {
-        Verdict::Refused(again) if same(&error, &again) => Verdict::Refused(error),
+    match run(binary, files, gates, second).await {
+        Verdict::Refused(again) if host::is_misspelling(&again) => Verdict::Refused(again),
+        Verdict::Refused(again) if same(&error, &again) && !files.is_named_in(&error) => Verdict::Refused(error),
         Verdict::Refused(_) => Verdict::NotValidated(format!(
             "{} refuses the stand-in for {}: {error}",
             binary.display(),
@@ -88,10 +125,11 @@ pub(crate) async fn components(binary: &Path) -> Option<Value> {
     proto::yaml::parse(&stdout).ok().filter(|_| code == Some(0))
 }
 
-async fn run(binary: &Path, files: &Files, (whole, part): (&str, &str)) -> Verdict {
+async fn run(binary: &Path, files: &Files, gates: &[String], (whole, part, secret): StandIns) -> Verdict {
     let mut command = command(binary);
     command.arg("validate").current_dir(files.dir.path());
-    command.env(WHOLE, whole).env(PART, part);
+    command.env(WHOLE, whole).env(PART, part).env(SECRET, "a".repeat(secret));
+    command.args(gates.iter().map(|it| format!("--feature-gates={it}")));
     for path in &files.paths {
         command.arg("--config").arg(path);
     }
@@ -108,7 +146,15 @@ async fn run(binary: &Path, files: &Files, (whole, part): (&str, &str)) -> Verdi
         )),
         Ok(Ok((Some(_), stdout, stderr))) => {
             let error = Some(stderr).filter(|it| !it.trim().is_empty());
-            Verdict::Refused(one_line(&error.unwrap_or(stdout), files.dir.path()))
+            let error = error.unwrap_or(stdout);
+            match host::mistakes(&error).as_str() {
+                "" if !error.trim().is_empty() => {
+                    // An unknown gate is followed by every known one.
+                    let error = one_line(error.split(" valid gates: ").next().unwrap_or(&error), files.dir.path());
+                    Verdict::NotValidated(format!("the result depends on the agent's host: {error}"))
+                }
+                mistakes => Verdict::Refused(one_line(mistakes, files.dir.path())),
+            }
         }
         Ok(Ok((None, ..))) => Verdict::NotValidated(format!("{binary} was killed")),
     }
@@ -192,6 +238,7 @@ impl Files {
             dir,
             paths: Vec::new(),
             references: BTreeSet::new(),
+            settings: BTreeSet::new(),
         };
         for (i, name) in merge::order(config.keys().map(String::as_str))
             .into_iter()
@@ -200,7 +247,7 @@ impl Files {
             // Serialised again, because a tag or an escape in the author's text could hide a reference.
             let value = proto::yaml::parse(&config[name].body)
                 .map_err(|error| std::io::Error::other(error.to_string()))?;
-            let value = without_references(&value, &mut files.references);
+            let value = files.detached("", &value);
             let path = files.dir.path().join(format!("{i:02}.yaml"));
             let mut file = std::fs::OpenOptions::new()
                 .write(true)
@@ -211,6 +258,35 @@ impl Files {
             files.paths.push(path);
         }
         Ok(files)
+    }
+
+    /// The value of the setting `key` without references, and without the host's directories and variables.
+    fn detached(&mut self, key: &str, value: &Value) -> Value {
+        match (value, host::supplied(key)) {
+            (Value::String(text), Some(supplied)) if !text.is_empty() => supplied.into(),
+            (Value::String(text), _) if text.contains('$') => {
+                let text = stand_in(text, &mut self.references);
+                if text.contains(WHOLE) || text.contains(PART) {
+                    self.settings.insert(key.to_owned());
+                }
+                match key.rsplit('_').next() {
+                    Some("key" | "token" | "secret" | "password") => text.replace(WHOLE, SECRET).into(),
+                    _ => text.into(),
+                }
+            }
+            (Value::List(list), _) => Value::List(list.iter().map(|it| self.detached(key, it)).collect()),
+            (Value::Map(map), _) => {
+                let entry = |(key, value): (&String, _)| (key.replace('$', "S"), self.detached(key, value));
+                Value::Map(map.iter().map(entry).collect())
+            }
+            (other, _) => other.clone(),
+        }
+    }
+
+    /// Whether the error names a setting that has a stand-in. It may then be about that value without quoting it.
+    fn is_named_in(&self, error: &str) -> bool {
+        let mut words = error.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        words.any(|word| !word.is_empty() && self.settings.contains(word))
     }
 
     fn references(&self) -> String {
@@ -224,22 +300,6 @@ impl Files {
             named.push("others".to_owned());
         }
         named.join(", ")
-    }
-}
-
-fn without_references(value: &Value, references: &mut BTreeSet<String>) -> Value {
-    match value {
-        Value::String(text) if text.contains('$') => Value::String(stand_in(text, references)),
-        Value::List(list) => {
-            let list = list.iter();
-            Value::List(list.map(|v| without_references(v, references)).collect())
-        }
-        Value::Map(map) => {
-            let map = map.iter();
-            let map = map.map(|(k, v)| (k.replace('$', "S"), without_references(v, references)));
-            Value::Map(map.collect())
-        }
-        other => other.clone(),
     }
 }
 
@@ -300,6 +360,10 @@ mod tests {
     use fleet::family::ConfigFile;
 
     use super::*;
+
+    async fn validate(binary: &Path, config: &ConfigMap) -> Verdict {
+        super::validate(binary, config, &[]).await
+    }
 
     fn config(bodies: &[(&str, &str)]) -> ConfigMap {
         let file = |body: &str| ConfigFile {
@@ -428,7 +492,7 @@ mod tests {
         assert!(!refused.contains("hunter2"), "{refused}");
         assert_eq!(words(&refuses, &with).await, refused);
         let bare = words(&bare, &plain).await;
-        let known = ["PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART];
+        let known = ["PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART, SECRET];
         assert!(
             bare.split_whitespace().all(|name| known.contains(&name)),
             "{bare}"

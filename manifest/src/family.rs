@@ -266,6 +266,7 @@ fn role(
         "baseline",
         "baselineFile",
         "collector",
+        "featureGates",
     ];
     reader.known(map, at, &keys);
     let name = reader.text(map, at, "name");
@@ -284,6 +285,7 @@ fn role(
     }
     let collector = collector::read(map, at, files, reader);
     let mut role = Role {
+        feature_gates: feature_gates(map, at, reader),
         name: name?,
         selector: selector?,
         after,
@@ -293,6 +295,17 @@ fn role(
     };
     collector::add_marker(&mut role, at, reader);
     Some(role)
+}
+
+fn feature_gates(role: &Map, at: &str, reader: &mut Reader) -> Vec<String> {
+    const GATES_MAX: usize = 32;
+    let gates = reader.words(role, at, "featureGates");
+    if gates.len() > GATES_MAX || !gates.iter().all(|it| family::is_feature_gate(it)) {
+        reader.mistake(format!(
+            "{at}.featureGates must list up to {GATES_MAX} IDs, such as service.profilesSupport, each with `-` in front to turn it off"
+        ));
+    }
+    gates
 }
 
 /// `config: |` text, `config: {name: text}`, or `configFile: path`.

@@ -182,6 +182,7 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         config: _,
         baseline,
         collector,
+        feature_gates,
     } = role;
     let config = &super::collector::unmarked(role);
     let mut fields = map([
@@ -192,6 +193,7 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         let after = after.iter().map(|role| text(role)).collect();
         fields.insert("after".to_owned(), Value::List(after));
     }
+    fields.extend(texts("featureGates", feature_gates));
     if let Some(collector) = collector {
         fields.insert("collector".to_owned(), super::collector::write(collector));
     }

@@ -104,12 +104,12 @@ impl Otelcol {
         Ok(collector)
     }
 
-    pub async fn validate(&self, binary: &Binary, config: &ConfigMap) -> Verdict {
+    pub async fn validate(&self, binary: &Binary, config: &ConfigMap, feature_gates: &[String]) -> Verdict {
         if let Err(why) = runs::charge() {
             return Verdict::NotValidated(why);
         }
         let _turn = self.turn().await;
-        leaktest::validate(&binary.path, config).await
+        leaktest::validate(&binary.path, config, feature_gates).await
     }
 }
 

@@ -578,7 +578,7 @@ fn role() -> store::Role {
             (text("b.yaml"), file("exporters: {}")),
         ]),
         baseline: BTreeMap::from([(text(""), file("service: {}"))]),
-        collector: None,
+        collector: None, feature_gates: vec![],
     }
 }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::fleet::{CANDIDATE, watch};
-use crate::peers::{QUICK, programs};
+use crate::peers::{PackageAgent, QUICK, programs};
 use crate::site::{BASE, Site};
 
 /// The newer build lacks this processor.
@@ -33,10 +33,13 @@ fn results(report: &Value) -> Vec<String> {
 fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() {
     let [current, candidate] = ["otelcol-test", "otelcol-candidate"].map(binary);
     let site = Site::with(&["--otelcol", &current, "--otelcol-candidate", &candidate]);
-    let _hosts = [("web-1", "web"), ("web-2", "web"), ("db-1", "db")]
+    let _hosts = [("web-1", "web"), ("web-2", "web"), ("edge-1", "edge")]
         .map(|(name, team)| site.connect(name, &[QUICK, &format!("--attribute=team={team}")]));
+    // Unlike a Supervisor, it needs no component of its own in the collector.
+    let _db = PackageAgent::start("db-1", &site);
+    site.until("db-1", "unassigned");
     let spec = |team: &str, config: Value| {
-        let role = json!({"name": "agent", "selector": format!("team = {team}"), "config": config});
+        let role = json!({"name": "agent", "selector": format!("host.name ~ {team}-*"), "config": config});
         json!({"precedence": team.len(), "roles": [role]})
     };
     let mut web = spec("web", json!({"0.yaml": BASE, "1.yaml": FILTER}));
@@ -45,7 +48,8 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         "db",
         &spec("db", json!({"0.yaml": BASE, "1.yaml": OTLPHTTP})),
     );
-    let rollouts = ["web", "db"].map(|family| {
+    site.store("edge", &spec("edge", json!(BASE)));
+    let rollouts = ["web", "db", "edge"].map(|family| {
         site.cli
             .json(&["rollout", "start", family, "--plan", "canary", "--yes"])
     });
@@ -53,7 +57,7 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         watch(&site.cli, rollout["id"].as_str().unwrap()).completed();
     }
 
-    let expected = ["db READINESS_READY 0", "web READINESS_BLOCKED 2"];
+    let expected = ["db READINESS_READY 0", "edge READINESS_BLOCKED 1", "web READINESS_BLOCKED 2"];
     for how in [
         &["--otelcol", &candidate][..],
         &["--otelcol", &candidate, "--current", &current],
@@ -77,6 +81,8 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
             .contains("2 agents: this build lacks processor filter"),
         "{shown:#?}"
     );
+    let unsupervised = "1 agent: a Supervisor cannot start this build, which lacks";
+    assert!(shown.stdout.contains(unsupervised) && shown.stdout.contains("extension opamp"), "{shown:#?}");
     let ready = site.cli.ok(&["upgrade", "check", "--family", "db"]);
     assert!(
         ready.contains("exporter otlphttp is now called otlp_http"),
@@ -88,4 +94,36 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
     web["roles"][0]["collector"] = json!({"version": CANDIDATE});
     let refused = site.try_store("web", &web);
     assert!(refused.code != 0 && (refused.stdout + &refused.stderr).contains("filter"));
+}
+
+#[test]
+fn a_correct_config_is_not_refused_for_what_the_server_lacks() {
+    let site = Site::with(&["--otelcol", &binary("otelcol-test")]);
+    let host = r"{receivers: {host_metrics: {root_path: /hostfs, scrapers: {cpu: {}}}},
+                  extensions: {file_storage: {directory: 'C:\ProgramData\otel\queue'}},
+                  processors: {redaction: {hash_function: hmac-sha256, hmac_key: '${env:KEY}'}},
+                  service: {extensions: [file_storage], pipelines: {
+                    metrics: {receivers: [host_metrics], processors: [redaction], exporters: [debug]}}}}";
+    let profiles = "{service: {pipelines: {profiles: {receivers: [otlp], exporters: [debug]}}}}";
+    let typo = "{processors: {batch: {timout: 1s}}}";
+    let sizes = "{processors: {batch: {send_batch_size: 10, send_batch_max_size: 1}}}";
+    let gate = "service.profilesSupport";
+    let cases: [(&[&str], &[&str], i32, &str); 7] = [
+        (&[host], &[], 0, ""),
+        (&[host, typo], &[], 1, "invalid keys: timout"),
+        (&[host, sizes], &[], 1, "send_batch_max_size"),
+        (&[profiles], &[], 0, "it needs the feature gate service.profilesSupport"),
+        (&[profiles], &[gate], 0, ""),
+        (&[profiles, sizes], &[], 1, "send_batch_max_size"),
+        (&[], &["of.another.build"], 0, "no such feature gate"),
+    ];
+    for (files, gates, code, text) in cases {
+        let files = [BASE].into_iter().chain(files.iter().copied()).enumerate();
+        let config: Value = files.map(|(at, it)| (format!("{at}.yaml"), it)).collect();
+        let role = json!({"name": "agent", "selector": "*", "config": config, "featureGates": gates});
+        let stored = site.try_store("hosts", &json!({"precedence": 1, "roles": [role]}));
+        let said = stored.stdout + &stored.stderr;
+        assert!(stored.code == code && said.contains(text), "{config}: {said}");
+        assert_eq!(said.contains("not validated"), code == 0 && !text.is_empty(), "{config}: {said}");
+    }
 }

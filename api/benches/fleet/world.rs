@@ -170,7 +170,7 @@ pub async fn family(node: &Node) {
         after: after.iter().map(|after| (*after).to_owned()).collect(),
         config: config(name, revision),
         baseline: BTreeMap::new(),
-        collector: None,
+        collector: None, feature_gates: vec![],
     };
     let revision = |number: u64| store::Revision {
         family: FAMILY.into(),

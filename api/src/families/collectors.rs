@@ -34,13 +34,16 @@ struct Trial<'a> {
     /// The row of variables that rendered the config.
     row: Option<String>,
     config: ConfigMap,
+    feature_gates: &'a [String],
     binary: Binary,
 }
 
+type TrialKey = (Binary, Digest, Vec<String>);
+
 impl Trial<'_> {
     /// Trials with the same key are run once.
-    fn key(&self) -> (Binary, Digest) {
-        (self.binary.clone(), delivery_hash(&self.config))
+    fn key(&self) -> TrialKey {
+        (self.binary.clone(), delivery_hash(&self.config), self.feature_gates.to_vec())
     }
 }
 
@@ -58,7 +61,7 @@ impl Api {
             let verdict = self
                 .node
                 .otelcol
-                .validate(&trial.binary, &trial.config)
+                .validate(&trial.binary, &trial.config, trial.feature_gates)
                 .await;
             (key, verdict)
         });
@@ -132,6 +135,7 @@ impl Api {
                     field,
                     row,
                     config,
+                    feature_gates: &role.feature_gates,
                     binary: binary.clone(),
                 }));
             }
@@ -191,7 +195,7 @@ fn new_renderings<'a>(
 fn add_verdicts(
     findings: &mut Findings,
     trials: &[Trial<'_>],
-    verdicts: &BTreeMap<(Binary, Digest), Verdict>,
+    verdicts: &BTreeMap<TrialKey, Verdict>,
 ) {
     let mut refusals = 0;
     for trial in trials {
@@ -234,6 +238,7 @@ mod tests {
             field: "config",
             row: None,
             config: ConfigMap::new(),
+            feature_gates: &[],
             binary,
         };
         let trials: Vec<_> = binaries.into_iter().map(trial).collect();

@@ -97,6 +97,7 @@ impl Api {
                 delivery_hash: delivery_hash(&config).to_hex(),
                 matched,
                 collector: r.collector.as_ref().map(control::packages::view),
+                feature_gates: r.feature_gates.clone(),
             }
         });
         let policies = stored.policies.iter().filter_map(policy);

@@ -234,6 +234,9 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
     if let Some(collector) = &role.collector {
         text += &indent(&super::upgrade::collector(collector), 4);
     }
+    if !role.feature_gates.is_empty() {
+        text += &format!("    feature gates: {}\n", clean(&role.feature_gates.join(", ")));
+    }
     for file in role.config.iter().filter(|_| with_config) {
         text += &format!(
             "    # {}\n{}",

@@ -40,7 +40,7 @@ fn role(files: &[(&str, &str)]) -> Role {
         after: vec![],
         config: files.iter().map(file).collect(),
         baseline: ConfigMap::new(),
-        collector: None,
+        collector: None, feature_gates: vec![],
     }
 }
 

@@ -48,6 +48,8 @@ impl Check<'_> {
         let inputs = StableConfig {
             files: config.files.clone(),
             tests: config.tests.clone(),
+            feature_gates: config.feature_gates.clone(),
+            supervised: config.supervised,
             ..StableConfig::default()
         };
         let parts = [self.binary().sha256.as_bytes(), &inputs.encode_to_vec()];

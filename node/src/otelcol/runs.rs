@@ -68,14 +68,14 @@ mod tests {
         let binary = "/bin/true".parse().unwrap();
         let call = async {
             (1..CALL_RUNS_MAX).try_for_each(|_| charge()).unwrap();
-            let last = otelcol.validate(&binary, &config).await;
-            (last, otelcol.validate(&binary, &config).await)
+            let last = otelcol.validate(&binary, &config, &[]).await;
+            (last, otelcol.validate(&binary, &config, &[]).await)
         };
         let (last, excess) = limit_runs(call).await;
         assert_eq!(last, Verdict::Sound);
         assert!(matches!(excess, Verdict::NotValidated(why) if why.contains("512 collector runs")));
         assert_eq!(
-            limit_runs(otelcol.validate(&binary, &config)).await,
+            limit_runs(otelcol.validate(&binary, &config, &[])).await,
             Verdict::Sound
         );
     }

@@ -89,6 +89,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         config,
         baseline,
         collector: _,
+        feature_gates,
     } = stored;
     Some(Role {
         name: name.clone(),
@@ -97,6 +98,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         config: config_map(config),
         baseline: config_map(baseline),
         collector: collector(stored),
+        feature_gates: feature_gates.clone(),
     })
 }
 
@@ -109,6 +111,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         config,
         baseline,
         collector,
+        feature_gates,
     } = role;
     store::Role {
         name: name.clone(),
@@ -117,6 +120,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         config: config_map_to_store(config),
         baseline: config_map_to_store(baseline),
         collector: collector.as_ref().map(collector_to_store),
+        feature_gates: feature_gates.clone(),
     }
 }
 

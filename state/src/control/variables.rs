@@ -299,7 +299,7 @@ mod tests {
                 after: vec![],
                 config: config(&[("", body)]),
                 baseline: ConfigMap::new(),
-                collector: None,
+                collector: None, feature_gates: vec![],
             })
         };
         let revision = store::Revision {

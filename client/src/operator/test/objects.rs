@@ -158,7 +158,7 @@ fn alone(overlay: &Overlay) -> Result<Subject, Failure> {
         after: vec![],
         config: [("minimal.yaml".to_owned(), file)].into(),
         baseline: ConfigMap::new(),
-        collector: None,
+        collector: None, feature_gates: vec![],
     };
     let roles = manifest::compose("minimal", &[role], &[(overlay, &[])]).map_err(failed)?;
     Ok(Subject {
