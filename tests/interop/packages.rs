@@ -113,10 +113,14 @@ impl Fleet {
 
     /// Stores a revision with this download, and the hash of the file `hashed`.
     fn apply(&self, version: &str, download: &str, hashed: &str) {
+        self.apply_with(version, download, hashed, "otlphttp");
+    }
+
+    fn apply_with(&self, version: &str, download: &str, hashed: &str, exporter: &str) {
         let config = format!(
             "receivers: {{otlp: {{protocols: {{http: {{endpoint: '${{env:AGENT_OTLP_ENDPOINT}}'}}}}}}}}\n\
-             exporters: {{otlphttp: {{endpoint: 'http://{}'}}}}\n\
-             service: {{telemetry: {OWN_READER}, pipelines: {{logs: {{receivers: [otlp], exporters: [otlphttp]}}}}}}\n",
+             exporters: {{{exporter}: {{endpoint: 'http://{}'}}}}\n\
+             service: {{telemetry: {OWN_READER}, pipelines: {{logs: {{receivers: [otlp], exporters: [{exporter}]}}}}}}\n",
             self.backend
         );
         let mut sha256sum = Command::new("sha256sum");
@@ -242,6 +246,27 @@ fn a_binary_that_stops_the_data_flow_is_replaced_by_the_earlier_package() {
         ended.rollout["causes"][0]["kind"],
         "REASON_KIND_FLOW_REGRESSION"
     );
+}
+
+#[test]
+fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and_config() {
+    let fleet = Fleet::start(2);
+    let cli = &fleet.site.cli;
+    // Stands for a collector that lacks something: it refuses any config with the exporter `otlphttp/newer`.
+    let older = format!(
+        "#!/bin/sh\nfor word; do ! grep -qs otlphttp/newer \"${{word#--config=}}\" || exit 1; done\nexec '{}' \"$@\"\n",
+        programs().join("otelcol-test").display()
+    );
+    std::fs::write(fleet.downloads.directory.join("older"), older).unwrap();
+    fleet.apply(COLLECTOR, "older", "older");
+    fleet::roll_out(cli, "canary").completed();
+    fleet.apply_with(CANDIDATE, "new", "new", "otlphttp/newer");
+    fleet::roll_out(cli, "canary").completed();
+    fleet.assert_all_run(CANDIDATE);
+
+    fleet::ended(cli, &["rollout", "back", FAMILY, "--yes", "--wait"]).completed();
+    fleet.assert_all_run(COLLECTOR);
+    assert!(fleet.downloads.requested().ends_with(&["older", "older"].map(String::from)));
 }
 
 #[test]

@@ -33,13 +33,12 @@ fn results(report: &Value) -> Vec<String> {
 fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() {
     let [current, candidate] = ["otelcol-test", "otelcol-candidate"].map(binary);
     let site = Site::with(&["--otelcol", &current, "--otelcol-candidate", &candidate]);
-    let _hosts = [("web-1", "web"), ("web-2", "web"), ("edge-1", "edge")]
-        .map(|(name, team)| site.connect(name, &[QUICK, &format!("--attribute=team={team}")]));
+    let _hosts = ["web-1", "web-2", "edge-1"].map(|name| site.connect(name, &[QUICK]));
     // Unlike a Supervisor, it needs no component of its own in the collector.
     let _db = PackageAgent::start("db-1", &site);
     site.until("db-1", "unassigned");
     let spec = |team: &str, config: Value| {
-        let role = json!({"name": "agent", "selector": format!("host.name ~ {team}-*"), "config": config});
+        let role = json!({"name": "agent", "selector": format!("host.name = {team}-*"), "config": config});
         json!({"precedence": team.len(), "roles": [role]})
     };
     let mut web = spec("web", json!({"0.yaml": BASE, "1.yaml": FILTER}));

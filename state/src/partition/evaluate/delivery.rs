@@ -49,7 +49,7 @@ impl Evaluator<'_> {
         let is_before_config = delivery
             .package
             .as_ref()
-            .is_some_and(|it| it.phase() != store::PackagePhase::Configuring);
+            .is_some_and(|it| !matches!(it.phase(), store::PackagePhase::Configuring | store::PackagePhase::Deferred));
         self.agent.delivery = Some(delivery);
         if !self.merged.status || is_before_config {
             return;
@@ -171,6 +171,9 @@ impl Evaluator<'_> {
 
     /// Also records a refusal if the offer failed, a transition and an audit event.
     pub(super) fn set_delivery_state(&mut self, next: State, error: &str) {
+        if self.ends_deferral(next) {
+            return;
+        }
         let now = self.ctx.now_ms;
         let Some(delivery) = self.agent.delivery.as_mut() else {
             return;

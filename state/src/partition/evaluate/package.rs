@@ -3,12 +3,16 @@
 //! An offer sends the package first, and the agent's package statuses move the delivery as its config statuses do
 //! later. Once the package is installed the delivery is due again, and that second offer sends the config. Both offers
 //! pass the same lease, fence and rollout checks.
+//!
+//! An agent starts a new binary on the config that it has, and an older collector may refuse a newer one's config. So a
+//! downgrade begins with one more offer, of the config. Its package follows whatever the agent answers.
 
 use std::sync::Arc;
 
 use fleet::collector::{self, Collector, Package};
 use fleet::digest::Digest;
 use fleet::offer::State;
+use fleet::selector::{Facts, Version};
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 
@@ -46,6 +50,37 @@ impl Evaluator<'_> {
         (!has_it).then(|| package.clone())
     }
 
+    /// Whether this delivery's config has yet to be offered ahead of its missing package. `last` is the offer before.
+    pub(super) fn defers_package(&self, family: &str, hash: Digest, last: Option<&store::Delivery>) -> bool {
+        let facts = RecordFacts(&self.agent);
+        let running = facts.get("service.version").and_then(Version::parse);
+        let versions = self.collector_of(family, hash).zip(running);
+        let has_config = self.agent.status.as_ref().is_some_and(|it| it.hash == hash.as_bytes());
+        let was_answered = last.is_some_and(|it| {
+            it.hash == hash.as_bytes() && phase(it).is_some_and(|it| it != PackagePhase::Deferred)
+        });
+        versions.is_some_and(|(target, running)| target.version < running) && !has_config && !was_answered
+    }
+
+    /// Makes a deferred package due, if `next` is the end of the config's offer. Even a failure is: the newer collector may be
+    /// its cause.
+    pub(super) fn ends_deferral(&mut self, next: State) -> bool {
+        let is_end = !matches!(next, State::Offered | State::Applying | State::Withdrawn);
+        let is_deferred = self.agent.delivery.as_ref().and_then(phase) == Some(PackagePhase::Deferred);
+        if is_end && is_deferred {
+            self.await_next_offer(PackagePhase::Due);
+        }
+        is_end && is_deferred
+    }
+
+    fn await_next_offer(&mut self, phase: PackagePhase) {
+        self.update_package(|it, _| it.set_phase(phase));
+        if let Some(delivery) = &mut self.agent.delivery {
+            delivery.set_state(DeliveryState::Withdrawn);
+            delivery.offers = 0;
+        }
+    }
+
     /// Whether another delivery's package may still be installed. Until then the agent's version is not final.
     pub(super) fn is_installing_another(&self, delivery: Digest) -> bool {
         let Some(last) = self.agent.delivery.as_ref() else {
@@ -69,11 +104,11 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Whether this report completed the package of a delivery, which therefore still holds its quota.
+    /// Whether this report completed a step of a delivery with a package, which therefore still holds its quota.
     pub(super) fn has_just_installed(&self, delivery: Digest) -> bool {
         let before = self.before.and_then(|it| it.delivery.as_ref());
         let was_in_flight = before.is_some_and(|it| {
-            awaits_package(it)
+            matches!(phase(it), Some(PackagePhase::Sent | PackagePhase::Deferred))
                 && matches!(it.state(), DeliveryState::Offered | DeliveryState::Applying)
         });
         let now = self.agent.delivery.as_ref();
@@ -90,20 +125,27 @@ impl Evaluator<'_> {
         let version = collector.map(|it| it.version.to_string());
         delivery.collector_version = version.unwrap_or_default();
         delivery.package = None;
-        if let Some(package) = self.missing_package(&delivery.family, hash) {
-            delivery.package = Some(Box::new(store::PackageOffer {
-                id: package.id().as_bytes().to_vec(),
-                sha256: package.sha256.to_vec(),
-                phase: PackagePhase::Sent.into(),
-                progress_ms: self.ctx.now_ms,
-            }));
-            let detail = format!("{} from {}", delivery.collector_version, package.url);
-            self.note_package("package.offer", "package offered", detail);
-        } else if let Some(first) = before.filter(|it| is_between_offers(it, hash)) {
+        let first = before.filter(|it| is_between_offers(it, hash));
+        if let Some(first) = first {
             // Gates judge the package and the config as one change.
             delivery.offered_ms = first.offered_ms;
             delivery.was_healthy = first.was_healthy;
             delivery.previous.clone_from(&first.previous);
+        }
+        if let Some(package) = self.missing_package(&delivery.family, hash) {
+            let defers = self.defers_package(&delivery.family, hash, before);
+            let phase = if defers { PackagePhase::Deferred } else { PackagePhase::Sent };
+            delivery.package = Some(Box::new(store::PackageOffer {
+                id: package.id().as_bytes().to_vec(),
+                sha256: package.sha256.to_vec(),
+                phase: phase.into(),
+                progress_ms: self.ctx.now_ms,
+            }));
+            if !defers {
+                let detail = format!("{} from {}", delivery.collector_version, package.url);
+                self.note_package("package.offer", "package offered", detail);
+            }
+        } else if let Some(first) = first {
             delivery.package.clone_from(&first.package);
             if let Some(package) = &mut delivery.package {
                 package.set_phase(PackagePhase::Configuring);
@@ -140,7 +182,10 @@ impl Evaluator<'_> {
     /// Updates the last offer from the reported package status and collector version.
     pub(super) fn advance_package(&mut self, message: &AgentToServer) {
         let delivery = self.agent.delivery.as_ref();
-        let Some(delivery) = delivery.filter(|it| it.package.is_some()).cloned() else {
+        let was_sent = |it: &&store::Delivery| {
+            !matches!(phase(it), None | Some(PackagePhase::Deferred | PackagePhase::Due))
+        };
+        let Some(delivery) = delivery.filter(was_sent).cloned() else {
             return;
         };
         let status = status_of_offer(&self.agent).cloned();
@@ -178,11 +223,7 @@ impl Evaluator<'_> {
     }
 
     fn finish_package(&mut self, delivery: &store::Delivery) {
-        self.update_package(|it, _| it.set_phase(PackagePhase::Installed));
-        if let Some(delivery) = &mut self.agent.delivery {
-            delivery.set_state(DeliveryState::Withdrawn);
-            delivery.offers = 0;
-        }
+        self.await_next_offer(PackagePhase::Installed);
         let version = delivery.collector_version.clone();
         if accepts_packages(self.agent.capabilities) {
             self.note_package("package.installed", "package installed", version);
@@ -223,8 +264,11 @@ impl Evaluator<'_> {
     }
 }
 
-/// Whether the package of this delivery is installed and its config has not been offered.
+fn phase(delivery: &store::Delivery) -> Option<PackagePhase> {
+    delivery.package.as_ref().map(|it| it.phase())
+}
+
+/// Whether one step of this delivery is done and the next has not been offered.
 fn is_between_offers(delivery: &store::Delivery, hash: Digest) -> bool {
-    let phase = delivery.package.as_ref().map(|it| it.phase());
-    delivery.hash == hash.as_bytes() && phase == Some(PackagePhase::Installed)
+    delivery.hash == hash.as_bytes() && matches!(phase(delivery), Some(PackagePhase::Installed | PackagePhase::Due))
 }
