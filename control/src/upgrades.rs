@@ -7,8 +7,8 @@ use fleet::desired_state::Snapshot;
 use fleet::digest::Digest;
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::gaps::{Demand, Verdict};
-use fleet::validate::{Policy, Rule};
 use fleet::selector::{Facts, Selector};
+use fleet::validate::{Policy, Rule};
 use fleet::versions::Spread;
 use partition::Partition;
 use partition::client::Query;
@@ -183,7 +183,12 @@ impl Delivery<'_> {
             };
             return bridge_configs(&config).into_iter().map(collector).collect();
         }
-        let files = |config: ConfigMap| config.into_iter().map(|(name, it)| file(name, it.body)).collect();
+        let files = |config: ConfigMap| {
+            config
+                .into_iter()
+                .map(|(name, it)| file(name, it.body))
+                .collect()
+        };
         let baseline = (!self.role.baseline.is_empty()).then(|| api::StableConfig {
             resource: "baseline".to_owned(),
             files: files(config_map(&self.role.baseline)),
@@ -261,10 +266,14 @@ impl Query for CountByRole {
         let snapshot = partition.snapshot();
         // A config breaks this rule if it has the extension.
         let no_opamp = Demand::Rule(Policy {
-            rule: Rule::ForbidComponent { kind: Kind::Extension, component: "opamp".to_owned() },
+            rule: Rule::ForbidComponent {
+                kind: Kind::Extension,
+                component: "opamp".to_owned(),
+            },
             only: None,
         });
-        let count = |columns: &Columns, verdicts: &Verdicts| self.count(&snapshot, columns, verdicts);
+        let count =
+            |columns: &Columns, verdicts: &Verdicts| self.count(&snapshot, columns, verdicts);
         Judge::new(vec![&no_opamp]).scan(partition, |row| self.counts(row), count)
     }
 }
@@ -275,7 +284,12 @@ impl CountByRole {
         row.link == Link::Connected && !row.alias && !row.is_sdk() && matches()
     }
 
-    fn count(&self, snapshot: &Snapshot, columns: &Columns, verdicts: &Verdicts) -> <Self as Query>::Reply {
+    fn count(
+        &self,
+        snapshot: &Snapshot,
+        columns: &Columns,
+        verdicts: &Verdicts,
+    ) -> <Self as Query>::Reply {
         let mut groups = BTreeMap::<_, u64>::new();
         for row in columns.rows.values().filter(|row| self.counts(row)) {
             let (family, role) = row.owner().unwrap_or_default();
@@ -285,7 +299,14 @@ impl CountByRole {
             let version = row.get("service.version").unwrap_or_default();
             let delivery = stable.and_then(|it| it.delivery_for(row));
             let is_supervised = matches!(verdicts.of(row), [Verdict::Broken(_)]);
-            let group = (family, role, version, delivery, row.accepts_packages(), is_supervised);
+            let group = (
+                family,
+                role,
+                version,
+                delivery,
+                row.accepts_packages(),
+                is_supervised,
+            );
             *groups.entry(group).or_default() += 1;
         }
         let mut owners = BTreeMap::<_, Agents>::new();

@@ -145,7 +145,8 @@ mod tests {
             after: vec![],
             config: ConfigMap::new(),
             baseline: ConfigMap::new(),
-            collector: None, feature_gates: vec![],
+            collector: None,
+            feature_gates: vec![],
         }
     }
 

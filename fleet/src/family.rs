@@ -46,7 +46,10 @@ pub struct Role {
 /// A gate's ID, with `-` in front to turn it off.
 pub fn is_feature_gate(text: &str) -> bool {
     let id = text.strip_prefix(['+', '-']).unwrap_or(text);
-    (1..=128).contains(&id.len()) && id.bytes().all(|it| it.is_ascii_alphanumeric() || b"._".contains(&it))
+    (1..=128).contains(&id.len())
+        && id
+            .bytes()
+            .all(|it| it.is_ascii_alphanumeric() || b"._".contains(&it))
 }
 
 /// What is wrong with a family as written.

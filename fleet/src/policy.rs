@@ -38,14 +38,21 @@ impl FleetPolicy {
 }
 
 /// An error for each destination that is not allowed. One that only the agent knows is a warning, unless `refuses_unknown`.
-pub fn check_destinations(config: &Value, allowed: &Allowlist, refuses_unknown: bool) -> Vec<Finding> {
+pub fn check_destinations(
+    config: &Value,
+    allowed: &Allowlist,
+    refuses_unknown: bool,
+) -> Vec<Finding> {
     let unknown = |path, why: String| match refuses_unknown {
         true => Finding::error(path, format!("{why}: write it out")),
         false => Finding::warning(path, why),
     };
     let Some(topology) = Topology::of(config) else {
         let message = "the pipelines come from a reference or a local file, so their destinations cannot be checked";
-        return vec![unknown(Path::of(["service", "pipelines"]), message.to_owned())];
+        return vec![unknown(
+            Path::of(["service", "pipelines"]),
+            message.to_owned(),
+        )];
     };
     let finding = |stray: Stray| {
         let path = Path::of(["exporters", &stray.exporter]);

@@ -175,7 +175,8 @@ fn config_map(stable: &StableConfig) -> ConfigMap {
 
 /// What a Supervisor adds to every config, and starts a collector with before it has one.
 fn supervisors_components() -> Used {
-    let config = proto::yaml::parse("{extensions: {opamp: }, receivers: {nop: }, exporters: {nop: }}");
+    let config =
+        proto::yaml::parse("{extensions: {opamp: }, receivers: {nop: }, exporters: {nop: }}");
     Used::by(&config.unwrap_or_default())
 }
 

@@ -80,10 +80,16 @@ pub async fn validate(binary: &Path, config: &ConfigMap, feature_gates: &[String
     loop {
         let verdict = with_stand_ins(binary, &files, &gates).await;
         let added = &gates[feature_gates.len()..];
-        let is_new = |gate: &&str| !gates.iter().any(|it| it.trim_start_matches(['+', '-']) == *gate);
+        let is_new = |gate: &&str| {
+            !gates
+                .iter()
+                .any(|it| it.trim_start_matches(['+', '-']) == *gate)
+        };
         // With the gate, the collector goes on to the mistakes behind it.
         let needed = match &verdict {
-            Verdict::NotValidated(why) if added.len() < NEEDED_GATES_MAX => host::needed_gate(why).filter(is_new),
+            Verdict::NotValidated(why) if added.len() < NEEDED_GATES_MAX => {
+                host::needed_gate(why).filter(is_new)
+            }
             Verdict::Sound if !added.is_empty() => {
                 return Verdict::NotValidated(format!(
                     "it needs the feature gate {}: if the agents run with it, list it in the role's featureGates",
@@ -102,12 +108,18 @@ pub async fn validate(binary: &Path, config: &ConfigMap, feature_gates: &[String
 async fn with_stand_ins(binary: &Path, files: &Files, gates: &[String]) -> Verdict {
     let [first, second] = STAND_INS;
     let error = match run(binary, files, gates, first).await {
-        Verdict::Refused(error) if !files.references.is_empty() && !host::is_misspelling(&error) => error,
+        Verdict::Refused(error)
+            if !files.references.is_empty() && !host::is_misspelling(&error) =>
+        {
+            error
+        }
         verdict => return verdict,
     };
     match run(binary, files, gates, second).await {
         Verdict::Refused(again) if host::is_misspelling(&again) => Verdict::Refused(again),
-        Verdict::Refused(again) if same(&error, &again) && !files.is_named_in(&error) => Verdict::Refused(error),
+        Verdict::Refused(again) if same(&error, &again) && !files.is_named_in(&error) => {
+            Verdict::Refused(error)
+        }
         Verdict::Refused(_) => Verdict::NotValidated(format!(
             "{} refuses the stand-in for {}: {error}",
             binary.display(),
@@ -125,10 +137,18 @@ pub(crate) async fn components(binary: &Path) -> Option<Value> {
     proto::yaml::parse(&stdout).ok().filter(|_| code == Some(0))
 }
 
-async fn run(binary: &Path, files: &Files, gates: &[String], (whole, part, secret): StandIns) -> Verdict {
+async fn run(
+    binary: &Path,
+    files: &Files,
+    gates: &[String],
+    (whole, part, secret): StandIns,
+) -> Verdict {
     let mut command = command(binary);
     command.arg("validate").current_dir(files.dir.path());
-    command.env(WHOLE, whole).env(PART, part).env(SECRET, "a".repeat(secret));
+    command
+        .env(WHOLE, whole)
+        .env(PART, part)
+        .env(SECRET, "a".repeat(secret));
     command.args(gates.iter().map(|it| format!("--feature-gates={it}")));
     for path in &files.paths {
         command.arg("--config").arg(path);
@@ -150,8 +170,13 @@ async fn run(binary: &Path, files: &Files, gates: &[String], (whole, part, secre
             match host::mistakes(&error).as_str() {
                 "" if !error.trim().is_empty() => {
                     // An unknown gate is followed by every known one.
-                    let error = one_line(error.split(" valid gates: ").next().unwrap_or(&error), files.dir.path());
-                    Verdict::NotValidated(format!("the result depends on the agent's host: {error}"))
+                    let error = one_line(
+                        error.split(" valid gates: ").next().unwrap_or(&error),
+                        files.dir.path(),
+                    );
+                    Verdict::NotValidated(format!(
+                        "the result depends on the agent's host: {error}"
+                    ))
                 }
                 mistakes => Verdict::Refused(one_line(mistakes, files.dir.path())),
             }
@@ -270,13 +295,18 @@ impl Files {
                     self.settings.insert(key.to_owned());
                 }
                 match key.rsplit('_').next() {
-                    Some("key" | "token" | "secret" | "password") => text.replace(WHOLE, SECRET).into(),
+                    Some("key" | "token" | "secret" | "password") => {
+                        text.replace(WHOLE, SECRET).into()
+                    }
                     _ => text.into(),
                 }
             }
-            (Value::List(list), _) => Value::List(list.iter().map(|it| self.detached(key, it)).collect()),
+            (Value::List(list), _) => {
+                Value::List(list.iter().map(|it| self.detached(key, it)).collect())
+            }
             (Value::Map(map), _) => {
-                let entry = |(key, value): (&String, _)| (key.replace('$', "S"), self.detached(key, value));
+                let entry =
+                    |(key, value): (&String, _)| (key.replace('$', "S"), self.detached(key, value));
                 Value::Map(map.iter().map(entry).collect())
             }
             (other, _) => other.clone(),
@@ -492,7 +522,9 @@ mod tests {
         assert!(!refused.contains("hunter2"), "{refused}");
         assert_eq!(words(&refuses, &with).await, refused);
         let bare = words(&bare, &plain).await;
-        let known = ["PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART, SECRET];
+        let known = [
+            "PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART, SECRET,
+        ];
         assert!(
             bare.split_whitespace().all(|name| known.contains(&name)),
             "{bare}"

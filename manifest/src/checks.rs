@@ -364,8 +364,14 @@ pub fn fleet_policies(
     findings
 }
 
-fn destinations(merged: &Value, allowed: &Allowlist, refuses_unknown: bool) -> Vec<validate::Finding> {
-    let check = |(path, config)| validate::within(&path, check_destinations(config, allowed, refuses_unknown));
+fn destinations(
+    merged: &Value,
+    allowed: &Allowlist,
+    refuses_unknown: bool,
+) -> Vec<validate::Finding> {
+    let check = |(path, config)| {
+        validate::within(&path, check_destinations(config, allowed, refuses_unknown))
+    };
     let collectors = fleet::bridge::configs(merged).into_iter();
     collectors.flat_map(check).collect()
 }

@@ -42,7 +42,13 @@ impl FamilySpec {
         parts.extend(self.tests.iter().map(test));
         parts.extend(self.variables.iter().map(variables));
         let gated = self.roles.iter().filter(|it| !it.feature_gates.is_empty());
-        parts.extend(gated.map(|it| format!("feature gates of {} {}", it.name, it.feature_gates.join(" "))));
+        parts.extend(gated.map(|it| {
+            format!(
+                "feature gates of {} {}",
+                it.name,
+                it.feature_gates.join(" ")
+            )
+        }));
         fleet::family::revision_hash(self.precedence, &self.roles, &parts)
     }
 }

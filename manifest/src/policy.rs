@@ -20,7 +20,14 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
     reader.known(
         spec,
         "spec",
-        &["mode", "rules", "destinations", "unknownDestinations", "tests", "exceptions"],
+        &[
+            "mode",
+            "rules",
+            "destinations",
+            "unknownDestinations",
+            "tests",
+            "exceptions",
+        ],
     );
     let mode = reader.optional(spec, "spec", "mode");
     if let Some(other) = mode
@@ -77,7 +84,9 @@ fn refuses_unknown(spec: &Map, reader: &mut Reader) -> bool {
             reader.mistake("spec.unknownDestinations has no effect without spec.destinations");
         }
         None | Some("warn" | "refuse") => {}
-        Some(other) => reader.mistake(format!("spec.unknownDestinations is `{other}`: use `warn` or `refuse`")),
+        Some(other) => reader.mistake(format!(
+            "spec.unknownDestinations is `{other}`: use `warn` or `refuse`"
+        )),
     }
     choice.as_deref() == Some("refuse")
 }
@@ -89,7 +98,11 @@ pub(super) fn write(policy: &FleetPolicy) -> Map {
     let rules = Value::List(policy.rules.iter().map(write::policy).collect());
     fields.extend((!policy.rules.is_empty()).then(|| ("rules".to_owned(), rules)));
     fields.extend(texts("destinations", &policy.destinations));
-    fields.extend(policy.refuses_unknown.then(|| ("unknownDestinations".to_owned(), text("refuse"))));
+    fields.extend(
+        policy
+            .refuses_unknown
+            .then(|| ("unknownDestinations".to_owned(), text("refuse"))),
+    );
     fields.extend(leak_tests::write(&policy.tests));
     fields.extend(exceptions::write(&policy.exceptions));
     fields

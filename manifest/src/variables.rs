@@ -49,7 +49,11 @@ pub(super) fn read(
 ) -> Option<Variables> {
     let fields = reader.map(spec.get("variables")?, AT)?;
     let before = reader.mistakes.len();
-    reader.known(fields, AT, &["by", "values", "valuesFile", "keyColumn", "default"]);
+    reader.known(
+        fields,
+        AT,
+        &["by", "values", "valuesFile", "keyColumn", "default"],
+    );
     let by = reader.text(fields, AT, "by");
     if let Some(by) = by.as_ref().filter(|by| !fleet::waves::is_key(by)) {
         reader.mistake(format!(
@@ -62,7 +66,9 @@ pub(super) fn read(
         used: names(roles),
     };
     if wanted.key_column.is_some() && !fields.contains_key("valuesFile") {
-        reader.mistake(format!("{AT}.keyColumn has no effect without valuesFile: remove it"));
+        reader.mistake(format!(
+            "{AT}.keyColumn has no effect without valuesFile: remove it"
+        ));
     }
     let rows = match (
         fields.get("values"),
@@ -99,7 +105,10 @@ pub(super) fn read(
 
 /// The variables that the roles' configs use.
 fn names(roles: &[Option<Role>]) -> BTreeSet<String> {
-    let templates = roles.iter().flatten().filter_map(|it| Template::of(&it.config));
+    let templates = roles
+        .iter()
+        .flatten()
+        .filter_map(|it| Template::of(&it.config));
     let mut names = BTreeSet::new();
     for template in templates {
         for reference in template.references() {
@@ -109,7 +118,12 @@ fn names(roles: &[Option<Role>]) -> BTreeSet<String> {
     names
 }
 
-fn file(path: &str, wanted: &Wanted, files: &BTreeMap<String, String>, reader: &mut Reader) -> Rows {
+fn file(
+    path: &str,
+    wanted: &Wanted,
+    files: &BTreeMap<String, String>,
+    reader: &mut Reader,
+) -> Rows {
     let at = format!("{AT}.valuesFile `{path}`");
     let extension = path
         .rsplit('.')

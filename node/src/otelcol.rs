@@ -104,7 +104,12 @@ impl Otelcol {
         Ok(collector)
     }
 
-    pub async fn validate(&self, binary: &Binary, config: &ConfigMap, feature_gates: &[String]) -> Verdict {
+    pub async fn validate(
+        &self,
+        binary: &Binary,
+        config: &ConfigMap,
+        feature_gates: &[String],
+    ) -> Verdict {
         if let Err(why) = runs::charge() {
             return Verdict::NotValidated(why);
         }

@@ -412,7 +412,9 @@ mod tests {
 
     #[test]
     fn aliases_are_limited_only_by_what_they_expand_to() {
-        let rows: String = (0..12_000).map(|n| format!("r{n}: {{<<: *base}}\n")).collect();
+        let rows: String = (0..12_000)
+            .map(|n| format!("r{n}: {{<<: *base}}\n"))
+            .collect();
         let read = parse(&format!("base: &base {{ca: a}}\n{rows}")).unwrap();
         assert_eq!(read.at(&["r11999", "ca"]), Some(&Value::from("a")));
     }

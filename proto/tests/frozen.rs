@@ -578,7 +578,8 @@ fn role() -> store::Role {
             (text("b.yaml"), file("exporters: {}")),
         ]),
         baseline: BTreeMap::from([(text(""), file("service: {}"))]),
-        collector: None, feature_gates: vec![],
+        collector: None,
+        feature_gates: vec![],
     }
 }
 

@@ -30,10 +30,17 @@ pub(crate) fn identify(issuer: &IssuerConfig, claims: &Value) -> Result<Identity
     if grants.iter().next().is_some() {
         return Ok(Identity { name, grants });
     }
+    let uses_groups = issuer.roles.iter().any(|rule| rule.group.is_some());
+    let lacks_groups = uses_groups && claim(claims, issuer.groups_claim()).is_none();
     Err(match has_group_overage(issuer.groups_claim(), claims) {
         true => format!(
             "{name} has no role in Muster, because the provider left its groups out of the token (group overage): \
              ask an admin to use app roles, with `groupsClaim: roles` in --sso-config"
+        ),
+        false if lacks_groups => format!(
+            "{name} has no role in Muster, and its token has no `{}` claim: ask an admin to add that claim at the provider, \
+             or to check `scopes` and `groupsClaim` in --sso-config",
+            issuer.groups_claim()
         ),
         false => format!(
             "{name} has no role in Muster: ask an admin to map one of its groups or claims in --sso-config"
@@ -176,7 +183,13 @@ mod tests {
             assert!(refusal.contains("`groupsClaim: roles`"), "{refusal}");
         }
         let other = json!({"email": "a@b", "_claim_names": {"address": "src1"}});
-        assert!(identity(&other).unwrap_err().contains("map one of its"));
+        assert!(
+            identity(&other)
+                .unwrap_err()
+                .contains("has no `groups` claim")
+        );
+        let unmapped = json!({"email": "a@b", "groups": ["unmapped"]});
+        assert!(identity(&unmapped).unwrap_err().contains("map one of its"));
     }
 
     #[test]

@@ -266,7 +266,12 @@ fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and
 
     fleet::ended(cli, &["rollout", "back", FAMILY, "--yes", "--wait"]).completed();
     fleet.assert_all_run(COLLECTOR);
-    assert!(fleet.downloads.requested().ends_with(&["older", "older"].map(String::from)));
+    assert!(
+        fleet
+            .downloads
+            .requested()
+            .ends_with(&["older", "older"].map(String::from))
+    );
 }
 
 #[test]

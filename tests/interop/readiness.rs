@@ -38,7 +38,8 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
     let _db = PackageAgent::start("db-1", &site);
     site.until("db-1", "unassigned");
     let spec = |team: &str, config: Value| {
-        let role = json!({"name": "agent", "selector": format!("host.name = {team}-*"), "config": config});
+        let role =
+            json!({"name": "agent", "selector": format!("host.name = {team}-*"), "config": config});
         json!({"precedence": team.len(), "roles": [role]})
     };
     let mut web = spec("web", json!({"0.yaml": BASE, "1.yaml": FILTER}));
@@ -56,7 +57,11 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         watch(&site.cli, rollout["id"].as_str().unwrap()).completed();
     }
 
-    let expected = ["db READINESS_READY 0", "edge READINESS_BLOCKED 1", "web READINESS_BLOCKED 2"];
+    let expected = [
+        "db READINESS_READY 0",
+        "edge READINESS_BLOCKED 1",
+        "web READINESS_BLOCKED 2",
+    ];
     for how in [
         &["--otelcol", &candidate][..],
         &["--otelcol", &candidate, "--current", &current],
@@ -81,7 +86,10 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         "{shown:#?}"
     );
     let unsupervised = "1 agent: a Supervisor cannot start this build, which lacks";
-    assert!(shown.stdout.contains(unsupervised) && shown.stdout.contains("extension opamp"), "{shown:#?}");
+    assert!(
+        shown.stdout.contains(unsupervised) && shown.stdout.contains("extension opamp"),
+        "{shown:#?}"
+    );
     let ready = site.cli.ok(&["upgrade", "check", "--family", "db"]);
     assert!(
         ready.contains("exporter otlphttp is now called otlp_http"),
@@ -111,7 +119,12 @@ fn a_correct_config_is_not_refused_for_what_the_server_lacks() {
         (&[host], &[], 0, ""),
         (&[host, typo], &[], 1, "invalid keys: timout"),
         (&[host, sizes], &[], 1, "send_batch_max_size"),
-        (&[profiles], &[], 0, "it needs the feature gate service.profilesSupport"),
+        (
+            &[profiles],
+            &[],
+            0,
+            "it needs the feature gate service.profilesSupport",
+        ),
         (&[profiles], &[gate], 0, ""),
         (&[profiles, sizes], &[], 1, "send_batch_max_size"),
         (&[], &["of.another.build"], 0, "no such feature gate"),
@@ -119,10 +132,18 @@ fn a_correct_config_is_not_refused_for_what_the_server_lacks() {
     for (files, gates, code, text) in cases {
         let files = [BASE].into_iter().chain(files.iter().copied()).enumerate();
         let config: Value = files.map(|(at, it)| (format!("{at}.yaml"), it)).collect();
-        let role = json!({"name": "agent", "selector": "*", "config": config, "featureGates": gates});
+        let role =
+            json!({"name": "agent", "selector": "*", "config": config, "featureGates": gates});
         let stored = site.try_store("hosts", &json!({"precedence": 1, "roles": [role]}));
         let said = stored.stdout + &stored.stderr;
-        assert!(stored.code == code && said.contains(text), "{config}: {said}");
-        assert_eq!(said.contains("not validated"), code == 0 && !text.is_empty(), "{config}: {said}");
+        assert!(
+            stored.code == code && said.contains(text),
+            "{config}: {said}"
+        );
+        assert_eq!(
+            said.contains("not validated"),
+            code == 0 && !text.is_empty(),
+            "{config}: {said}"
+        );
     }
 }

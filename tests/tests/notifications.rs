@@ -82,7 +82,16 @@ impl Receiver {
             if uri.path() == "/hangs" {
                 std::future::pending::<()>().await;
             }
-            StatusCode::from_u16(status).unwrap()
+            let (wait, reason) = if status == 429 {
+                ("600", "rate_limited")
+            } else {
+                ("0", "")
+            };
+            (
+                StatusCode::from_u16(status).unwrap(),
+                [("retry-after", wait)],
+                reason,
+            )
         };
         tokio::spawn(axum::serve(listener, axum::Router::new().fallback(handle)).into_future());
         receiver
@@ -124,6 +133,32 @@ async fn until_none_pending(cli: &Cli) {
         )
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_receiver_that_asks_for_a_pause_gets_it_and_its_reason_is_kept() {
+    let receiver = Receiver::start(429).await;
+    let scene = Scene::at(1, &["--webhook-hosts", &receiver.host]).await;
+    receiver.add(&scene.cli, "chat", &[]);
+    scene.apply(
+        &(family("edge", 10, &[role("agent", "role = agent", &config("one"))])
+            + "  approvals: 1\n"),
+    );
+    scene.cli.ok(&["rollout", "start", "edge", "--yes"]);
+    let delivery = eventually(SOON, "the first attempt", async || {
+        let delivery = scene.cli.json(&["notifications", "deliveries"])["deliveries"][0].take();
+        holds(delivery["attempts"] == 1, &delivery).map(|()| delivery)
+    })
+    .await;
+    let pause_ms = ["next_attempt_ms", "attempted_ms"].map(|key| delivery[key].as_u64().unwrap());
+    assert_eq!(pause_ms[0] - pause_ms[1], 600_000, "{delivery}");
+    assert!(
+        delivery["error"]
+            .as_str()
+            .unwrap()
+            .ends_with(": rate_limited"),
+        "{delivery}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -94,8 +94,13 @@ impl Repository {
 
     fn git(&self, line: &str) {
         let mut git = Command::new("git");
-        git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"]).args(line.split(' '));
-        let output = git.env_clear().current_dir(self.checkout.path()).output().unwrap();
+        git.args(["-c", "user.name=ci", "-c", "user.email=ci@example.com"])
+            .args(line.split(' '));
+        let output = git
+            .env_clear()
+            .current_dir(self.checkout.path())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
     }
 
@@ -111,7 +116,11 @@ impl Repository {
         let posted = temp.path().join("posted");
         let (mut code, mut log) = (0, String::new());
         let mut steps = (self.steps)(job);
-        steps.extend(if job == "deploy" { (self.steps)("verify") } else { vec![] });
+        steps.extend(if job == "deploy" {
+            (self.steps)("verify")
+        } else {
+            vec![]
+        });
         for step in steps {
             if code != 0 && !step.always {
                 continue;
@@ -126,7 +135,11 @@ impl Repository {
                     ("RUNNER_TEMP", temp.path()),
                     ("POSTED", &posted),
                 ])
-                .envs([("GITHUB_SHA", commit), ("CI_COMMIT_SHA", commit), ("CI_DEFAULT_BRANCH", "main")])
+                .envs([
+                    ("GITHUB_SHA", commit),
+                    ("CI_COMMIT_SHA", commit),
+                    ("CI_DEFAULT_BRANCH", "main"),
+                ])
                 .envs(
                     step.env
                         .iter()
@@ -240,7 +253,12 @@ fn repository(scene: &Scene, steps: fn(&str) -> Vec<Step>) -> Repository {
     }
     repository.write("logs.yaml", &family("logs", 10));
     repository.write("agent.yaml", &config("one"));
-    for line in ["init --initial-branch=main", "remote add origin .", "add fleet", "commit -m first"] {
+    for line in [
+        "init --initial-branch=main",
+        "remote add origin .",
+        "add fleet",
+        "commit -m first",
+    ] {
         repository.git(line);
     }
     repository.expect("deploy", "c1", 0, &["family/logs r1 created"]);
@@ -298,8 +316,15 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
     repository.write("other.yaml", &family("other", 20));
     let takeover = repository.expect("review", "", 4, &["4 agents from family logs"]);
     assert!(takeover.comment.contains("**Refusals**"), "{takeover:#?}");
-    assert!(takeover.comment.contains("reach: {upTo: 4, from: [logs]}"), "{takeover:#?}");
-    for (reach, code) in [("upTo: 10", 4), ("upTo: 3, from: [logs]", 4), ("upTo: 10, from: [logs]", 0)] {
+    assert!(
+        takeover.comment.contains("reach: {upTo: 4, from: [logs]}"),
+        "{takeover:#?}"
+    );
+    for (reach, code) in [
+        ("upTo: 10", 4),
+        ("upTo: 3, from: [logs]", 4),
+        ("upTo: 10, from: [logs]", 0),
+    ] {
         repository.write("other.yaml", &with_reach(reach));
         repository.expect("review", "", code, &["4 agents from family logs"]);
     }
@@ -333,11 +358,15 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
 
     repository.write("other.yaml", &with_reach("upTo: 10, from: [logs]"));
     repository.expect("deploy", "c5", 0, &["family/other r1 created"]);
-    let owned = scene.cli.ok(&["agents", "list", "--family", "other", "-o", "name"]);
+    let owned = scene
+        .cli
+        .ok(&["agents", "list", "--family", "other", "-o", "name"]);
     assert_eq!(owned.lines().count(), 4, "{owned}");
     let fleet = repository.checkout.path().join("fleet");
     let again = "apply --source platform-git --commit c3 --allow-earlier-commit -f".split(' ');
-    let deploy = scene.cli.with_token(&repository.settings["MUSTER_DEPLOY_TOKEN"]);
+    let deploy = scene
+        .cli
+        .with_token(&repository.settings["MUSTER_DEPLOY_TOKEN"]);
     deploy.ok(&Vec::from_iter(again.chain(fleet.to_str())));
 }
 

@@ -304,7 +304,9 @@ async fn a_successor_gets_the_row_of_the_label_that_it_inherits() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_table_that_is_keyed_by_the_wrong_column_does_not_start() {
     let scene = scene().await;
-    scene.server.write("sites.csv", "region,site,host\neu,a,a2\nus,b,b2\n");
+    scene
+        .server
+        .write("sites.csv", "region,site,host\neu,a,a2\nus,b,b2\n");
     let store = |key_column: &str| {
         let variables = json!({"by": "role", "valuesFile": "sites.csv", "keyColumn": key_column, "default": {"host": "d"}});
         let spec = json!({"precedence": 1, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
@@ -313,7 +315,10 @@ async fn a_table_that_is_keyed_by_the_wrong_column_does_not_start() {
     };
     store("region");
     let error = scene.refused(&["rollout", "start", "edge", "--yes"]);
-    assert!(error.contains("set spec.variables.keyColumn to site"), "{error}");
+    assert!(
+        error.contains("set spec.variables.keyColumn to site"),
+        "{error}"
+    );
     store("site");
     scene.complete("edge").await;
     until_runs(&scene, &in_site(&scene, "b"), "b2:4317").await;

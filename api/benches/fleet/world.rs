@@ -170,7 +170,8 @@ pub async fn family(node: &Node) {
         after: after.iter().map(|after| (*after).to_owned()).collect(),
         config: config(name, revision),
         baseline: BTreeMap::new(),
-        collector: None, feature_gates: vec![],
+        collector: None,
+        feature_gates: vec![],
     };
     let revision = |number: u64| store::Revision {
         family: FAMILY.into(),

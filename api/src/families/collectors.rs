@@ -43,7 +43,11 @@ type TrialKey = (Binary, Digest, Vec<String>);
 impl Trial<'_> {
     /// Trials with the same key are run once.
     fn key(&self) -> TrialKey {
-        (self.binary.clone(), delivery_hash(&self.config), self.feature_gates.to_vec())
+        (
+            self.binary.clone(),
+            delivery_hash(&self.config),
+            self.feature_gates.to_vec(),
+        )
     }
 }
 

@@ -38,15 +38,16 @@ use crate::operator::diagnose::{oversized, refused, unreachable};
 use crate::operator::session::{Saved, until_refresh};
 use crate::output::notice;
 
-/// Backoff between attempts. The total is about the duration of a Raft leader election.
-const BACKOFF: [Duration; 3] = [
+/// Backoff between attempts. The total is longer than a failover, which takes up to 4.5 s.
+const BACKOFF: [Duration; 4] = [
     Duration::from_millis(200),
     Duration::from_millis(800),
+    Duration::from_secs(2),
     Duration::from_secs(2),
 ];
 
 /// After this long without a response, a notice on stderr says that the call is still running.
-const SLOW_CALL: Duration = Duration::from_secs(4);
+const SLOW_CALL: Duration = Duration::from_secs(6);
 
 /// Enough for a page of 1,000 agents, or a preview of large configs.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -122,8 +123,7 @@ impl Client {
         {
             notice("warning: the token is sent unencrypted; use an https address");
         }
-        let channel = endpoint
-            .connect()
+        let channel = Box::pin(super::proxy::connect(&endpoint))
             .await
             .map_err(|error| unreachable(connection.server(), &error))?;
         Ok(Client {

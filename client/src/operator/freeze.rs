@@ -10,7 +10,7 @@ use crate::output::{Output, now_ms};
 use crate::render::governance as render;
 
 const SET_EXAMPLES: &str = "\
-Waves already in progress continue to soak. Rollbacks and urgent plans are exempt. Reusing a name
+Open waves go on updating their agents. Rollbacks and urgent plans are exempt. Reusing a name
 replaces that freeze. Times are in UTC: 14:02 (today), 2026-11-27 or 2026-11-27T18:00:00Z.
 
 Examples:
@@ -82,6 +82,12 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
                 let hint =
                     format!("end it with `muster freeze end {name}`, and upgrade the server");
                 return Err(Failure::new(Code::Failed, message).hint(hint));
+            }
+            let zone = request.weekly.map(|it| it.time_zone.to_uppercase());
+            if let Some(zone @ ("EST" | "MST")) = zone.as_deref() {
+                crate::output::notice(format!(
+                    "warning: {zone} has no daylight saving time; for local time, use a name such as America/New_York"
+                ));
             }
             out.show(&freeze, render::freeze)
         }

@@ -64,6 +64,7 @@ pub fn read_with_cases(paths: &[PathBuf]) -> Result<(Vec<Manifest>, Vec<PathBuf>
 pub fn load(paths: &[PathBuf]) -> Result<(Vec<Loaded>, Vec<PathBuf>), Failure> {
     let (mut loaded, mut cases) = (Vec::new(), Vec::new());
     for path in paths {
+        note_subdirectories(path, paths);
         if path.as_os_str() == "-" {
             let yaml = read_limited(std::io::stdin().lock(), "<stdin>")?;
             loaded.push(with_references("<stdin>", yaml, Path::new(".")));
@@ -89,6 +90,41 @@ pub fn load(paths: &[PathBuf]) -> Result<(Vec<Loaded>, Vec<PathBuf>), Failure> {
         }
     }
     Ok((loaded, cases))
+}
+
+/// Directories are not read recursively, which is easy to miss when a subdirectory has manifests.
+fn note_subdirectories(directory: &Path, given: &[PathBuf]) {
+    let entries = |it: &Path| {
+        std::fs::read_dir(it)
+            .into_iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.path())
+    };
+    let is_manifest = |file: PathBuf| {
+        let is_yaml = file
+            .extension()
+            .is_some_and(|it| it == "yaml" || it == "yml")
+            && file.is_file();
+        let text = (is_yaml && !given.contains(&file))
+            .then(|| read_file(&file).ok())
+            .flatten();
+        text.is_some_and(|it| it.contains("muster/v") && !leaktest::is_case_file(&it))
+    };
+    let is_hidden = |it: &PathBuf| {
+        it.file_name()
+            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+    };
+    let unread = entries(directory).filter(|it| !is_hidden(it) && !given.contains(it));
+    for below in unread
+        .filter(|it| entries(it).any(is_manifest))
+        .collect::<BTreeSet<_>>()
+    {
+        notice(clean(&format!(
+            "skipped the manifests in {0}: add -f {0} to read them",
+            below.display()
+        )));
+    }
 }
 
 fn no_manifests(directory: &Path) -> Failure {

@@ -40,6 +40,7 @@ pub mod plans;
 pub mod policies;
 pub mod preview;
 pub mod previous;
+mod proxy;
 pub mod rollout;
 pub mod rollouts;
 pub mod session;

@@ -105,7 +105,10 @@ pub fn chapters(
     let held = |it: &api::ObjectDiff| clean(it.result.as_ref().map_or("", |it| &it.held));
     let overview = [
         ("Errors", errors(response)),
-        ("Effects", effects::list(&all_effects(response, diff_lines != usize::MAX), style)),
+        (
+            "Effects",
+            effects::list(&all_effects(response, diff_lines != usize::MAX), style),
+        ),
         ("Refusals", of_each(&|it| lines(&it.refusals))),
         ("Warnings", of_each(&|it| findings(&findings_of(it), style))),
         ("Not rolled out", of_each(&held)),
@@ -172,8 +175,13 @@ fn all_effects(response: &api::DiffManifestsResponse, is_short: bool) -> Vec<api
     /// So many of every kind fit into one section of a comment.
     const PER_KIND: usize = 4;
     let named = |diff: &api::ObjectDiff| {
-        let (name, mut effects) = (diff.result.as_ref().map(object).unwrap_or_default(), effects_of(diff));
-        effects.iter_mut().for_each(|it| it.message = format!("{name}: {}", it.message));
+        let (name, mut effects) = (
+            diff.result.as_ref().map(object).unwrap_or_default(),
+            effects_of(diff),
+        );
+        effects
+            .iter_mut()
+            .for_each(|it| it.message = format!("{name}: {}", it.message));
         effects
     };
     let all: Vec<_> = response.objects.iter().flat_map(named).collect();

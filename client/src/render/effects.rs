@@ -24,10 +24,18 @@ pub fn first_of_each_kind(effects: &[api::Effect], limit: usize) -> Vec<api::Eff
         kinds.extend((!kinds.contains(&effect.kind)).then_some(effect.kind));
     }
     let of_kind = |kind| {
-        let mut listed: Vec<_> = effects.iter().filter(|it| it.kind == kind).cloned().collect();
+        let mut listed: Vec<_> = effects
+            .iter()
+            .filter(|it| it.kind == kind)
+            .cloned()
+            .collect();
         let rest = listed.split_off(listed.len().min(limit));
         // The server sums up what exceeds its own limit in an effect without a subject.
-        let over = if rest.iter().any(|it| it.subject.is_empty()) { "over " } else { "" };
+        let over = if rest.iter().any(|it| it.subject.is_empty()) {
+            "over "
+        } else {
+            ""
+        };
         listed.extend((!rest.is_empty()).then(|| api::Effect {
             message: format!("… and {over}{} more of this kind", rest.len()),
             ..api::Effect::default()

@@ -235,7 +235,10 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
         text += &indent(&super::upgrade::collector(collector), 4);
     }
     if !role.feature_gates.is_empty() {
-        text += &format!("    feature gates: {}\n", clean(&role.feature_gates.join(", ")));
+        text += &format!(
+            "    feature gates: {}\n",
+            clean(&role.feature_gates.join(", "))
+        );
     }
     for file in role.config.iter().filter(|_| with_config) {
         text += &format!(

@@ -177,7 +177,10 @@ fn rollback_waits(counts: &proto::api::Counts) -> Option<String> {
 fn wave(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {
     let counts = wave.counts.unwrap_or_default();
     // Like the preview, progress counts only the agents that change.
-    let changed = proto::api::Counts { unchanged: 0, ..counts };
+    let changed = proto::api::Counts {
+        unchanged: 0,
+        ..counts
+    };
     let there = format!(
         "{}/{}",
         thousands(sum(&changed, Kind::Good)),
@@ -239,10 +242,22 @@ pub mod tests {
 
     #[test]
     fn a_wave_counts_only_the_agents_that_change() {
-        let counts = Counts { members: 79, unchanged: 78, waiting: 1, ..Default::default() };
-        let unopened = WaveRollout { agents: 79, counts: Some(counts), ..Default::default() };
+        let counts = Counts {
+            members: 79,
+            unchanged: 78,
+            waiting: 1,
+            ..Default::default()
+        };
+        let unopened = WaveRollout {
+            agents: 79,
+            counts: Some(counts),
+            ..Default::default()
+        };
         let line = &wave(&unopened, None, &Style::default())[0];
-        assert!(line.contains(" 0/1 ") && line.contains("78 unchanged") && !line.contains('█'), "{line}");
+        assert!(
+            line.contains(" 0/1 ") && line.contains("78 unchanged") && !line.contains('█'),
+            "{line}"
+        );
     }
 
     pub fn running() -> Rollout {

@@ -28,7 +28,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
     let obstacles = [
         (
             "Effects",
-            effects::list(&effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND)), style),
+            effects::list(
+                &effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND)),
+                style,
+            ),
         ),
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),

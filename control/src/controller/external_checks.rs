@@ -24,7 +24,7 @@ use proto::store;
 use tokio::sync::Semaphore;
 
 pub use credentials::{Credentials, HeadersFile};
-pub use http::Http;
+pub use http::{Http, Receipt};
 pub use preflight::validate;
 pub use prometheus::{InvalidPrometheusUrl, Prometheus};
 pub use webhook::{Host, InvalidHost};

@@ -33,7 +33,10 @@ pub async fn activate(
         let mut order = order(outcome, &plan, &request.idempotency_key);
         let mut started = Box::pin(start(cx, order.clone(), caller)).await;
         for _ in 0..REACH_ATTEMPTS {
-            let confirmed = started.as_ref().err().and_then(|it| confirmed_reach(request, outcome, it));
+            let confirmed = started
+                .as_ref()
+                .err()
+                .and_then(|it| confirmed_reach(request, outcome, it));
             let Some(members) = confirmed else { break };
             order.reach = members;
             started = Box::pin(start(cx, order.clone(), caller)).await;
@@ -50,14 +53,33 @@ pub async fn activate(
 }
 
 /// The number of agents, if the start was refused for its reach and the family's manifest confirms that.
-pub(super) fn confirmed_reach(request: &ApplyRequest, outcome: &Outcome, error: &Error) -> Option<u64> {
-    let Error::Refused(Refused::Reach { members, taken_from, .. }) = error else {
+pub(super) fn confirmed_reach(
+    request: &ApplyRequest,
+    outcome: &Outcome,
+    error: &Error,
+) -> Option<u64> {
+    let Error::Refused(Refused::Reach {
+        members,
+        taken_from,
+        ..
+    }) = error
+    else {
         return None;
     };
     let parse = |it: &proto::api::Manifest| manifest::parse(&it.path, &it.yaml, &it.files).ok();
-    let manifests: Vec<_> = block_in_place(|| request.manifests.iter().filter_map(parse).flatten().collect());
+    let manifests: Vec<_> = block_in_place(|| {
+        request
+            .manifests
+            .iter()
+            .filter_map(parse)
+            .flatten()
+            .collect()
+    });
     let family = objects::families(&manifests).find(|it| it.name == name_of(outcome))?;
-    family.reach.covers(*members, taken_from).then_some(*members)
+    family
+        .reach
+        .covers(*members, taken_from)
+        .then_some(*members)
 }
 
 /// A pipeline sees no preview, and the rollout completes without these agents.
@@ -201,11 +223,16 @@ pub(super) fn not_started(error: &Error, family: &str, plan: &str) -> String {
     let agents = plural(*members, "agent");
     let (taken, from) = match taken_from.join(", ").as_str() {
         "" => Default::default(),
-        names => (format!(" and take agents over from {names}"), format!(", from: [{names}]")),
+        names => (
+            format!(" and take agents over from {names}"),
+            format!(", from: [{names}]"),
+        ),
     };
     let in_manifest = match crate::overlays::is_overlay(family) {
         true => String::new(),
-        false => format!("add `reach: {{upTo: {members}{from}}}` to its metadata, or after the apply "),
+        false => {
+            format!("add `reach: {{upTo: {members}{from}}}` to its metadata, or after the apply ")
+        }
     };
     format!("to reach {agents}{taken}, {in_manifest}run `{command} --reach {members}`")
 }

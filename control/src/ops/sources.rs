@@ -64,7 +64,9 @@ pub(super) fn check_applier(documents: &Documents, name: &str, actor: &str) -> R
 /// A rerun of an old CI job would otherwise return the fleet to that job's commit. A revert has a new hash.
 pub(super) fn check_commit(documents: &Documents, request: &ApplyRequest) -> Result<(), Refused> {
     match commits(&stored_or_new(documents, &request.source)).split_last() {
-        Some((latest, earlier)) if earlier.contains(&request.commit) && !request.allow_earlier_commit => {
+        Some((latest, earlier))
+            if earlier.contains(&request.commit) && !request.allow_earlier_commit =>
+        {
             Err(Refused::EarlierCommit {
                 name: request.source.clone(),
                 commit: request.commit.clone(),

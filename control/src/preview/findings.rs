@@ -78,8 +78,12 @@ impl Inputs<'_> {
     fn config_warnings(&self, known: &[Finding]) -> Vec<Finding> {
         let mut found = checks::found(&self.revision);
         found.retain(|it| {
-            let is_about_config = !it.path.is_empty() || it.message.contains(" was not validated: ");
-            is_about_config && !checks::is_error(it) && !it.message.contains("(policy/") && !known.contains(it)
+            let is_about_config =
+                !it.path.is_empty() || it.message.contains(" was not validated: ");
+            is_about_config
+                && !checks::is_error(it)
+                && !it.message.contains("(policy/")
+                && !known.contains(it)
         });
         found
     }

@@ -48,7 +48,12 @@ impl Inputs<'_> {
         let query = ReportedKeys {
             by: table.by.clone(),
             roles: self.roles.clone(),
-            wanted: cells().map(|(_, value)| value).chain(table.rows.keys()).filter(|it| !it.is_empty()).cloned().collect(),
+            wanted: cells()
+                .map(|(_, value)| value)
+                .chain(table.rows.keys())
+                .filter(|it| !it.is_empty())
+                .cloned()
+                .collect(),
         };
         let reported: BTreeSet<String> = self.cx.gather(&query).flatten().collect();
         // The agents that have a row may be offline.
@@ -77,7 +82,9 @@ impl Query for ReportedKeys {
         let columns = partition.index().read();
         let rows = columns.rows.values();
         let rows = rows.filter(|row| self.roles.iter().any(|it| it.selector.matches(*row)));
-        let keys: BTreeSet<&String> = rows.filter_map(|row| self.wanted.get(key(&self.by, row))).collect();
+        let keys: BTreeSet<&String> = rows
+            .filter_map(|row| self.wanted.get(key(&self.by, row)))
+            .collect();
         keys.into_iter().cloned().collect()
     }
 }

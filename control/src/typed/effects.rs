@@ -106,7 +106,10 @@ fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64)
             Api::NewListener,
             format!("listen on a new address, {subject}"),
         ),
-        EffectKind::ListenerRemoved => (Api::ListenerRemoved, format!("no longer listen on {subject}")),
+        EffectKind::ListenerRemoved => (
+            Api::ListenerRemoved,
+            format!("no longer listen on {subject}"),
+        ),
         EffectKind::PipelineRemoved => (
             Api::PipelineRemoved,
             format!("no longer run the pipeline {subject}"),

@@ -228,7 +228,9 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
     for destination in destinations::of(config, exporter.id) {
         let mut signals = exporter.signals.clone();
         signals.retain(|signal| destination.takes(signal));
-        if signals.is_empty() && !exporter.signals.is_empty() || destination.purpose == Purpose::Fallback {
+        if signals.is_empty() && !exporter.signals.is_empty()
+            || destination.purpose == Purpose::Fallback
+        {
             continue;
         }
         let address = destination.address();
@@ -237,7 +239,9 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
         let setting = find(&|_, value| value.as_str().is_some_and(is_it))
             .or_else(|| find(&|_, value| value.as_str().is_some_and(|it| is_it(&redact_text(it)))));
         let (identity, subject) = match setting {
-            Some(setting) if is_proxy => (format!("proxy {address}"), Subject::Proxy(setting.clone())),
+            Some(setting) if is_proxy => {
+                (format!("proxy {address}"), Subject::Proxy(setting.clone()))
+            }
             Some(setting) => {
                 let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
                 (
@@ -343,15 +347,29 @@ fn removed_listeners(before: (&Value, &[Component]), after: (&Value, &[Component
         // A Supervisor adds extensions of its own, and they carry no data.
         let carries_data = component.kind == Kind::Receiver
             || component.kind == Kind::Exporter && settings::is_server(component);
-        let mut found = if carries_data { facts(config, component) } else { vec![] };
+        let mut found = if carries_data {
+            facts(config, component)
+        } else {
+            vec![]
+        };
         found.retain(|it| it.kind == EffectKind::NewListener);
         found
     };
-    let kept: Vec<Fact> = after.1.iter().flat_map(|it| listeners(after.0, it)).collect();
+    let kept: Vec<Fact> = after
+        .1
+        .iter()
+        .flat_map(|it| listeners(after.0, it))
+        .collect();
     let removed = |component| {
         let mut facts = listeners(before.0, component);
-        facts.retain(|old| !kept.iter().any(|new| settings::may_serve(&new.identity, &old.identity)));
-        facts.iter_mut().for_each(|it| it.kind = EffectKind::ListenerRemoved);
+        facts.retain(|old| {
+            !kept
+                .iter()
+                .any(|new| settings::may_serve(&new.identity, &old.identity))
+        });
+        facts
+            .iter_mut()
+            .for_each(|it| it.kind = EffectKind::ListenerRemoved);
         shown(component, facts)
     };
     before.1.iter().flat_map(removed).collect()

@@ -13,7 +13,8 @@ fn role(name: &str, after: &[&str]) -> Role {
         after: after.iter().map(|s| (*s).to_owned()).collect(),
         config: ConfigMap::from([(String::new(), file)]),
         baseline: ConfigMap::new(),
-        collector: None, feature_gates: vec![],
+        collector: None,
+        feature_gates: vec![],
     }
 }
 

@@ -59,7 +59,9 @@ pub enum Error {
         name: String,
     },
     /// The start or the end of a weekly window.
-    #[error("`{0}` is not a time of the week: write a day and a 24-hour time, such as `Fri 16:00`")]
+    #[error(
+        "`{0}` is not a time of the week: write a day and a 24-hour time, such as `Fri 16:00`. For the same hours on several days, set one freeze for each day"
+    )]
     Time(String),
     /// That of a weekly window.
     #[error("`{0}` is not a known time zone: use an IANA name, such as Europe/Berlin or UTC")]

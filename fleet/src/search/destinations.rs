@@ -29,7 +29,14 @@ const ADDRESS_KEYS: [&str; 9] = [
 const LIST_KEYS: [&str; 4] = ["endpoints", "urls", "brokers", "addresses"];
 
 /// The last words of maps whose keys the user chooses.
-const FREE_FORM: [&str; 6] = ["headers", "labels", "tags", "attributes", "metadata", "dimensions"];
+const FREE_FORM: [&str; 6] = [
+    "headers",
+    "labels",
+    "tags",
+    "attributes",
+    "metadata",
+    "dimensions",
+];
 
 /// The address of an exporter that has no address setting.
 const IMPLIED: &str = "${}";
@@ -73,13 +80,26 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     // A load balancer reports a placeholder endpoint under `protocol`, and sends only to its resolver's hosts.
     let resolver = config.at(&["exporters", id, "resolver"]);
     let resolver = resolver.filter(|_| type_of(id).replace('_', "") == "loadbalancing");
-    let settings = resolver.or(config.at(&["exporters", id])).unwrap_or(&Value::Null);
+    let settings = resolver
+        .or(config.at(&["exporters", id]))
+        .unwrap_or(&Value::Null);
     collect(settings, "", Purpose::Backend, &mut found);
     // The address comes from a default or from other settings, such as a cloud region.
-    if !found.iter().any(|it| it.purpose == Purpose::Backend && it.only.is_none()) {
+    if !found
+        .iter()
+        .any(|it| it.purpose == Purpose::Backend && it.only.is_none())
+    {
         let derived = vendors::addresses(type_of(id), settings);
-        found.extend(derived.iter().map(|it| Destination::new(it, "", "", Purpose::Backend)));
-        found.extend(derived.is_empty().then(|| Destination::new(IMPLIED, "", "", Purpose::Backend)));
+        found.extend(
+            derived
+                .iter()
+                .map(|it| Destination::new(it, "", "", Purpose::Backend)),
+        );
+        found.extend(
+            derived
+                .is_empty()
+                .then(|| Destination::new(IMPLIED, "", "", Purpose::Backend)),
+        );
     }
     let specific: Vec<_> = found.iter().filter_map(|it| it.only).collect();
     found
@@ -95,15 +115,21 @@ fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destinati
             for (name, value) in settings {
                 let (name, purpose) = match (key, name.as_str()) {
                     // The load-balancing exporter's resolvers have hosts. Elsewhere, `hostname` describes the sender.
-                    ("dns", "hostname") | ("static", "hostnames") | ("k8s", "service") => ("endpoints", purpose),
+                    ("dns", "hostname") | ("static", "hostnames") | ("k8s", "service") => {
+                        ("endpoints", purpose)
+                    }
                     (_, name) if name.starts_with("proxy") => (name, Purpose::Proxy),
-                    (_, name @ ("auth" | "token_url" | "sts_endpoint")) => (name, Purpose::Authentication),
+                    (_, name @ ("auth" | "token_url" | "sts_endpoint")) => {
+                        (name, Purpose::Authentication)
+                    }
                     (_, name) => (name, purpose),
                 };
                 collect(value, name, purpose, found);
             }
         }
-        Value::List(items) => items.iter().for_each(|item| collect(item, key, purpose, found)),
+        Value::List(items) => items
+            .iter()
+            .for_each(|item| collect(item, key, purpose, found)),
         Value::String(text) if key.is_empty() && is_unresolved(value) => {
             found.push(Destination::new(text, text, key, purpose));
         }
@@ -125,17 +151,25 @@ fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destinati
 /// The text with the content of each `${yaml:…}` in its place, and if asked, each reference's default.
 fn resolved(text: &str, defaults: bool) -> String {
     let (mut out, mut rest) = (String::new(), text);
-    while let Some((before, (inner, after))) =
-        rest.split_once("${").and_then(|(before, it)| Some((before, it.split_once('}')?)))
+    while let Some((before, (inner, after))) = rest
+        .split_once("${")
+        .and_then(|(before, it)| Some((before, it.split_once('}')?)))
     {
-        let default = inner.split_once(":-").filter(|_| defaults).map(|(_, it)| it);
+        let default = inner
+            .split_once(":-")
+            .filter(|_| defaults)
+            .map(|(_, it)| it);
         let content = inner.strip_prefix("yaml:").or(default);
         // Escapes, tags and anchors could spell anything.
-        let content = content.filter(|it| !before.ends_with('$') && !it.contains(['$', '{', '\\', '!', '&', '\n']));
+        let content = content
+            .filter(|it| !before.ends_with('$') && !it.contains(['$', '{', '\\', '!', '&', '\n']));
         out += before;
         match content {
             Some(content) => {
-                let list = content.trim().strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+                let list = content
+                    .trim()
+                    .strip_prefix('[')
+                    .and_then(|it| it.strip_suffix(']'));
                 out += &list.unwrap_or(content).replace(['"', '\''], "");
             }
             None => out += &format!("${{{inner}}}"),
@@ -211,7 +245,8 @@ impl Destination {
         let host = port
             .map_or(authority, |(host, _)| host)
             .trim_matches(['[', ']']);
-        let is_below = || !self.subdomain.is_empty() && glob.matches(&format!("{}{host}", self.subdomain));
+        let is_below =
+            || !self.subdomain.is_empty() && glob.matches(&format!("{}{host}", self.subdomain));
         glob.matches(authority) || glob.matches(host) || is_below()
     }
 }

@@ -299,33 +299,105 @@ fn an_allowlist_judges_the_host_that_receives_the_data() {
 fn a_setting_is_judged_by_what_it_is_for() {
     let (unknown, corp) = ("?", "*.corp.example");
     let cases: [(&str, &str, &str, &[&str]); 14] = [
-        ("kafka", r#"brokers: "old.example:9092, k.corp.example:9092""#, corp, &["old.example:9092"]),
-        ("kafka", r#"brokers: "${yaml:[old.example, 'k.corp.example']}""#, corp, &["old.example"]),
-        ("otlp", "endpoint: in.corp.example, external_labels: {site: berlin}", corp, &[]),
-        ("otlp", "endpoint: in.corp.example, const_labels: {url: x}, tags: {domain: y}", corp, &[]),
-        ("otlp", "proxy_url: http://p.corp.example:3128", corp, &[unknown]),
-        ("otlp", "auth: {token_url: https://id.corp.example}", corp, &[unknown]),
-        ("otlp", "endpoint: in.corp.example, proxy_url: http://p:1", corp, &["the proxy http://p:1"]),
-        ("otlp", r#"endpoint: "${yaml:https://out.example}""#, corp, &["https://out.example"]),
-        ("otlp", r#"endpoint: "${env:A:-https://out.example}""#, corp, &[unknown, "https://out.example by default"]),
+        (
+            "kafka",
+            r#"brokers: "old.example:9092, k.corp.example:9092""#,
+            corp,
+            &["old.example:9092"],
+        ),
+        (
+            "kafka",
+            r#"brokers: "${yaml:[old.example, 'k.corp.example']}""#,
+            corp,
+            &["old.example"],
+        ),
+        (
+            "otlp",
+            "endpoint: in.corp.example, external_labels: {site: berlin}",
+            corp,
+            &[],
+        ),
+        (
+            "otlp",
+            "endpoint: in.corp.example, const_labels: {url: x}, tags: {domain: y}",
+            corp,
+            &[],
+        ),
+        (
+            "otlp",
+            "proxy_url: http://p.corp.example:3128",
+            corp,
+            &[unknown],
+        ),
+        (
+            "otlp",
+            "auth: {token_url: https://id.corp.example}",
+            corp,
+            &[unknown],
+        ),
+        (
+            "otlp",
+            "endpoint: in.corp.example, proxy_url: http://p:1",
+            corp,
+            &["the proxy http://p:1"],
+        ),
+        (
+            "otlp",
+            r#"endpoint: "${yaml:https://out.example}""#,
+            corp,
+            &["https://out.example"],
+        ),
+        (
+            "otlp",
+            r#"endpoint: "${env:A:-https://out.example}""#,
+            corp,
+            &[unknown, "https://out.example by default"],
+        ),
         (
             "signalfx",
             "realm: us1, proxy_url: http://p.corp.example",
             corp,
-            &["https://ingest.us1.observability.splunkcloud.com", "https://ingest.us1.signalfx.com"],
+            &[
+                "https://ingest.us1.observability.splunkcloud.com",
+                "https://ingest.us1.signalfx.com",
+            ],
         ),
-        ("awsxray", "region: eu-west-1", "*.eu-west-1.amazonaws.com", &[]),
-        ("awsxray", r#"region: "${env:REGION}""#, "*.amazonaws.com", &[unknown]),
-        ("datadog", "api: {site: datadoghq.eu}", "*.datadoghq.eu", &[]),
-        ("coralogix", "domain: eu2.coralogix.com", "eu2.coralogix.com", &[]),
+        (
+            "awsxray",
+            "region: eu-west-1",
+            "*.eu-west-1.amazonaws.com",
+            &[],
+        ),
+        (
+            "awsxray",
+            r#"region: "${env:REGION}""#,
+            "*.amazonaws.com",
+            &[unknown],
+        ),
+        (
+            "datadog",
+            "api: {site: datadoghq.eu}",
+            "*.datadoghq.eu",
+            &[],
+        ),
+        (
+            "coralogix",
+            "domain: eu2.coralogix.com",
+            "eu2.coralogix.com",
+            &[],
+        ),
     ];
     for (exporter, settings, glob, expected) in cases {
         let config = crate::value::testing::flow(&format!(
             "{{exporters: {{{exporter}: {{{settings}}}}}, \
               service: {{pipelines: {{logs: {{receivers: [otlp], exporters: [{exporter}]}}}}}}}}"
         ));
-        let strays = Topology::of(&config).unwrap().strays(&Allowlist::new(&[glob.to_owned()]));
-        let found = strays.iter().map(|it| it.address.as_deref().unwrap_or(unknown));
+        let strays = Topology::of(&config)
+            .unwrap()
+            .strays(&Allowlist::new(&[glob.to_owned()]));
+        let found = strays
+            .iter()
+            .map(|it| it.address.as_deref().unwrap_or(unknown));
         assert_eq!(Vec::from_iter(found), expected, "{settings}");
     }
 }

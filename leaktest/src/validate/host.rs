@@ -38,15 +38,23 @@ pub(super) fn mistakes(output: &str) -> String {
         true => vec![output],
         false => output.lines().collect(),
     };
-    let errors = errors.into_iter().filter(|it| !it.trim().is_empty() && !is_about_host(it));
+    let errors = errors
+        .into_iter()
+        .filter(|it| !it.trim().is_empty() && !is_about_host(it));
     errors.collect::<Vec<_>>().join("\n")
 }
 
 /// The feature gate that an error asks for.
 pub(super) fn needed_gate(error: &str) -> Option<&str> {
     let (before, after) = error.split_once("feature gate")?;
-    let beside = [before.split_whitespace().next_back(), after.split_whitespace().next()];
-    let mut names = beside.into_iter().flatten().map(|it| it.trim_matches(|c: char| !c.is_ascii_alphanumeric()));
+    let beside = [
+        before.split_whitespace().next_back(),
+        after.split_whitespace().next(),
+    ];
+    let mut names = beside
+        .into_iter()
+        .flatten()
+        .map(|it| it.trim_matches(|c: char| !c.is_ascii_alphanumeric()));
     names.find(|it| it.contains('.') && fleet::family::is_feature_gate(it))
 }
 
@@ -64,7 +72,8 @@ mod tests {
 
     #[test]
     fn a_mistake_is_found_among_errors_about_the_host() {
-        let batch = "processors::batch: send_batch_max_size must be greater or equal to send_batch_size";
+        let batch =
+            "processors::batch: send_batch_max_size must be greater or equal to send_batch_size";
         let host = "Error: receivers::a: stat /hostfs: no such file or directory\n\
                     receivers::b: windows eventlog receiver is only supported on Windows\n";
         assert_eq!(mistakes(host), "");
@@ -76,7 +85,10 @@ mod tests {
     #[test]
     fn a_gate_is_read_from_either_side() {
         for (error, gate) in [
-            (r#"gated under the "service.profilesSupport" feature gate"#, Some("service.profilesSupport")),
+            (
+                r#"gated under the "service.profilesSupport" feature gate"#,
+                Some("service.profilesSupport"),
+            ),
             ("requires the feature gate 'a.b' to be enabled", Some("a.b")),
             ("needs a feature gate", None),
         ] {

@@ -40,7 +40,8 @@ fn role(files: &[(&str, &str)]) -> Role {
         after: vec![],
         config: files.iter().map(file).collect(),
         baseline: ConfigMap::new(),
-        collector: None, feature_gates: vec![],
+        collector: None,
+        feature_gates: vec![],
     }
 }
 

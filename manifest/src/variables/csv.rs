@@ -124,7 +124,9 @@ fn is_comment(line: &str) -> bool {
 
 /// Whether a line looks like a header whose first column is `#`, for row numbers.
 fn numbers_rows(line: &str) -> bool {
-    let rest = line.strip_prefix('#').and_then(|it| it.strip_prefix(DELIMITERS));
+    let rest = line
+        .strip_prefix('#')
+        .and_then(|it| it.strip_prefix(DELIMITERS));
     rest.and_then(|it| it.lines().next())
         .is_some_and(|it| it.starts_with(char::is_alphabetic) && it.contains(DELIMITERS))
 }
@@ -172,11 +174,17 @@ impl<'t> Records<'t> {
         if !is_comment(self.rest) || self.header.is_none() && numbers_rows(self.rest) {
             return Ok(());
         }
-        let (line, rest) = self.rest.split_at(self.rest.find('\n').unwrap_or(self.rest.len()));
+        let (line, rest) = self
+            .rest
+            .split_at(self.rest.find('\n').unwrap_or(self.rest.len()));
         // No key begins with `#`, but a value such as a chat channel can.
-        let could_be_row = |it: &Header| it.key > 0 && line.split(self.delimiter).count() == it.cells.len();
+        let could_be_row =
+            |it: &Header| it.key > 0 && line.split(self.delimiter).count() == it.cells.len();
         if self.header.as_ref().is_some_and(could_be_row) {
-            return Err("it could be a comment or a row: remove it, or put its first value in quotes".to_owned());
+            return Err(
+                "it could be a comment or a row: remove it, or put its first value in quotes"
+                    .to_owned(),
+            );
         }
         self.rest = rest;
         Ok(())

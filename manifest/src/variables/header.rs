@@ -33,12 +33,16 @@ impl Header {
         let used = |cell: &String| {
             let is_respelled = |it: &&String| words(it) == words(cell) && !cells.contains(it);
             let exact = wanted.used.get(cell);
-            exact.or_else(|| wanted.used.iter().find(is_respelled)).cloned()
+            exact
+                .or_else(|| wanted.used.iter().find(is_respelled))
+                .cloned()
         };
         let mut variables: Vec<_> = cells.iter().map(used).collect();
         let key = key_column(&cells, &variables, wanted)?;
         let others = cells.iter().enumerate();
-        let others: Vec<_> = others.filter(|(at, it)| *at != key && !it.is_empty()).collect();
+        let others: Vec<_> = others
+            .filter(|(at, it)| *at != key && !it.is_empty())
+            .collect();
         if others.is_empty() {
             return Err(format!("there is only one column: {FIX}"));
         }
@@ -46,7 +50,10 @@ impl Header {
         let is_header = variables.iter().any(Option::is_some);
         for (at, cell) in others {
             if let (Err(why), false) = (check_name(cell), is_header) {
-                return Err(format!("column {} has an invalid header: {why}; {FIX}", at + 1));
+                return Err(format!(
+                    "column {} has an invalid header: {why}; {FIX}",
+                    at + 1
+                ));
             }
             let name = variables[at].take();
             variables[at] = name.or_else(|| is_name(cell).then(|| cell.clone()));
@@ -59,7 +66,11 @@ impl Header {
         if let Some(name) = variables.iter().flatten().find(|it| !seen.insert(*it)) {
             return Err(format!("the column `{name}` is there twice: remove one"));
         }
-        Ok(Header { cells, key, variables })
+        Ok(Header {
+            cells,
+            key,
+            variables,
+        })
     }
 }
 
@@ -67,7 +78,8 @@ impl Header {
 fn key_column(cells: &[String], used: &[Option<String>], wanted: &Wanted) -> Result<usize, String> {
     let named = |name: &str| cells.iter().position(|it| it.eq_ignore_ascii_case(name));
     if let Some(name) = &wanted.key_column {
-        return named(name).ok_or_else(|| format!("no column is named `{name}`: correct `keyColumn`"));
+        return named(name)
+            .ok_or_else(|| format!("no column is named `{name}`: correct `keyColumn`"));
     }
     let by = wanted.by.strip_prefix("label:").unwrap_or(wanted.by);
     let telling = |text: &str| {
@@ -80,10 +92,15 @@ fn key_column(cells: &[String], used: &[Option<String>], wanted: &Wanted) -> Res
         let cell = telling(&cells[*at]);
         !cell.is_empty() && telling(by).ends_with(&cell) && (*at == 0 || used[*at].is_none())
     };
-    Ok(named(by).or_else(|| (0..cells.len()).find(abbreviates)).unwrap_or(0))
+    Ok(named(by)
+        .or_else(|| (0..cells.len()).find(abbreviates))
+        .unwrap_or(0))
 }
 
 fn words(text: &str) -> Vec<String> {
     let words = text.split(|c: char| !c.is_alphanumeric());
-    words.filter(|it| !it.is_empty()).map(str::to_lowercase).collect()
+    words
+        .filter(|it| !it.is_empty())
+        .map(str::to_lowercase)
+        .collect()
 }

@@ -219,7 +219,11 @@ fn the_revision_hash_of_variables_is_frozen() {
 
 #[test]
 fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
-    let family = with_values("{a: {host: a.example.com}, b: {host: '${env:HOST}'}}", CONFIG).unwrap();
+    let family = with_values(
+        "{a: {host: a.example.com}, b: {host: '${env:HOST}'}}",
+        CONFIG,
+    )
+    .unwrap();
     for (choice, severity) in [("warn", "warning"), ("refuse", "error")] {
         let yaml = format!(
             "{{apiVersion: muster/v1, kind: Policy, metadata: {{name: p}}, \
@@ -227,11 +231,21 @@ fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
         );
         let read = parse("", &yaml, &[].into()).unwrap();
         assert_eq!(parse("", &inline(&read[0]), &[].into()).unwrap(), read);
-        let Manifest::Policy(policy) = read[0].clone() else { panic!("{read:?}") };
-        let found = checks::fleet_policies(&[policy], &family.roles, family.variables.as_ref(), |roles, rules| {
-            fleet::census::Census::of(roles, rules)
-        });
-        assert!(found.len() == 1 && found[0].severity == severity && found[0].message.contains("row `b`"), "{found:?}");
+        let Manifest::Policy(policy) = read[0].clone() else {
+            panic!("{read:?}")
+        };
+        let found = checks::fleet_policies(
+            &[policy],
+            &family.roles,
+            family.variables.as_ref(),
+            |roles, rules| fleet::census::Census::of(roles, rules),
+        );
+        assert!(
+            found.len() == 1
+                && found[0].severity == severity
+                && found[0].message.contains("row `b`"),
+            "{found:?}"
+        );
     }
 }
 
@@ -242,11 +256,24 @@ fn by_cluster(more: &str, text: &str) -> Result<Variables, String> {
 
 #[test]
 fn the_keys_are_found_among_other_columns_in_any_order() {
-    let extras = [("region", "eu"), ("", "0"), ("id", "1"), ("#", "1"), ("Owner team", "ops")];
+    let extras = [
+        ("region", "eu"),
+        ("", "0"),
+        ("id", "1"),
+        ("#", "1"),
+        ("Owner team", "ops"),
+    ];
     for key in ["cluster", "Cluster Name", "k8s.cluster.name", "K8S_CLUSTER"] {
         for (extra, host) in extras.into_iter().zip(["host", "Host"].into_iter().cycle()) {
             let columns = [(key, "prod"), (host, "h"), extra];
-            for order in [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]] {
+            for order in [
+                [0, 1, 2],
+                [0, 2, 1],
+                [1, 0, 2],
+                [1, 2, 0],
+                [2, 0, 1],
+                [2, 1, 0],
+            ] {
                 let (header, row) = (order.map(|at| columns[at].0), order.map(|at| columns[at].1));
                 for title in ["", "Clusters\n", "Clusters,,\n,,\n"] {
                     let text = format!("{title}{}\n{}\n", header.join(","), row.join(","));
@@ -265,9 +292,17 @@ fn the_keys_are_found_among_other_columns_in_any_order() {
 fn the_manifest_can_name_the_key_column() {
     let text = "region,site,host\neu,prod,h\n";
     assert!(by_cluster("", text).unwrap().rows.contains_key("eu"));
-    assert!(by_cluster("keyColumn: site", text).unwrap().rows.contains_key("prod"));
+    assert!(
+        by_cluster("keyColumn: site", text)
+            .unwrap()
+            .rows
+            .contains_key("prod")
+    );
     let error = by_cluster("keyColumn: sight", text).unwrap_err();
-    assert!(error.contains("line 1: no column is named `sight`"), "{error}");
+    assert!(
+        error.contains("line 1: no column is named `sight`"),
+        "{error}"
+    );
     let own_key = by_cluster("keyColumn: host", text).unwrap();
     assert_eq!(own_key.rows["h"]["host"], "h");
 }
@@ -276,24 +311,53 @@ fn the_manifest_can_name_the_key_column() {
 fn a_row_that_begins_like_a_comment_is_not_dropped() {
     let with = |row| by_cluster("", &format!("channel,cluster,host\n# a note\n{row}\n"));
     let error = with("#eu-ops,prod,h").unwrap_err();
-    assert!(error.contains("line 3: it could be a comment or a row"), "{error}");
-    assert_eq!(with("\"#eu-ops\",prod,h").unwrap().rows["prod"]["channel"], "#eu-ops");
+    assert!(
+        error.contains("line 3: it could be a comment or a row"),
+        "{error}"
+    );
+    assert_eq!(
+        with("\"#eu-ops\",prod,h").unwrap().rows["prod"]["channel"],
+        "#eu-ops"
+    );
 }
 
 #[test]
 fn a_value_that_changes_a_settings_type_is_warned_about() {
     for (setting, values, expected) in [
-        ("headers: {X: '${var:v}'}", ["1", "2", "3"], "a number or boolean in row `a`, row `b`, row `c`"),
-        ("user: '${var:v}'", ["blue", "12345", "007"], "a number or boolean in row `b`: for text, write `${var:v:string}`"),
-        ("size: '${var:v}'", ["400", "0.5", "1,400"], "text in row `c`"),
+        (
+            "headers: {X: '${var:v}'}",
+            ["1", "2", "3"],
+            "a number or boolean in row `a`, row `b`, row `c`",
+        ),
+        (
+            "user: '${var:v}'",
+            ["blue", "12345", "007"],
+            "a number or boolean in row `b`: for text, write `${var:v:string}`",
+        ),
+        (
+            "size: '${var:v}'",
+            ["400", "0.5", "1,400"],
+            "text in row `c`",
+        ),
         ("size: '${var:v}'", ["400", "800", "${env:SIZE}"], ""),
-        ("headers: {X: '${var:v:string}', Y: 'x${var:v}'}", ["blue", "1", "true"], ""),
+        (
+            "headers: {X: '${var:v:string}', Y: 'x${var:v}'}",
+            ["blue", "1", "true"],
+            "",
+        ),
     ] {
         let rows = json!({"a": {"v": values[0]}, "b": {"v": values[1]}, "c": {"v": values[2]}});
-        let family = with_values(&rows.to_string(), &CONFIG.replace("endpoint: '${var:host}'", setting)).unwrap();
+        let family = with_values(
+            &rows.to_string(),
+            &CONFIG.replace("endpoint: '${var:host}'", setting),
+        )
+        .unwrap();
         let findings = checks::by_itself(&family);
         let found = findings.iter().find(|it| it.message.contains(":string"));
         let found = found.map_or("", |it| &it.message);
-        assert!(found.contains(expected) && found.is_empty() == expected.is_empty(), "{setting}: {found}");
+        assert!(
+            found.contains(expected) && found.is_empty() == expected.is_empty(),
+            "{setting}: {found}"
+        );
     }
 }

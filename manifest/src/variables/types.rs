@@ -16,7 +16,11 @@ pub(crate) fn warnings(role: &Role, variables: &Variables) -> Vec<Finding> {
     documents.flat_map(of_document).collect()
 }
 
-fn warning(scalar: &Value, Reference { name, path }: &Reference, variables: &Variables) -> Option<Finding> {
+fn warning(
+    scalar: &Value,
+    Reference { name, path }: &Reference,
+    variables: &Variables,
+) -> Option<Finding> {
     let (mut texts, mut others) = (vec![], vec![]);
     for (key, values) in variables.all() {
         match substitute(scalar, values) {
@@ -26,13 +30,17 @@ fn warning(scalar: &Value, Reference { name, path }: &Reference, variables: &Var
             _ => others.push(key),
         }
     }
-    let takes_text = matches!(path.segments(), [.., Segment::Key(map), Segment::Key(_)] if map == "headers");
+    let takes_text =
+        matches!(path.segments(), [.., Segment::Key(map), Segment::Key(_)] if map == "headers");
     if others.is_empty() || texts.is_empty() && !takes_text {
         return None;
     }
     let as_text = format!("write `${{var:{name}:string}}`");
     let message = match takes_text || others.len() <= texts.len() {
-        true => format!("{path} is a number or boolean in {}: for text, {as_text}", row_names(&others)),
+        true => format!(
+            "{path} is a number or boolean in {}: for text, {as_text}",
+            row_names(&others)
+        ),
         false => format!(
             "{path} is text in {}, but a number or boolean in the others: correct the value, or {as_text}",
             row_names(&texts)

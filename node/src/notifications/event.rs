@@ -8,6 +8,9 @@ use serde_json::{Value, json};
 
 const LINE_BYTES_MAX: usize = 500;
 
+/// Slack splits a text of about 4,000 characters, and the rest is then outside the code block.
+const SLACK_BYTES_MAX: usize = 3_500;
+
 /// Something to announce.
 pub struct Event {
     pub kind: EventType,
@@ -58,7 +61,10 @@ impl Event {
                 let mut text = format!("*{}*", slack_text(&self.summary));
                 if !details.is_empty() {
                     // In a code block, Slack and its clones format nothing.
-                    text += &format!("\n```\n{}\n```", slack_text(&details.join("\n")));
+                    text += &format!(
+                        "\n```\n{}\n```",
+                        slack_lines(&details, SLACK_BYTES_MAX.saturating_sub(text.len()))
+                    );
                 }
                 json!({"text": text, "unfurl_links": false, "unfurl_media": false})
             }
@@ -73,6 +79,24 @@ impl Event {
     }
 }
 
+/// The lines that fit into `bytes`, and a count of the others.
+fn slack_lines(lines: &[String], mut bytes: usize) -> String {
+    let fits = |line: &String| {
+        bytes
+            .checked_sub(line.len() + 1)
+            .map(|left| bytes = left)
+            .is_some()
+    };
+    let mut shown: Vec<String> = lines
+        .iter()
+        .map(|it| slack_text(it))
+        .take_while(fits)
+        .collect();
+    let left = lines.len() - shown.len();
+    shown.extend((left > 0).then(|| format!("and {left} more")));
+    shown.join("\n")
+}
+
 /// Escapes Slack's control characters, and keeps text from ending a code block or mentioning anyone.
 fn slack_text(text: &str) -> String {
     let escaped = text
@@ -80,4 +104,18 @@ fn slack_text(text: &str) -> String {
         .replace('<', "&lt;")
         .replace('>', "&gt;");
     escaped.replace('`', "'").replace('@', "@\u{200b}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_slack_message_stays_in_one_piece() {
+        let text = slack_lines(&vec!["<".repeat(100); 20], SLACK_BYTES_MAX);
+        assert!(
+            text.len() < SLACK_BYTES_MAX && text.ends_with("\nand 12 more"),
+            "{text}"
+        );
+    }
 }

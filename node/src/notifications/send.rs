@@ -20,6 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF: [u64; 12] = [
     2, 5, 15, 60, 300, 900, 1800, 3600, 7200, 14_400, 28_800, 28_800,
 ];
+/// The longest `Retry-After` that is honoured.
+const RETRY_AFTER_S_MAX: u64 = 3_600;
 /// Deliveries that one webhook keeps. Beyond the first limit the oldest fail, and beyond the second they are removed.
 const PENDING_MAX: usize = 500;
 const FINISHED_MAX: usize = 100;
@@ -104,26 +106,31 @@ pub async fn attempt(
     let outcome = tokio::time::timeout(TIMEOUT, request).await;
     let outcome =
         outcome.unwrap_or_else(|_| Err(format!("no response within {} s", TIMEOUT.as_secs())));
+    let receipt = outcome.as_ref().ok();
     let pause = backoff
         .get(delivery.attempts as usize)
-        .filter(|_| outcome != Ok(StatusCode::GONE));
+        .filter(|_| receipt.is_none_or(|it| it.status != StatusCode::GONE));
+    let asked_s = receipt
+        .and_then(|it| it.retry_after_s)
+        .map_or(0, |it| it.min(RETRY_AFTER_S_MAX));
     delivery.attempts += 1;
     delivery.attempted_ms = now_ms();
-    delivery.http_status = outcome.as_ref().map_or(0, |status| status.as_u16().into());
-    delivery.error = match outcome {
-        Ok(status) if status.is_success() => String::new(),
-        Ok(status) if status.is_redirection() => {
+    delivery.http_status = receipt.map_or(0, |it| it.status.as_u16().into());
+    delivery.error = match outcome.map(|it| (it.status, it.reason)) {
+        Ok((status, _)) if status.is_success() => String::new(),
+        Ok((status, _)) if status.is_redirection() => {
             format!("the receiver returned {status}; redirects are not followed")
         }
-        Ok(status) => format!("the receiver returned {status}"),
+        Ok((status, reason)) if reason.is_empty() => format!("the receiver returned {status}"),
+        Ok((status, reason)) => one_line(&format!("the receiver returned {status}: {reason}")),
         Err(error) => one_line(&error),
     };
     match (delivery.error.is_empty(), pause) {
         (true, _) => finish(delivery, WebhookDeliveryState::Delivered),
         (false, None) => finish(delivery, WebhookDeliveryState::Failed),
         (false, Some(seconds)) => {
-            delivery.next_attempt_ms =
-                delivery.attempted_ms + seconds * rand::random_range(900..=1100)
+            let pause_ms = seconds * rand::random_range(900..=1100);
+            delivery.next_attempt_ms = delivery.attempted_ms + pause_ms.max(asked_s * 1000);
         }
     }
 }

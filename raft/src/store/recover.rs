@@ -19,8 +19,7 @@ const HEADER: &[u8] = b"store";
 
 pub(crate) fn open(dir: &Path, path: &Path, config: &StoreConfig) -> Result<Db, OpenError> {
     Db::open(path, config).map_err(|error| {
-        let in_use = error.kind() == ErrorKind::IOError && error.as_ref().contains("lock");
-        match in_use {
+        match error.kind() == ErrorKind::IOError && is_lock_error(error.as_ref()) {
             true => OpenError::Locked {
                 path: dir.to_owned(),
             },
@@ -30,6 +29,13 @@ pub(crate) fn open(dir: &Path, path: &Path, config: &StoreConfig) -> Result<Db, 
             },
         }
     })
+}
+
+/// Other I/O errors quote a path, which may contain the word `lock`.
+fn is_lock_error(message: &str) -> bool {
+    let is_taken = message.starts_with("IO error: While lock file:")
+        && message.ends_with("temporarily unavailable");
+    is_taken || message.starts_with("IO error: lock hold by current process")
 }
 
 /// Refuses unknown formats, and data behind its mark.
@@ -219,6 +225,27 @@ mod tests {
     fn stored_header(dir: &Path, bytes: &[u8]) {
         let store = Store::open(dir, StoreConfig::default()).unwrap();
         store.shared.db.engine.put(HEADER, bytes).unwrap();
+    }
+
+    #[test]
+    fn a_damaged_store_is_not_taken_for_one_in_use() {
+        let dir = tempfile::Builder::new()
+            .prefix("block-storage")
+            .tempdir()
+            .unwrap();
+        let (path, config) = (dir.path().join("db"), StoreConfig::default());
+        let first = open(dir.path(), &path, &config).unwrap();
+        assert!(matches!(
+            open(dir.path(), &path, &config),
+            Err(OpenError::Locked { .. })
+        ));
+        drop(first);
+        std::fs::remove_file(path.join("CURRENT")).unwrap();
+        std::fs::create_dir(path.join("CURRENT")).unwrap();
+        assert!(matches!(
+            open(dir.path(), &path, &config),
+            Err(OpenError::Database { .. })
+        ));
     }
 
     #[test]

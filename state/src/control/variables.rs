@@ -299,7 +299,8 @@ mod tests {
                 after: vec![],
                 config: config(&[("", body)]),
                 baseline: ConfigMap::new(),
-                collector: None, feature_gates: vec![],
+                collector: None,
+                feature_gates: vec![],
             })
         };
         let revision = store::Revision {

@@ -158,7 +158,8 @@ fn alone(overlay: &Overlay) -> Result<Subject, Failure> {
         after: vec![],
         config: [("minimal.yaml".to_owned(), file)].into(),
         baseline: ConfigMap::new(),
-        collector: None, feature_gates: vec![],
+        collector: None,
+        feature_gates: vec![],
     };
     let roles = manifest::compose("minimal", &[role], &[(overlay, &[])]).map_err(failed)?;
     Ok(Subject {

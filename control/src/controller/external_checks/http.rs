@@ -21,6 +21,17 @@ const IDLE_MAX: usize = 4;
 
 type Client = Hyper<HttpsConnector<HttpConnector>, Full<Bytes>>;
 
+/// A longer body is a web page rather than a reason.
+const REASON_BYTES_MAX: usize = 300;
+
+/// A receiver's response to a notification.
+pub struct Receipt {
+    pub status: StatusCode,
+    pub retry_after_s: Option<u64>,
+    /// The body of a 4xx response, if it is short.
+    pub reason: String,
+}
+
 pub struct Http {
     credentials: Credentials,
     /// With the fingerprint of the certificates that it was built from.
@@ -70,17 +81,30 @@ impl Http {
         Ok((head.status, body.to_bytes()))
     }
 
-    /// Sends a notification and ignores the response body. The receiver is often a third party, so it gets only the
+    /// Sends a notification. The receiver is often a third party, so it gets only the
     /// headers that were configured for its host.
     pub async fn notify(
         self: &Arc<Self>,
         request: Request<Full<Bytes>>,
-    ) -> Result<StatusCode, String> {
+    ) -> Result<Receipt, String> {
         let (client, request) = self
             .prepare(request, self.credentials.host_scoped())
             .await?;
         let response = client.request(request).await;
-        Ok(response.map_err(|error| chain(&error))?.status())
+        let (head, body) = response.map_err(|error| chain(&error))?.into_parts();
+        let mut reason = String::new();
+        // A redirect's or a success's body says nothing, and need not ever end.
+        if head.status.is_client_error()
+            && let Ok(body) = Limited::new(body, REASON_BYTES_MAX).collect().await
+        {
+            reason = fleet::redact::redact_text(String::from_utf8_lossy(&body.to_bytes()).trim());
+        }
+        let retry_after = head.headers.get(::http::header::RETRY_AFTER);
+        Ok(Receipt {
+            status: head.status,
+            retry_after_s: retry_after.and_then(|it| it.to_str().ok()?.parse().ok()),
+            reason,
+        })
     }
 
     async fn prepare(

@@ -14,7 +14,7 @@ use fleet::rollout::{CheckResult, State};
 use http_body_util::Full;
 use serde_json::{Map, Value, json};
 
-use super::http::Http;
+use super::http::{Http, Receipt};
 use super::{CheckRunner, Wave};
 
 /// A response holds only a verdict and a reason.
@@ -58,7 +58,7 @@ impl CheckRunner {
         url: &str,
         headers: &[(&str, String)],
         body: Bytes,
-    ) -> Result<StatusCode, String> {
+    ) -> Result<Receipt, String> {
         let mut request = Request::post(self.webhook_uri(url)?)
             .header("user-agent", "muster")
             .header("content-type", "application/json");

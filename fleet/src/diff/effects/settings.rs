@@ -83,7 +83,8 @@ pub(super) fn is_listener(component: &Component, path: &Path, text: &str) -> boo
 
 /// Whether a listener at `new` may accept the connections that one at `old` did.
 pub(super) fn may_serve(new: &str, old: &str) -> bool {
-    let is_loopback = |host: &str| host == "localhost" || host == "[::1]" || host.starts_with("127.");
+    let is_loopback =
+        |host: &str| host == "localhost" || host == "[::1]" || host.starts_with("127.");
     let split = |it| str::rsplit_once(it, ':').filter(|(_, port)| port.parse::<u16>().is_ok());
     match (split(new), split(old)) {
         (Some((new, port)), Some((old, old_port))) => {

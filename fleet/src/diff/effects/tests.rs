@@ -112,16 +112,26 @@ fn a_listener_that_senders_would_lose_is_an_effect() {
         ("10.0.0.7:4317", "${env:ENDPOINT}", false),
     ] {
         let lost = format!("ListenerRemoved {old} [logs+traces]");
-        assert_eq!(lines(&at(old), &at(new)).contains(&lost), is_lost, "{old} {new}");
+        assert_eq!(
+            lines(&at(old), &at(new)).contains(&lost),
+            is_lost,
+            "{old} {new}"
+        );
     }
     let both = edited(&[("protocols: {", "protocols: {http: null, ")]);
-    assert_eq!(lines(&both, BASE), ["ListenerRemoved localhost:4318 [logs+traces]"]);
+    assert_eq!(
+        lines(&both, BASE),
+        ["ListenerRemoved localhost:4318 [logs+traces]"]
+    );
 }
 
 #[test]
 fn a_proxy_is_shown_as_one_and_leaves_tls_on() {
     let proxied = edited(&[("b.example", "b.example, proxy_url: http://proxy:3128")]);
-    assert_eq!(lines(BASE, &proxied), ["NewDestination the proxy http://proxy:3128 [traces]"]);
+    assert_eq!(
+        lines(BASE, &proxied),
+        ["NewDestination the proxy http://proxy:3128 [traces]"]
+    );
 }
 
 #[test]

@@ -13,7 +13,12 @@ pub(super) fn subdomain(key: &str) -> &'static str {
 
 /// Where an exporter of this type sends if it has no address. Empty if that is not known.
 pub(super) fn addresses(exporter: &str, settings: &Value) -> Vec<String> {
-    let text = |path: &[&str]| settings.at(path).and_then(Value::as_str).filter(|it| !it.is_empty());
+    let text = |path: &[&str]| {
+        settings
+            .at(path)
+            .and_then(Value::as_str)
+            .filter(|it| !it.is_empty())
+    };
     let aws = |service: &str, path: &[&str]| {
         let host = |region: &str| {
             let country = if region.starts_with("cn-") { ".cn" } else { "" };

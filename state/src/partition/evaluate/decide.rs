@@ -127,7 +127,9 @@ impl Evaluator<'_> {
             }
             if let Some(package) = self.missing_package(family, hash) {
                 lacks_package = true;
-                if desired.offerable && !self.defers_package(family, hash, self.agent.delivery.as_ref()) {
+                if desired.offerable
+                    && !self.defers_package(family, hash, self.agent.delivery.as_ref())
+                {
                     self.inherit_refusal(&package, hash);
                 }
             }

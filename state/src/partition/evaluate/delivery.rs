@@ -46,10 +46,12 @@ impl Evaluator<'_> {
             self.note_drift(&delivery, before);
         }
         // Until the config is sent, a config status is about the delivery before.
-        let is_before_config = delivery
-            .package
-            .as_ref()
-            .is_some_and(|it| !matches!(it.phase(), store::PackagePhase::Configuring | store::PackagePhase::Deferred));
+        let is_before_config = delivery.package.as_ref().is_some_and(|it| {
+            !matches!(
+                it.phase(),
+                store::PackagePhase::Configuring | store::PackagePhase::Deferred
+            )
+        });
         self.agent.delivery = Some(delivery);
         if !self.merged.status || is_before_config {
             return;

@@ -51,22 +51,34 @@ impl Evaluator<'_> {
     }
 
     /// Whether this delivery's config has yet to be offered ahead of its missing package. `last` is the offer before.
-    pub(super) fn defers_package(&self, family: &str, hash: Digest, last: Option<&store::Delivery>) -> bool {
+    pub(super) fn defers_package(
+        &self,
+        family: &str,
+        hash: Digest,
+        last: Option<&store::Delivery>,
+    ) -> bool {
         let facts = RecordFacts(&self.agent);
         let running = facts.get("service.version").and_then(Version::parse);
         let versions = self.collector_of(family, hash).zip(running);
-        let has_config = self.agent.status.as_ref().is_some_and(|it| it.hash == hash.as_bytes());
+        let has_config = self
+            .agent
+            .status
+            .as_ref()
+            .is_some_and(|it| it.hash == hash.as_bytes());
         let was_answered = last.is_some_and(|it| {
             it.hash == hash.as_bytes() && phase(it).is_some_and(|it| it != PackagePhase::Deferred)
         });
-        versions.is_some_and(|(target, running)| target.version < running) && !has_config && !was_answered
+        versions.is_some_and(|(target, running)| target.version < running)
+            && !has_config
+            && !was_answered
     }
 
     /// Makes a deferred package due, if `next` is the end of the config's offer. Even a failure is: the newer collector may be
     /// its cause.
     pub(super) fn ends_deferral(&mut self, next: State) -> bool {
         let is_end = !matches!(next, State::Offered | State::Applying | State::Withdrawn);
-        let is_deferred = self.agent.delivery.as_ref().and_then(phase) == Some(PackagePhase::Deferred);
+        let is_deferred =
+            self.agent.delivery.as_ref().and_then(phase) == Some(PackagePhase::Deferred);
         if is_end && is_deferred {
             self.await_next_offer(PackagePhase::Due);
         }
@@ -134,7 +146,11 @@ impl Evaluator<'_> {
         }
         if let Some(package) = self.missing_package(&delivery.family, hash) {
             let defers = self.defers_package(&delivery.family, hash, before);
-            let phase = if defers { PackagePhase::Deferred } else { PackagePhase::Sent };
+            let phase = if defers {
+                PackagePhase::Deferred
+            } else {
+                PackagePhase::Sent
+            };
             delivery.package = Some(Box::new(store::PackageOffer {
                 id: package.id().as_bytes().to_vec(),
                 sha256: package.sha256.to_vec(),
@@ -183,7 +199,10 @@ impl Evaluator<'_> {
     pub(super) fn advance_package(&mut self, message: &AgentToServer) {
         let delivery = self.agent.delivery.as_ref();
         let was_sent = |it: &&store::Delivery| {
-            !matches!(phase(it), None | Some(PackagePhase::Deferred | PackagePhase::Due))
+            !matches!(
+                phase(it),
+                None | Some(PackagePhase::Deferred | PackagePhase::Due)
+            )
         };
         let Some(delivery) = delivery.filter(was_sent).cloned() else {
             return;
@@ -270,5 +289,9 @@ fn phase(delivery: &store::Delivery) -> Option<PackagePhase> {
 
 /// Whether one step of this delivery is done and the next has not been offered.
 fn is_between_offers(delivery: &store::Delivery, hash: Digest) -> bool {
-    delivery.hash == hash.as_bytes() && matches!(phase(delivery), Some(PackagePhase::Installed | PackagePhase::Due))
+    delivery.hash == hash.as_bytes()
+        && matches!(
+            phase(delivery),
+            Some(PackagePhase::Installed | PackagePhase::Due)
+        )
 }
