@@ -127,7 +127,12 @@ fn row(agent: &api::Agent, extra: Extra, style: &Style) -> Vec<Cell> {
     };
     let (tone, health) = health(agent);
     let mut row = vec![
-        clean(&agent.name).into(),
+        clean(if agent.name.is_empty() {
+            &agent.uid
+        } else {
+            &agent.name
+        })
+        .into(),
         or_dash(&agent.version).into(),
         platform.into(),
         assignment(&agent.family, &agent.role, agent.revision).into(),
