@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::bridge;
 use crate::components::{Kind, type_of};
 use crate::redact::{REDACTED, redact_path, redact_text};
-use crate::search::destinations::{self, Purpose};
+use crate::search::destinations::{self, Destination, Purpose};
 use crate::search::ids;
 use crate::value::{Path, Value};
 use crate::variables::Mask;
@@ -238,19 +238,7 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
         let is_it = |text: &str| !text.is_empty() && text.to_lowercase() == destination.written();
         let setting = find(&|_, value| value.as_str().is_some_and(is_it))
             .or_else(|| find(&|_, value| value.as_str().is_some_and(|it| is_it(&redact_text(it)))));
-        let (identity, subject) = match setting {
-            Some(setting) if is_proxy => {
-                (format!("proxy {address}"), Subject::Proxy(setting.clone()))
-            }
-            Some(setting) => {
-                let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
-                (
-                    rest.trim_matches('/').to_owned(),
-                    Subject::Setting(setting.clone()),
-                )
-            }
-            None => (location(exporter, exporter.settings), Subject::Location),
-        };
+        let (identity, subject) = named(exporter, &destination, setting);
         let root = Path::root();
         let setting = setting.unwrap_or(&root);
         // The scheme overrides `insecure`.
@@ -279,6 +267,25 @@ fn destination_facts(config: &Value, exporter: &Component, leaves: &[(Path, &Val
         }
     }
     facts
+}
+
+/// A destination's identity and subject. `setting` has its address, unless that is derived.
+fn named(
+    exporter: &Component,
+    destination: &Destination,
+    setting: Option<&Path>,
+) -> (String, Subject) {
+    let address = destination.address();
+    match setting.cloned() {
+        Some(setting) if destination.purpose == Purpose::Proxy => {
+            (format!("proxy {address}"), Subject::Proxy(setting))
+        }
+        Some(setting) => {
+            let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
+            (rest.trim_matches('/').to_owned(), Subject::Setting(setting))
+        }
+        None => (location(exporter, exporter.settings), Subject::Location),
+    }
 }
 
 /// Such as `exporter awss3 (eu-west-1, audit-logs)`.

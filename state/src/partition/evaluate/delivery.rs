@@ -216,9 +216,13 @@ impl Evaluator<'_> {
                 epoch,
             });
         }
+        self.note_state(before, next, short, error);
+    }
+
+    fn note_state(&mut self, before: DeliveryState, next: State, short: String, error: &str) {
         let kind = state_name(next);
         self.merged.transitions.push(transition(
-            now,
+            self.ctx.now_ms,
             kind,
             stored_state_name(before),
             kind,
