@@ -192,6 +192,8 @@ fn read_components(listed: &Value) -> (Available, Vec<(Kind, String, String)>) {
     let (mut names, mut retiring) = (vec![], vec![]);
     for kind in Kind::ALL {
         let section = listed.at(&[kind.section()]).and_then(Value::as_list);
+        // An empty section shows that the build has no such component.
+        names.extend(section.map(|_| (kind.section(), "")));
         for component in section.unwrap_or_default() {
             let Some(name) = component.at(&["name"]).and_then(Value::as_str) else {
                 continue;

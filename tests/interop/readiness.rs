@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::fleet::{CANDIDATE, watch};
+use crate::fleet::{CANDIDATE, arrives, watch};
 use crate::peers::{PackageAgent, QUICK, programs};
 use crate::site::{BASE, Site};
 
@@ -36,7 +36,7 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
     let _hosts = ["web-1", "web-2", "edge-1"].map(|name| site.connect(name, &[QUICK]));
     // Unlike a Supervisor, it needs no component of its own in the collector.
     let _db = PackageAgent::start("db-1", &site);
-    site.until("db-1", "unassigned");
+    arrives(&site.cli, "db-1");
     let spec = |team: &str, config: Value| {
         let role =
             json!({"name": "agent", "selector": format!("host.name = {team}-*"), "config": config});

@@ -358,10 +358,9 @@ async fn play(steps: fn(&str) -> Vec<Step>, lint_error: &str) {
 
     repository.write("other.yaml", &with_reach("upTo: 10, from: [logs]"));
     repository.expect("deploy", "c5", 0, &["family/other r1 created"]);
-    let owned = scene
-        .cli
-        .ok(&["agents", "list", "--family", "other", "-o", "name"]);
-    assert_eq!(owned.lines().count(), 4, "{owned}");
+    let agents = scene.cli.json(&["agents", "list"])["agents"].take();
+    let is_taken = |agent: &serde_json::Value| agent["family"] == "other";
+    assert!(agents.as_array().unwrap().iter().all(is_taken), "{agents}");
     let fleet = repository.checkout.path().join("fleet");
     let again = "apply --source platform-git --commit c3 --allow-earlier-commit -f".split(' ');
     let deploy = scene
