@@ -146,7 +146,7 @@ async fn a_receiver_that_asks_for_a_pause_gets_it_and_its_reason_is_kept() {
     );
     scene.cli.ok(&["rollout", "start", "edge", "--yes"]);
     let delivery = eventually(SOON, "the first attempt", async || {
-        let delivery = scene.cli.json(&["notifications", "deliveries"])["deliveries"][0].take();
+        let delivery = scene.cli.json(&["notifications", "deliveries"])["deliveries"][0].clone();
         holds(delivery["attempts"] == 1, &delivery).map(|()| delivery)
     })
     .await;

@@ -35,8 +35,8 @@ pub struct Checker {
     withdrawn: BTreeSet<(String, u64)>,
     /// The hashes that each agent has failed with since its last retry.
     failed: BTreeSet<(Id, Vec<u8>)>,
-    /// The delivery whose package was each agent's last offer.
-    installs: BTreeMap<Id, Vec<u8>>,
+    /// Each agent's last offer, if its delivery needs another: the delivery's hash, and whether the offer was a package.
+    installs: BTreeMap<Id, (Vec<u8>, bool)>,
     /// Since the last operator action.
     offers: BTreeMap<Id, u32>,
     /// By rollout and role: the newest open wave, and when it opened.
@@ -65,22 +65,35 @@ struct Context<'a> {
     delivery: &'a Delivery,
 }
 
-/// A package goes only to an agent that can take it, and before the config. Nothing is offered during an install.
-fn check_package(world: &World, offer: &Offer) -> Result<(), Violation> {
+fn needs_package(world: &World, offer: &Offer) -> bool {
     let (agent, version) = (
         &world.agents[&offer.agent],
         &offer.delivery.collector_version,
     );
-    ensure!(!offer.interrupts, "it is still installing a package");
     let has_package = !version.is_empty()
         && agent
             .labels
             .get("host.arch")
             .is_some_and(|it| it == "amd64");
-    let needs_package = has_package && agent.accepts_packages() && agent.version() != version;
+    has_package && agent.accepts_packages() && agent.version() != version
+}
+
+/// A package goes only to an agent that can take it: a newer one before its config, and an older one after it. Nothing is
+/// offered during an install.
+fn check_package(world: &World, offer: &Offer) -> Result<(), Violation> {
+    let (agent, delivery) = (&world.agents[&offer.agent], &offer.delivery);
+    ensure!(!offer.interrupts, "it is still installing a package");
+    let [running, target] =
+        [agent.version(), &delivery.collector_version].map(fleet::selector::Version::parse);
+    let was_offered = offer
+        .previous
+        .as_ref()
+        .is_some_and(|it| it.hash == delivery.hash);
+    let has_config = was_offered || agent.running == delivery.hash;
+    let is_due = needs_package(world, offer) && (target > running || has_config);
     ensure!(
-        offer.is_package == needs_package,
-        "whether it needs a package is {needs_package}"
+        offer.is_package == is_due,
+        "whether a package is due is {is_due}"
     );
     Ok(())
 }
@@ -139,15 +152,13 @@ impl Checker {
                 it.family, it.role, it.revision, it.rollout
             )
         };
-        // The config after a package has the same cause, which was checked with the package.
-        let follows_package = self
-            .installs
-            .remove(id)
-            .is_some_and(|it| it == delivery.hash)
-            && !offer.is_package;
+        // The offers of a delivery with a package have one cause, which was checked with the first.
+        let is_next_step =
+            self.installs.remove(id) == Some((delivery.hash.clone(), !offer.is_package));
+        let step = (*id, (delivery.hash.clone(), offer.is_package));
         self.installs
-            .extend(offer.is_package.then(|| (*id, delivery.hash.clone())));
-        let checked = check_package(world, offer).and_then(|()| match follows_package {
+            .extend(needs_package(world, offer).then_some(step));
+        let checked = check_package(world, offer).and_then(|()| match is_next_step {
             true => self.check_not_withdrawn(&cx),
             false => self.check_offer(&cx),
         });

@@ -116,7 +116,10 @@ async fn a_dry_run_is_refused_like_the_real_call_and_a_failure_is_remembered() {
         let request = sent(&greedy, json!({"activate": true, "dryRun": dry_run}));
         client.ok(APPLY, &request)["results"][0].take()
     });
-    assert_has(&dry["notStarted"], &["take over 2 agents"]);
+    assert_has(
+        &dry["notStarted"],
+        &["reach 2 agents and take agents over from edge"],
+    );
     assert_eq!(dry, real);
 
     let failed = merge(&config(BROKEN), "rolled back").await;
