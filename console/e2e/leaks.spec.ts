@@ -1,5 +1,5 @@
 import type { Page } from '@playwright/test'
-import { expectAccessible } from './support/axe'
+import { expectAccessible, loadAxe } from './support/axe'
 import { act, button, card, goTo, heading, rolloutStatus, signIn } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
@@ -32,6 +32,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
   await expect(row(/^logs/)).toContainText('email in logs')
   await expect(row(/^edge/)).toContainText('1 clean')
+  await loadAxe(page)
   await expectAccessible(page, 'leaks')
   await act(page, 'Mask')
   await rollOut(page, 'v2')

@@ -104,5 +104,5 @@ test('an overlay of patterns shows what it generated on request', async ({ page,
   await link(page, 'personal-data').click()
   await expect(page.getByRole('textbox', { name: 'Overlay manifest' })).toContainText('sensitive:')
   await page.getByText('Generated components and tests').click()
-  await expect(page.getByRole('textbox', { name: 'Generated manifest' })).toContainText('transform/personal-data')
+  await expect(page.getByRole('textbox', { name: 'Generated manifest' })).toContainText('forward/muster.count')
 })

@@ -53,7 +53,9 @@ class Backend(http.server.BaseHTTPRequestHandler):
 class Collector:
     """Receives OTLP/HTTP, and exports it with gzip before it responds."""
 
-    def __init__(self, stack: contextlib.ExitStack, programs: Programs, binary: Path, port: int, generated: str) -> None:
+    def __init__(
+        self, stack: contextlib.ExitStack, programs: Programs, binary: Path, port: int, generated: str
+    ) -> None:
         address = free_address()
         pipeline = {
             "receivers": ["otlp"],
@@ -107,7 +109,9 @@ def masking(programs: Programs) -> Iterator[Figure]:
         for signal, request in records.requests().items():
             body = gzip.decompress(sides["no overlay"].send(signal, json.dumps(request).encode(), "application/json"))
             # The first round grows the heaps.
-            rounds = [{name: it.cpu_us_per_record(signal, body) for name, it in sides.items()} for _ in range(ROUNDS + 1)]
+            rounds = [
+                {name: it.cpu_us_per_record(signal, body) for name, it in sides.items()} for _ in range(ROUNDS + 1)
+            ]
             cpu = {name: [it[name] for it in rounds[1:]] for name in sides}
             yield Figure(f"{signal}, no overlay, µs per record", cpu["no overlay"])
             for name, (_, target) in VARIANTS.items():

@@ -7,8 +7,11 @@ use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{STARTING, arrives, ended};
 use crate::logs::{self, Sink};
-use crate::peers::{QUICK, Supervisor};
+use crate::peers::Supervisor;
 use crate::site::Site;
+
+/// A collector compiles the generated statements when it starts, which takes seconds on a busy machine.
+const APPLY_TIMEOUT: &str = "--apply-timeout=12s";
 
 /// It lists no processors, so those of a local file apply. Without readers, collectors do not compete for port 8888.
 pub const CONFIG: &str = r#"
@@ -67,7 +70,7 @@ impl Host {
                     site.file(&format!("{name}-local.yaml"), it)
                 )
             });
-            let options: Vec<&str> = [QUICK].into_iter().chain(file.as_deref()).collect();
+            let options: Vec<&str> = [APPLY_TIMEOUT].into_iter().chain(file.as_deref()).collect();
             let env = vec![("EXPORT_FILE", sink.path().display().to_string())];
             let supervisor = site.spawn_with(name, &options, env, |setup, home| {
                 Supervisor::start_for_own_metrics(setup, home, false)

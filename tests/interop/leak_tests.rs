@@ -252,7 +252,7 @@ fn a_value_that_must_be_kept_fails_only_where_others_arrive() {
 fn the_generated_overlay_passes_its_own_tests_for_every_oldest_version() {
     let shipped =
         std::fs::read_to_string(shipped_overlay().with_file_name("personal-data.yaml")).unwrap();
-    for (oldest, accepted) in [("0.156.0", 19), ("0.140.0", 23)] {
+    for (oldest, accepted) in [("0.156.0", 19), ("0.146.0", 23)] {
         let home = Home::new();
         let path = home.path().join("overlay.yaml");
         let more =

@@ -254,7 +254,7 @@ fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and
     let cli = &fleet.site.cli;
     // Stands for a collector that lacks something: it refuses any config with the exporter `otlphttp/newer`.
     let older = format!(
-        "#!/bin/sh\nfor word; do ! grep -qs otlphttp/newer \"${{word#--config=}}\" || exit 1; done\nexec '{}' \"$@\"\n",
+        "#!/bin/sh\nfor word; do ! grep -qs -- otlphttp/newer \"${{word#--config=}}\" || exit 1; done\nexec '{}' \"$@\"\n",
         programs().join("otelcol-test").display()
     );
     std::fs::write(fleet.downloads.directory.join("older"), older).unwrap();

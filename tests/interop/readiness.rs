@@ -1,8 +1,9 @@
 //! `muster upgrade check` with two real collector builds.
 
 use serde_json::{Value, json};
+use system_tests::wait::{eventually_blocking, holds};
 
-use crate::fleet::{CANDIDATE, arrives, watch};
+use crate::fleet::{CANDIDATE, ROLLOUT, watch};
 use crate::peers::{PackageAgent, QUICK, programs};
 use crate::site::{BASE, Site};
 
@@ -36,7 +37,10 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
     let _hosts = ["web-1", "web-2", "edge-1"].map(|name| site.connect(name, &[QUICK]));
     // Unlike a Supervisor, it needs no component of its own in the collector.
     let _db = PackageAgent::start("db-1", &site);
-    arrives(&site.cli, "db-1");
+    eventually_blocking(ROLLOUT, "db-1 to connect", || {
+        let found = site.cli.run(&["agents", "get", "db-1"]);
+        holds(found.code == 0, found)
+    });
     let spec = |team: &str, config: Value| {
         let role =
             json!({"name": "agent", "selector": format!("host.name = {team}-*"), "config": config});
