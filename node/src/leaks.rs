@@ -12,9 +12,8 @@ use crate::replicas::lock;
 /// Agents that a scan lists for each overlay. Those that leak come first.
 const LISTED: usize = 200;
 
-/// A scan stands in for a new one this many times as long as it took. A small fleet is thus always read afresh, and a large
-/// one by the scans that look for leaks anyway.
-const REUSE: u32 = 150;
+/// A smaller fleet is always read afresh. A larger one is read by the scans that look for leaks anyway.
+const REUSED_FROM_AGENTS: u64 = 10_000;
 const MAX_AGE: Duration = Duration::from_secs(15);
 
 impl Node {
@@ -28,14 +27,16 @@ impl Node {
             ..Request::default()
         };
         let read = |name: &String| leaks::of(self, &documents, name, &request);
-        let (overlays, unreadable) = self.partial(|| {
+        let (overlays, unreadable): (Vec<_>, _) = self.partial(|| {
             leaks::overlays(&documents)
                 .iter()
                 .filter_map(read)
                 .collect()
         });
-        let reuse = if unreadable.is_empty() { REUSE } else { 0 };
-        let reusable_until = began + (began.elapsed() * reuse).min(MAX_AGE);
+        let totals = overlays.iter().filter_map(|it| it.to_api().total);
+        let agents: u64 = totals.flat_map(|it| it.statuses).map(|it| it.agents).sum();
+        let is_reusable = unreadable.is_empty() && agents >= REUSED_FROM_AGENTS;
+        let reusable_until = if is_reusable { began + MAX_AGE } else { began };
         let scan = Arc::new(LeakScan {
             overlays,
             applied,
