@@ -58,6 +58,17 @@ BASES: dict[str, dict[str, Any]] = {
     "Budget": {"metadata": {"name": "fleet"}, "spec": {}},
 }
 
+# Manifests with maps that the bases above cannot have as well.
+PATTERN = {"name": "id", "regex": "E1", "examples": ["E1"]}
+EXCEPTION = {"family": "logs", "reason": "retired", "until": "2999-01-01"}
+OTHER_BASES: dict[str, dict[str, Any]] = {
+    "Sensitive": {
+        "kind": "Overlay",
+        "metadata": {"name": "schema-test"},
+        "spec": {"sensitive": {"action": "mask", "patterns": [PATTERN]}, "exceptions": [EXCEPTION]},
+    },
+}
+
 ABSENT = object()
 WAVE = "Plan.spec.waves.0"
 GATE = f"{WAVE}.gate"
@@ -186,6 +197,9 @@ LEVELS = {
     "overlay": "Overlay.spec",
     "insertion": "Overlay.spec.insert.0",
     "test": "Overlay.spec.tests.0",
+    "sensitive": "Sensitive.spec.sensitive",
+    "pattern": "Sensitive.spec.sensitive.patterns.0",
+    "exception": "Sensitive.spec.exceptions.0",
     "fleetPolicy": "Policy.spec",
     "planMetadata": "Plan.metadata",
     "plan": "Plan.spec",
@@ -201,7 +215,7 @@ EXIT_REFUSED = 1
 
 def manifest_with(path: str, value: object) -> dict[str, Any]:
     kind, *steps = path.split(".")
-    manifest = {"apiVersion": "muster/v1", "kind": kind, **copy.deepcopy(BASES[kind])}
+    manifest = {"apiVersion": "muster/v1", "kind": kind, **copy.deepcopy((BASES | OTHER_BASES)[kind])}
     *parents, last = [int(step) if step.isdigit() else step for step in steps]
     parent: Any = manifest
     for step in parents:
