@@ -170,7 +170,7 @@ impl Node {
         };
         if tokio::time::timeout(
             HANDOVER_TIMEOUT,
-            handover::hand_over(self, has_no_diverged_replica),
+            handover::resign(self, has_no_diverged_replica),
         )
         .await
         .is_err()

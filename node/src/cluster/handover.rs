@@ -12,6 +12,10 @@ use crate::local::Node;
 /// So often it is looked whether somebody else should lead.
 const LOOK: Duration = Duration::from_secs(1);
 
+/// A stopping node goes on transferring leadership for this many pauses, which together outlast a transfer to it.
+const RESIGN_PASSES: u32 = 10;
+const RESIGN_PAUSE: Duration = Duration::from_millis(50);
+
 /// Hands over what this node leads while it is unfit for that, and others are not.
 pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
     if node.cluster.is_none() {
@@ -45,9 +49,23 @@ pub async fn spare_others(node: Arc<Node>, stop: CancellationToken) {
     }
 }
 
-/// Hands over what this node leads, to whom that may be given, before it stops say: nobody has to wait for an election.
-/// Answers how many groups that were.
-pub async fn hand_over(node: &Node, may_lead: impl Fn(u64) -> bool) -> usize {
+/// Gives up all leadership before this node stops, so that no group has to wait for an election.
+///
+/// One pass is not enough. A transfer to this node may already be under way, and a new leader cannot transfer before its
+/// followers have answered it.
+pub async fn resign(node: &Node, may_lead: impl Fn(u64) -> bool) {
+    if node.cluster.is_none() {
+        return;
+    }
+    for _ in 0..RESIGN_PASSES {
+        hand_over(node, &may_lead).await;
+        tokio::time::sleep(RESIGN_PAUSE).await;
+    }
+    hand_over(node, &may_lead).await;
+}
+
+/// Transfers each group that this node leads to a voter that may lead. Returns the number of groups transferred.
+async fn hand_over(node: &Node, may_lead: impl Fn(u64) -> bool) -> usize {
     let Some(cluster) = &node.cluster else {
         return 0;
     };

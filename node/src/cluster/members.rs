@@ -304,6 +304,10 @@ impl Found {
     pub fn is_arranging(&self) -> bool {
         self.says.as_ref().is_some_and(|says| says.arranging)
     }
+
+    fn is_stopping(&self) -> bool {
+        self.says.as_ref().is_some_and(|says| says.stops)
+    }
 }
 
 /// Asks every node that is known.
@@ -483,7 +487,14 @@ fn is_leaderless(why: &str) -> bool {
 }
 
 async fn change_at_leader(node: &Node, step: &Step) -> Result<(), String> {
-    let leader = state(node, &find(node).await)
+    let found = find(node).await;
+    // The step was planned from an earlier state. A group whose new leader stops has to wait for an election.
+    if let Step::MoveLeader { to, .. } = step
+        && found.iter().any(|it| it.id == *to && it.is_stopping())
+    {
+        return Err(format!("node {to} is stopping"));
+    }
+    let leader = state(node, &found)
         .groups
         .get(&step.group())
         .and_then(|g| g.leader);
