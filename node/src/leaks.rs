@@ -14,7 +14,8 @@ const LISTED: usize = 200;
 
 /// A smaller fleet is always read afresh. A larger one is read by the scans that look for leaks anyway.
 const REUSED_FROM_AGENTS: u64 = 10_000;
-const MAX_AGE: Duration = Duration::from_secs(15);
+/// Half of the default export interval, and longer than the pause between scans of 200,000 agents.
+const MAX_AGE: Duration = Duration::from_secs(30);
 
 impl Node {
     /// Reads every overlay's counts of the last hour, with their history. Blocks like any read of the partitions.
@@ -33,8 +34,8 @@ impl Node {
                 .filter_map(read)
                 .collect()
         });
-        let totals = overlays.iter().filter_map(|it| it.to_api().total);
-        let agents: u64 = totals.flat_map(|it| it.statuses).map(|it| it.agents).sum();
+        let totals = overlays.iter().map(|it| it.report.total());
+        let agents: u64 = totals.map(|it| it.agents(|_| true)).sum();
         let is_reusable = unreadable.is_empty() && agents >= REUSED_FROM_AGENTS;
         let reusable_until = if is_reusable { began + MAX_AGE } else { began };
         let scan = Arc::new(LeakScan {

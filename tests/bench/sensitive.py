@@ -162,6 +162,13 @@ def leaks(programs: Programs) -> Iterator[Figure]:
         with authoring.converged(server, manifests.family("all", manifests.SMALL_CONFIG), ["agent"]):
             wait_for("every agent's counts", lambda: clean() >= authoring.FLEET.agents, every_s=5)
             selector = ("agents", "list", "-l", "role = agent", "--limit=50")
-            rounds = [(milliseconds("leaks"), milliseconds(*selector)) for _ in range(5 * ROUNDS)]
-    yield Figure("`muster leaks`, ms", [it for it, _ in rounds])
-    yield Figure("against `muster agents list -l`", [ours / baseline for ours, baseline in rounds], at_most=2)
+            whole, filtered, baseline = [], [], []
+            # The pauses spread the rounds over several of the server's own scans, which unfiltered reads share.
+            for _ in range(5 * ROUNDS):
+                time.sleep(scaled(4, least=1))
+                whole.append(milliseconds("leaks"))
+                baseline.append(milliseconds(*selector))
+                filtered.append(milliseconds("leaks", "--family=all"))
+    yield Figure("`muster leaks`, ms", whole)
+    yield Figure("against `muster agents list -l`", ratios(whole, baseline), at_most=2)
+    yield Figure("`muster leaks --family`, which reads every agent, ms", filtered)

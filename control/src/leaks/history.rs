@@ -26,12 +26,19 @@ impl History {
     /// Spreads the step's records evenly over its duration.
     pub(super) fn add(&mut self, step: &Step) {
         let seconds = i64::from(step.to_s.saturating_sub(step.from_s).max(1));
-        let rates = [step.examined(), step.matched()].map(|it| it.cast_signed() * SCALE / seconds);
-        for (at_s, sign) in [(step.from_s, 1), (step.to_s, -1)] {
-            let at = u64::from(at_s).saturating_sub(self.from_s) as usize;
-            for (change, rate) in self.changes.get_mut(at).into_iter().flatten().zip(rates) {
-                *change = change.wrapping_add(sign * rate);
-            }
+        let rate = |records: u64| records.cast_signed() * SCALE / seconds;
+        let (examined, matched) = (rate(step.examined()), rate(step.matched()));
+        self.change(step.from_s, examined, matched);
+        self.change(step.to_s, -examined, -matched);
+    }
+
+    fn change(&mut self, at_s: u32, examined: i64, matched: i64) {
+        let at = u64::from(at_s).saturating_sub(self.from_s) as usize;
+        if let Some(change) = self.changes.get_mut(at) {
+            *change = [
+                change[0].wrapping_add(examined),
+                change[1].wrapping_add(matched),
+            ];
         }
     }
 

@@ -63,10 +63,9 @@ pub struct Step {
 
 #[derive(Default)]
 pub struct Counts {
-    /// Oldest first.
+    /// Oldest first. They are followed by each counter's totals, its latest readings modulo 2^32, to save an allocation.
     steps: Vec<Step>,
-    /// For each counter, its latest readings modulo 2^32.
-    totals: Box<[Step]>,
+    counters: usize,
 }
 
 impl Step {
@@ -137,14 +136,14 @@ impl Step {
 impl Counts {
     /// Oldest first.
     pub fn steps(&self) -> &[Step] {
-        &self.steps
+        &self.steps[..self.steps.len() - self.counters]
     }
 
     /// Takes the readings of an export that ends `interval`. With `from_zero` they cover only that interval.
     pub(super) fn update(&mut self, readings: &[Reading], interval: &Step, from_zero: bool) {
         let since_s = interval.to_s.saturating_sub((KEPT_MS / 1000) as u32);
+        let mut totals: Vec<Step> = self.steps.drain(self.steps().len()..).collect();
         self.steps.retain(|it| it.to_s > since_s);
-        let mut totals = std::mem::take(&mut self.totals).into_vec();
         for ended in totals
             .iter()
             .filter(|it| it.started_ms != interval.started_ms)
@@ -172,13 +171,16 @@ impl Counts {
         } in readings.iter().filter(is_valid)
         {
             if totals.len() < COUNTERS_MAX && totals.iter().all(|it| it.counter != *counter) {
-                totals.reserve_exact(1);
                 totals.push(Step {
                     counter: *counter,
                     ..interval.clone()
                 });
             }
         }
+        // All at once: agents grow in step, so the allocator could not reuse smaller blocks.
+        let full = totals.len() * (STEPS_PER_COUNTER + 1);
+        self.steps
+            .reserve_exact(full.saturating_sub(self.steps.len()));
         for totals in &mut totals {
             let counter = totals.counter;
             totals.to_s = interval.to_s;
@@ -195,7 +197,8 @@ impl Counts {
             }
             self.push(step);
         }
-        self.totals = totals.into();
+        self.counters = totals.len();
+        self.steps.extend(totals);
     }
 
     fn push(&mut self, step: Step) {
@@ -219,7 +222,6 @@ impl Counts {
         } else if self.steps.len() >= STEPS_MAX {
             self.steps.remove(0);
         }
-        self.steps.reserve_exact(1);
         self.steps.push(step);
     }
 }
@@ -326,8 +328,7 @@ mod tests {
     fn an_agent_without_matches_needs_less_than_300_bytes() {
         let mut collector = Collector::default();
         (0..600).for_each(|_| collector.export(10, 0));
-        let Counts { steps, totals } = &collector.counts;
-        let bytes = size_of::<Counts>() + (steps.capacity() + totals.len()) * size_of::<Step>();
+        let bytes = size_of::<Counts>() + collector.counts.steps.capacity() * size_of::<Step>();
         assert!(bytes < 300, "{bytes}");
     }
 }

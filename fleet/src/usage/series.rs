@@ -137,8 +137,8 @@ pub struct Series {
     intervals: Vec<Interval>,
     last: Totals,
     components: Components,
-    /// Boxed, because many fleets count nothing.
-    counts: Option<Box<Counts>>,
+    /// Not boxed, because a scan of the fleet spends its time on cache misses.
+    counts: Counts,
 }
 
 impl Series {
@@ -195,7 +195,7 @@ impl Series {
         [started_ms, from_ms, to_ms]: [u64; 3],
         from_zero: bool,
     ) {
-        if self.counts.is_none() && readings.is_empty() {
+        if self.steps().is_empty() && readings.is_empty() {
             return;
         }
         let interval = Step {
@@ -204,13 +204,12 @@ impl Series {
             to_s: u32::try_from(to_ms.div_ceil(1000)).unwrap_or(u32::MAX),
             ..Step::default()
         };
-        let counts = self.counts.get_or_insert_default();
-        counts.update(readings, &interval, from_zero);
+        self.counts.update(readings, &interval, from_zero);
     }
 
     /// What its counters of sensitive data saw, oldest first.
     pub fn steps(&self) -> &[Step] {
-        self.counts.as_ref().map_or(&[], |it| it.steps())
+        self.counts.steps()
     }
 
     fn push(&mut self, interval: Interval) {
