@@ -22,6 +22,9 @@ pub struct Collector {
     pub packages: Vec<Package>,
 }
 
+/// Starts the stored error of an agent that failed to download or install a package.
+pub const INSTALL_ERROR: &str = "cannot install collector";
+
 /// A file that agents download. Muster never does.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Package {

@@ -6,6 +6,7 @@
 use crate::components::{Kind, is_same_type, type_of};
 use crate::host::remove_placeholder;
 use crate::redact::redact;
+use crate::validate::marks::NOT_REPORTED;
 use crate::value::{Map, Path, Value};
 
 mod secrets;
@@ -55,7 +56,10 @@ pub fn import(effective: &Map, delivered: &Value, attributes: &[&str]) -> Import
     config.retain(|_, section| !is_empty(section));
     let mut config = Value::Map(config);
     let (variables, mut warnings) = secrets::replace(&mut config);
-    warnings.extend(unreported(&config));
+    warnings.extend(mark_unreported(&mut config));
+    if let Some(exporters) = config.at(&["exporters"]) {
+        unreported_sizers(exporters, &Path::of(["exporters"]), &mut warnings);
+    }
     Import {
         config,
         variables,
@@ -150,24 +154,21 @@ fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
     service.retain(|_, value| !is_empty(value));
 }
 
-fn unreported(config: &Value) -> Vec<String> {
+/// Puts a mark that validation refuses in place of each setting without which a receiver would collect nothing.
+fn mark_unreported(config: &mut Value) -> Vec<String> {
     let mut warnings = Vec::new();
-    for (id, settings) in config
-        .at(&["receivers"])
-        .and_then(Value::as_map)
-        .into_iter()
-        .flatten()
-    {
+    let receivers = map(config).and_then(|it| child(it, "receivers"));
+    for (id, settings) in receivers.into_iter().flatten() {
+        let Some(settings) = map(settings) else {
+            continue;
+        };
         for (name, key) in UNREPORTED {
-            let lacks = settings.as_map().is_some_and(|map| !map.contains_key(key));
-            if lacks && is_same_type(Kind::Receiver, name, type_of(id)) {
+            if !settings.contains_key(key) && is_same_type(Kind::Receiver, name, type_of(id)) {
+                settings.insert(key.to_owned(), NOT_REPORTED.into());
                 let path = Path::of(["receivers", id, key]);
                 warnings.push(format!("{path} is missing, because the collector does not report it: copy it from the host's config"));
             }
         }
-    }
-    if let Some(exporters) = config.at(&["exporters"]) {
-        unreported_sizers(exporters, &Path::of(["exporters"]), &mut warnings);
     }
     warnings
 }
@@ -230,7 +231,13 @@ mod tests {
     #[test]
     fn unreported_settings_come_from_the_delivered_config_or_are_named() {
         let report = "{receivers: {hostmetrics: {timeout: 0s}}}";
-        assert!(imported(report, "null").warnings[0].starts_with("receivers.hostmetrics.scrapers"));
+        let unknown = imported(report, "null");
+        assert!(unknown.warnings[0].starts_with("receivers.hostmetrics.scrapers"));
+        let refused = crate::validate::marks::check(&unknown.config);
+        assert_eq!(
+            refused[0].path.to_string(),
+            "receivers.hostmetrics.scrapers"
+        );
         let known = imported(
             report,
             "{receivers: {hostmetrics: {scrapers: {cpu: null}}}}",

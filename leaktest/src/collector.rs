@@ -3,6 +3,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use fleet::redact::redact_text;
@@ -17,8 +18,10 @@ use tokio::task::JoinSet;
 const VERSION_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Of writable memory. A small collector starts with 80 MiB.
-#[cfg(target_os = "linux")]
 const MEMORY_BYTES_MAX: u64 = 1 << 30;
+/// With less, the contrib distribution may not start.
+const MEMORY_BYTES_MIN: u64 = 384 << 20;
+static MEMORY_BYTES: AtomicU64 = AtomicU64::new(MEMORY_BYTES_MAX);
 
 /// How much of the collector's log is read while it starts.
 const LOG_BYTES_MAX: u64 = 4 << 20;
@@ -137,6 +140,12 @@ pub(crate) fn spawn(command: &mut Command) -> io::Result<Child> {
     Ok(child)
 }
 
+/// Sets the memory limit of each collector that this process starts from now on, within fixed bounds.
+pub fn limit_memory(bytes: u64) {
+    let bytes = bytes.clamp(MEMORY_BYTES_MIN, MEMORY_BYTES_MAX);
+    MEMORY_BYTES.store(bytes, Ordering::Relaxed);
+}
+
 /// Limits data and not address space, of which Go reserves far more than it uses.
 #[cfg(target_os = "linux")]
 fn limit(child: &Child) -> io::Result<()> {
@@ -144,7 +153,13 @@ fn limit(child: &Child) -> io::Result<()> {
 
     let pid = child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?));
     let pid = pid.ok_or(io::ErrorKind::NotFound)?;
-    for (resource, limit) in [(Resource::Data, MEMORY_BYTES_MAX), (Resource::Core, 0)] {
+    // If the cgroup runs out of memory all the same, the kernel should kill the collector and not the server.
+    let _without_proc = std::fs::write(
+        format!("/proc/{}/oom_score_adj", pid.as_raw_nonzero()),
+        "1000",
+    );
+    let memory_bytes = MEMORY_BYTES.load(Ordering::Relaxed);
+    for (resource, limit) in [(Resource::Data, memory_bytes), (Resource::Core, 0)] {
         let limit = Some(
             getrlimit(resource)
                 .current

@@ -22,7 +22,7 @@ mod session;
 mod validate;
 
 pub use case::{Case, Problem, is_case_file, parse_cases};
-pub use collector::Collector;
+pub use collector::{Collector, limit_memory};
 pub use otlp::{Input, is_otlp_json};
 pub use readiness::{Candidate, Outcome};
 pub use report::inconclusive;

@@ -57,6 +57,9 @@ pub struct Versions(pub Vec<(Version, Binary)>);
 
 impl Otelcol {
     pub fn new(binaries: Vec<Binary>, candidates: Vec<Binary>) -> Self {
+        if let Some(limit) = crate::memory::limit() {
+            leaktest::limit_memory((limit / (RUNS_MAX + samples::SAMPLES_MAX)) as u64);
+        }
         Otelcol {
             binaries,
             candidates,

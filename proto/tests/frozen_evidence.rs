@@ -52,3 +52,29 @@ fn the_owners_of_an_overlay_are_frozen() {
     };
     assert_eq!(bytes(&overlay), "320165");
 }
+
+#[test]
+fn feature_gates_unknown_destinations_and_commits_are_frozen() {
+    let role = store::Role {
+        feature_gates: vec!["a".into()],
+        ..store::Role::default()
+    };
+    let policy = store::FleetPolicy {
+        refuses_unknown: true,
+        ..store::FleetPolicy::default()
+    };
+    let source = store::Source {
+        commits: vec!["b".into()],
+        ..store::Source::default()
+    };
+    assert_eq!(
+        [bytes(&role), bytes(&policy), bytes(&source)],
+        ["3a0161", "4801", "3a0162"]
+    );
+}
+
+#[test]
+fn the_phases_of_a_downgrade_are_frozen() {
+    let phases = [store::PackagePhase::Deferred, store::PackagePhase::Due];
+    assert_eq!(phases.map(i32::from), [4, 5]);
+}

@@ -48,10 +48,8 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
     };
     let mut web = spec("web", json!({"0.yaml": BASE, "1.yaml": FILTER}));
     site.store("web", &web);
-    site.store(
-        "db",
-        &spec("db", json!({"0.yaml": BASE, "1.yaml": OTLPHTTP})),
-    );
+    let mut db = spec("db", json!({"0.yaml": BASE, "1.yaml": OTLPHTTP}));
+    site.store("db", &db);
     site.store("edge", &spec("edge", json!(BASE)));
     let rollouts = ["web", "db", "edge"].map(|family| {
         site.cli
@@ -100,6 +98,19 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         "{ready}"
     );
     site.cli.ok(&["upgrade", "check", "--otelcol", &current]);
+
+    // A rollback can deliver the baseline, so the newer build must run that too.
+    db["roles"][0]["baseline"] = json!({"0.yaml": BASE, "1.yaml": FILTER});
+    site.store("db", &db);
+    let start = [
+        "rollout", "start", "db", "--plan", "canary", "--yes", "--wait",
+    ];
+    site.cli.ok(&start);
+    let blocked = site.cli.run(&["upgrade", "check", "--family", "db"]);
+    assert!(
+        blocked.code == 9 && blocked.stdout.contains("baseline"),
+        "{blocked:#?}"
+    );
 
     // A role that names the version is validated with that binary.
     web["roles"][0]["collector"] = json!({"version": CANDIDATE});

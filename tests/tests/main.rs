@@ -42,6 +42,7 @@ mod regions;
 mod remote_partitions;
 mod reports;
 mod retention;
+mod review;
 mod revisions;
 mod rollouts;
 mod server;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use control::ops::{NotFound, lookup};
 use control::{checks, typed};
-use fleet::diff::{Change, Kind, masked_effects};
+use fleet::diff::{Change, EffectKind, Kind, masked_effects};
 use fleet::family::delivery_hash;
 use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
@@ -87,10 +87,15 @@ fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api
             if is_same_text && was == is {
                 continue;
             }
-            // A new row had no config, but what all rows share is not new.
-            let was = was.or_else(|| old_table?.rows.values().next());
-            let old = old.as_ref().map_or(Value::Null, |it| it.with(was));
-            all.add(&role.name, &masked_effects(&old, &new.with(is), &mask), 0);
+            // A new row is compared with another one, because what all rows share is not new. It has no listener to lose.
+            let other = old_table.and_then(|it| it.rows.values().next());
+            let is_new_row = was.is_none() && other.is_some();
+            let old = old
+                .as_ref()
+                .map_or(Value::Null, |it| it.with(was.or(other)));
+            let mut effects = masked_effects(&old, &new.with(is), &mask);
+            effects.retain(|it| !is_new_row || it.kind != EffectKind::ListenerRemoved);
+            all.add(&role.name, &effects, 0);
         }
     }
     all.finish()

@@ -364,4 +364,14 @@ mod tests {
             .unwrap();
         assert_eq!(failure.code(), Code::Unreachable);
     }
+
+    #[tokio::test]
+    async fn a_call_outlasts_a_failover() {
+        let elected = tokio::time::Instant::now() + Duration::from_millis(4_500);
+        let mut call = async || match tokio::time::Instant::now() < elected {
+            true => Err(Status::unavailable("no leader")),
+            false => Ok(Response::new(())),
+        };
+        assert!(with_retries(&mut call).await.is_ok());
+    }
 }

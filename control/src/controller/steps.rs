@@ -1,6 +1,7 @@
 //! Turns the steps of a plan into one entry of the control group.
 
 use fleet::bucket::{Bucket, Counts};
+use fleet::collector::INSTALL_ERROR;
 use fleet::desired_state::Scope;
 use fleet::offer::Failure;
 use fleet::reasons::{Cause, Located};
@@ -140,6 +141,7 @@ fn perform(
             let next = rollback
                 .as_ref()
                 .map_or(State::Halted, |_| State::RollingBack);
+            let cause = with_failed_installs(cause, &stored.stopped_errors);
             set_state(stored, next, Located::wave(role, *wave, cause));
             failures::record(stored, role, stored.cause.clone());
             if let Some(scope) = rollback {
@@ -165,6 +167,17 @@ fn perform(
             let detail = format!("{}: {}", next.name(), stored.cause);
             ("rollback.finish", detail)
         }
+    }
+}
+
+/// Gates count a failed package like a rejected config. Only the agents' errors tell the two apart.
+fn with_failed_installs(cause: &Cause, errors: &[store::ErrorGroup]) -> Cause {
+    let is_install = |it: &store::ErrorGroup| it.error.starts_with(INSTALL_ERROR);
+    match cause {
+        Cause::Failures { failed, .. } if !errors.is_empty() && errors.iter().all(is_install) => {
+            Cause::InstallFailed { agents: *failed }
+        }
+        other => other.clone(),
     }
 }
 

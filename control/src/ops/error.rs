@@ -176,7 +176,8 @@ pub enum Refused {
     Reach { error: ReachExceeded, members: u64, taken_from: Vec<String> },
     #[error("family {0} cannot be rolled out while agents lack components: {1}")]
     MissingComponents(String, String),
-    #[error("{0} cannot be rolled out to the agents that it now matches: {1}")]
+    #[error("{0} cannot be rolled out to the agents that it now matches: {1}; apply a revision that corrects this, or \
+             exclude those agents in its selectors")]
     Policy(RevisionName, String),
     #[error("two roles match the same agent: {agents}; make the selectors of family {family} mutually exclusive")]
     RolesOverlap { family: String, agents: String },

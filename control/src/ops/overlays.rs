@@ -49,13 +49,16 @@ pub(super) fn check_supported(
                 || keeps(&spec.tests)
                 || !spec.exceptions.is_empty()
         }
-        Manifest::Family(family) => keeps(&family.tests),
-        Manifest::Policy(policy) => keeps(&policy.tests) || !policy.exceptions.is_empty(),
+        Manifest::Family(family) => {
+            keeps(&family.tests) || family.roles.iter().any(|it| !it.feature_gates.is_empty())
+        }
+        Manifest::Policy(policy) => {
+            keeps(&policy.tests) || !policy.exceptions.is_empty() || policy.refuses_unknown
+        }
         Manifest::Plan { .. } | Manifest::Budget(_) => false,
     };
     if manifests.iter().any(is_newer) {
-        let features =
-            "`alwaysKeeps`, `exceptions`, or `owners`, `minVersion` and `sensitive` in overlays";
+        let features = "`alwaysKeeps`, `exceptions`, `featureGates`, `unknownDestinations`, or `owners`, `minVersion` and `sensitive` in overlays";
         return check_release(documents, "0.3.0", features);
     }
     match manifests.iter().any(is_new) {

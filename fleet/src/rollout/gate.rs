@@ -408,6 +408,7 @@ impl Cause {
     pub fn failure(&self) -> Option<Failure> {
         match self {
             Cause::Failures { status, .. } => Some(*status),
+            Cause::InstallFailed { .. } => Some(Failure::Rejected),
             Cause::RestartLoop { .. } => Some(Failure::Crashed),
             Cause::FlowRegression { .. } => Some(Failure::FlowLost),
             Cause::RepeatedDepartures { .. }

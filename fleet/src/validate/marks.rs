@@ -1,8 +1,11 @@
-//! Redaction marks that were copied from an effective config and would replace a working secret.
+//! Marks that were copied from an effective config or an import, and would replace a working secret or setting.
 
 use super::Finding;
 use crate::redact::{HIDDEN, is_cut_statement, is_marked, rewrites_data};
 use crate::value::{Path, Segment, Value};
+
+/// What an import writes for a setting that the collector leaves out of its report.
+pub(crate) const NOT_REPORTED: &str = "<not reported>";
 
 pub(crate) fn check(config: &Value) -> Vec<Finding> {
     let finding = |(path, leaf): (Path, &Value)| {
@@ -10,7 +13,9 @@ pub(crate) fn check(config: &Value) -> Vec<Finding> {
         let is_marked_key =
             |segment: &Segment| matches!(segment, Segment::Key(key) if is_marked(key));
         let has_marked_key = path.segments().iter().any(is_marked_key);
-        let message = if !has_marked_key && !is_mark(&path, text) {
+        let message = if text == NOT_REPORTED {
+            format!("{path} could not be imported: copy it from the host's config")
+        } else if !has_marked_key && !is_mark(&path, text) {
             return None;
         } else if is_cut_statement(&path, text) {
             format!(

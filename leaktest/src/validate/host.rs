@@ -62,7 +62,7 @@ pub(super) fn needed_gate(error: &str) -> Option<&str> {
 pub(super) fn supplied(key: &str) -> Option<&'static str> {
     match key {
         "directory" | "root_path" => Some("."),
-        _ => key.ends_with("_from_env_var").then_some(super::PART),
+        _ => key.ends_with("_from_env_var").then_some(super::files::PART),
     }
 }
 

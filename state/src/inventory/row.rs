@@ -441,10 +441,14 @@ impl Row {
         !self.healthy && matches!(&*self.health_error, "" | "Supervisor is shutdown")
     }
 
-    /// Whether it is lost after it reported that its collector was stopping. Over HTTP a Supervisor sends no other goodbye.
+    /// Whether its last health report says that its collector is stopping. Over HTTP a Supervisor sends no other goodbye.
+    pub fn has_reported_stop(&self) -> bool {
+        !self.healthy && matches!(&*self.health_status, "StatusStopping" | "StatusStopped")
+    }
+
+    /// Whether it is lost after it reported a stop without an error.
     pub fn has_stopped_cleanly(&self) -> bool {
-        let is_stopping = matches!(&*self.health_status, "StatusStopping" | "StatusStopped");
-        self.link == Link::Lost && is_stopping && self.may_be_stopping()
+        self.link == Link::Lost && self.has_reported_stop() && self.may_be_stopping()
     }
 
     /// The collectors that a bridge may delete, once it has listed them.

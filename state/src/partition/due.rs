@@ -274,6 +274,8 @@ fn applied_state(
         true if row.link != Link::Connected => "not reached",
         // A Supervisor reports itself unhealthy as it shuts down.
         _ if row.link == Link::Left => "not reached",
+        _ if row.has_reported_stop() && (context.silent || row.link == Link::Lost) => "not reached",
+        _ if row.has_reported_stop() => "soaking",
         true if context.silent => "soaking",
         true if context.unchanged => "unchanged",
         true => "converged",
@@ -402,5 +404,24 @@ mod tests {
         row.delivery.as_mut().unwrap().was_healthy = true;
         let states = [UNHEALTHY_AFTER_MS - 1, UNHEALTHY_AFTER_MS].map(|ms| state(&row, ms));
         assert_eq!(states, ["soaking", "failed"]);
+    }
+
+    #[test]
+    fn a_polling_supervisor_that_was_stopped_has_not_failed() {
+        let state = |link, silent| {
+            let mut row = runs_a(link);
+            row.healthy = false;
+            row.delivery.as_mut().unwrap().was_healthy = true;
+            row.health_status = "StatusStopped".into();
+            let context = StateContext {
+                now_ms: 10 * UNHEALTHY_AFTER_MS,
+                silent,
+                ..StateContext::default()
+            };
+            state_of(&row, &should_run("a"), context)
+        };
+        assert_eq!(state(Link::Connected, false), "soaking");
+        assert_eq!(state(Link::Connected, true), "not reached");
+        assert_eq!(state(Link::Lost, false), "not reached");
     }
 }

@@ -206,6 +206,15 @@ fn a_layout_that_could_hide_or_invent_hosts_is_refused_with_the_fix() {
         ),
         ("Name,Instance ID\nshop,i-1\nshop,i-2\n", "--host-column"),
         ("Asset\nweb-1\nweb-2\n", "line 1: `Asset` may be a header"),
+        (
+            "web-1\nStaging\nweb-2\n",
+            "line 2: `Staging` may be a heading",
+        ),
+        (
+            "web-1\nweb-2\n\nDatabases\ndb-1\n",
+            "line 4: `Databases` may be a heading",
+        ),
+        ("WEB-1\nprod\nWEB-2\n", "line 2: `prod` may be a heading"),
         ("Asset\nalpha\nbeta\n", "line 1: `Asset` may be a header"),
         ("[web]\nweb-1\n\n[db]\ndb-1\n", "--list-hosts"),
         ("all:\n  hosts:\n    web-1: {}\n", "--list-hosts"),

@@ -41,6 +41,8 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
   const { waveState, spec, result, soakMs } = wave
   const status = waveStatus(waveState)
   const segments = buckets(wave.counts, isOpen(rollout))
+  const changing = segments.filter(({ bucket }) => bucket !== 'unchanged')
+  const unchanged = wave.counts?.unchanged ?? 0n
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
   const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
   const checks = waveChecks(wave)
@@ -54,8 +56,8 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
           <span className="sr-only">Wave </span>
           {String(wave.number)}
         </span>
-        <span>{plural(wave.agents, 'agent')}</span>
-        <Meter segments={segments} />
+        <span>{plural(wave.agents > unchanged ? wave.agents - unchanged : 0n, 'agent')}</span>
+        <Meter segments={changing} />
         <span className="muted wave-soak">
           {soakMs > 0n &&
             (waveState === WaveState.SOAKING

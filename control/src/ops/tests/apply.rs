@@ -202,3 +202,30 @@ fn grouped_plans_and_weekly_freezes_wait_for_the_last_node_to_be_upgraded() {
         assert_eq!([plan.is_ok(), freeze.is_ok()], [is_accepted; 2]);
     }
 }
+
+#[test]
+fn keys_that_a_node_would_drop_are_refused_until_it_is_upgraded() {
+    let gates =
+        family("web", "a").replace("      config:", "      featureGates: [a.b]\n      config:");
+    let policy = "apiVersion: muster/v1\nkind: Policy\nmetadata: {name: eu}\n\
+                  spec: {destinations: ['*.eu'], unknownDestinations: refuse}\n";
+    for (version, is_supported) in [("0.2.0", false), ("0.3.0", true)] {
+        let mut documents = Documents::default();
+        let node = store::ClusterNode {
+            id: 1,
+            version: version.to_owned(),
+            ..Default::default()
+        };
+        let document = Some((1, prost::Message::encode_to_vec(&node).into()));
+        documents.take(
+            partition::ledger::table::NODE,
+            &1u64.to_be_bytes(),
+            document,
+        );
+        let check = |yaml: &str| {
+            crate::ops::overlays::check_supported(&documents, &parse(&[yaml.to_owned()])).is_ok()
+        };
+        assert!(check(&family("web", "a")));
+        assert_eq!([check(&gates), check(policy)], [is_supported; 2]);
+    }
+}

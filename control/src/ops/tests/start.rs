@@ -54,7 +54,8 @@ fn problems_with_agents_refuse_a_start_but_not_a_rollback() {
     );
     assert_eq!(
         refusal(|it| it.against = vec!["1 agent has no version".into()]),
-        "web revision 2 cannot be rolled out to the agents that it now matches: 1 agent has no version"
+        "web revision 2 cannot be rolled out to the agents that it now matches: 1 agent has no version; apply a \
+         revision that corrects this, or exclude those agents in its selectors"
     );
     assert_eq!(
         refusal(|it| it.shown.conflicts = vec!["host-1: agent, edge".into()]),

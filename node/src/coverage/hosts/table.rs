@@ -99,6 +99,9 @@ pub(super) fn read(
     table.check_comments(text, host)?;
     table.check_widths(host, environment, file.host_column.is_empty())?;
     table.check_first_row(host, file.host_column.is_empty(), &mut list.notes)?;
+    if width == 1 && file.host_column.is_empty() {
+        table.check_headings()?;
+    }
     if width > 1 {
         list.format = HostListFormat::Table;
         list.notes
@@ -374,6 +377,28 @@ impl Table {
             "line {line}: {shown} may be a header, but was read as a host; pass a header as --host-column"
         ));
         Ok(())
+    }
+
+    /// Refuses a word such as `Staging` between names such as `web-1`.
+    fn check_headings(&self) -> Result<(), String> {
+        let is_host = |cell: &str| is_distinctive(cell) || is_address(cell);
+        let is_capitalised = |cell: &str| cell.starts_with(char::is_uppercase);
+        let (hosts, words): (Vec<&Row>, Vec<_>) =
+            self.rows.iter().partition(|row| is_host(row.cell(0)));
+        let has_capitalised_host = hosts.iter().any(|row| is_capitalised(row.cell(0)));
+        let is_heading = |row: &&&Row| {
+            let word = row.cell(0);
+            is_environment(word)
+                || is_capitalised(word) && !has_capitalised_host && !super::is_null(word)
+        };
+        match words.iter().find(is_heading) {
+            Some(row) if hosts.len() >= words.len() => Err(format!(
+                "line {}: {} may be a heading or a host: start a heading with #, or pass --host-column 1",
+                row.line,
+                quoted(row.cell(0))
+            )),
+            _ => Ok(()),
+        }
     }
 
     fn check_host(&self, row: &Row, host: usize) -> Result<(), String> {

@@ -251,7 +251,8 @@ impl Evaluator<'_> {
 
     fn fail_package(&mut self, delivery: &store::Delivery, error: &str) {
         let why = format!(
-            "cannot install collector {}: {error}",
+            "{} {}: {error}",
+            collector::INSTALL_ERROR,
             delivery.collector_version
         );
         // Config statuses say nothing about this failure.

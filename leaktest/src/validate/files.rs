@@ -1,0 +1,209 @@
+//! Writes a config for `validate`, with stand-ins for everything that the collector would read from its host.
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::path::PathBuf;
+
+use fleet::family::ConfigMap;
+use fleet::merge;
+use fleet::value::Value;
+use tempfile::TempDir;
+
+use super::host;
+
+/// How many references a message names.
+const NAMED_MAX: usize = 3;
+
+/// The variables that replace a reference that is a whole value, and one that is part of a value.
+pub(super) const WHOLE: &str = "MUSTER_WHOLE";
+pub(super) const PART: &str = "MUSTER_PART";
+/// In place of [`WHOLE`] in a setting for a secret, whose length is often checked.
+pub(super) const SECRET: &str = "MUSTER_SECRET";
+
+/// Never set, so that a reference's default applies.
+const UNSET: &str = "MUSTER_UNSET";
+
+/// A config in a private temporary directory.
+pub(super) struct Files {
+    pub dir: TempDir,
+    /// In the order in which a Supervisor merges them.
+    pub paths: Vec<PathBuf>,
+    /// Those that were replaced by stand-ins.
+    pub references: BTreeSet<String>,
+    /// The names of the settings that had them.
+    settings: BTreeSet<String>,
+}
+
+impl Files {
+    pub(super) fn write(config: &ConfigMap) -> std::io::Result<Files> {
+        let dir = tempfile::Builder::new()
+            .prefix("muster-validate-")
+            .permissions(std::fs::Permissions::from_mode(0o700))
+            .tempdir()?;
+        let mut files = Files {
+            dir,
+            paths: Vec::new(),
+            references: BTreeSet::new(),
+            settings: BTreeSet::new(),
+        };
+        for (i, name) in merge::order(config.keys().map(String::as_str))
+            .into_iter()
+            .enumerate()
+        {
+            // Serialised again, because a tag or an escape in the author's text could hide a reference.
+            let value = proto::yaml::parse(&config[name].body)
+                .map_err(|error| std::io::Error::other(error.to_string()))?;
+            let value = files.detached("", &value);
+            let path = files.dir.path().join(format!("{i:02}.yaml"));
+            let mut file = std::fs::OpenOptions::new()
+                .write(true)
+                .create_new(true)
+                .mode(0o600)
+                .open(&path)?;
+            file.write_all(proto::yaml::to_yaml(&value).as_bytes())?;
+            files.paths.push(path);
+        }
+        Ok(files)
+    }
+
+    /// The value of the setting `key` without references, and without the host's directories and variables.
+    fn detached(&mut self, key: &str, value: &Value) -> Value {
+        match (value, host::supplied(key)) {
+            (Value::String(text), Some(supplied)) if !text.is_empty() => supplied.into(),
+            (Value::String(text), _) if text.contains('$') => {
+                let text = stand_in(text, &mut self.references);
+                if text.contains(WHOLE) || text.contains(PART) {
+                    self.settings.insert(key.to_owned());
+                }
+                match key.rsplit('_').next() {
+                    Some("key" | "token" | "secret" | "password") => {
+                        text.replace(WHOLE, SECRET).into()
+                    }
+                    _ => text.into(),
+                }
+            }
+            (Value::List(list), _) => {
+                Value::List(list.iter().map(|it| self.detached(key, it)).collect())
+            }
+            (Value::Map(map), _) => {
+                let entry =
+                    |(key, value): (&String, _)| (key.replace('$', "S"), self.detached(key, value));
+                Value::Map(map.iter().map(entry).collect())
+            }
+            (other, _) => other.clone(),
+        }
+    }
+
+    /// Whether the error names a setting that has a stand-in. It may then be about that value without quoting it.
+    pub(super) fn is_named_in(&self, error: &str) -> bool {
+        let mut words = error.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
+        words.any(|word| !word.is_empty() && self.settings.contains(word))
+    }
+
+    pub(super) fn references(&self) -> String {
+        let mut named: Vec<String> = self
+            .references
+            .iter()
+            .take(NAMED_MAX)
+            .map(|name| format!("${{{name}}}"))
+            .collect();
+        if self.references.len() > NAMED_MAX {
+            named.push("others".to_owned());
+        }
+        named.join(", ")
+    }
+}
+
+/// The text with our own variables for its references. Any other dollar becomes a letter, so that no version of a
+/// collector finds a reference that this does not.
+fn stand_in(text: &str, references: &mut BTreeSet<String>) -> String {
+    let mut out = String::new();
+    let mut rest = text;
+    while let Some(at) = rest.find('$') {
+        out.push_str(&rest[..at]);
+        let after = &rest[at + 1..];
+        let escaped = after.starts_with('$');
+        let reference = after.strip_prefix('{').and_then(closed);
+        match reference {
+            Some(inner) => {
+                let is_whole = at == 0 && out.is_empty() && after.len() == inner.len() + 2;
+                out.push_str(&variable(inner, is_whole, references));
+                rest = &after[inner.len() + 2..];
+            }
+            None => {
+                out.push('S');
+                rest = &after[usize::from(escaped)..];
+            }
+        }
+    }
+    out.push_str(rest);
+    out
+}
+
+/// The text up to the brace that closes an open one.
+fn closed(text: &str) -> Option<&str> {
+    let mut depth = 1;
+    let end = text.char_indices().find(|(_, c)| {
+        match c {
+            '{' => depth += 1,
+            '}' => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    });
+    end.map(|(at, _)| &text[..at])
+}
+
+fn variable(inner: &str, is_whole: bool, references: &mut BTreeSet<String>) -> String {
+    // The collector parses a default as YAML, where an escape or a tag could spell a reference.
+    if let Some((_, default)) = inner.split_once(":-")
+        && !default.contains(['$', '{', '}', '\\', '!'])
+    {
+        return format!("${{env:{UNSET}:-{default}}}");
+    }
+    references.insert(inner.to_owned());
+    let name = if is_whole { WHOLE } else { PART };
+    format!("${{env:{name}}}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::validate::tests::config;
+
+    #[test]
+    fn nothing_of_this_host_is_left_to_be_read() {
+        let mut references = BTreeSet::new();
+        let mut text = |text: &str| stand_in(text, &mut references);
+        assert_eq!(text("${env:KEY}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(
+            text("https://${env:HOST}:${PORT}/x"),
+            "https://${env:MUSTER_PART}:${env:MUSTER_PART}/x"
+        );
+        assert_eq!(text("${env:A:-5s}"), "${env:MUSTER_UNSET:-5s}");
+        assert_eq!(text("${file:/etc/passwd}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("${env:${file:/x}}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("${env:A:-${file:/x}}"), "${env:MUSTER_WHOLE}");
+        assert_eq!(text("$${file:/x}"), "S{file:/x}");
+        assert_eq!(text("$$${file:/x}"), "S${env:MUSTER_PART}");
+        assert_eq!(text("^a$"), "^aS");
+        assert_eq!(text("${open"), "S{open");
+        assert!(references.contains("file:/etc/passwd") && !references.contains("env:A:-5s"));
+    }
+
+    #[test]
+    fn an_escape_hides_no_reference() {
+        let hidden = config(&[("a", "x: \"\\x24{file:/etc/passwd}\"\n")]);
+        let files = Files::write(&hidden).unwrap();
+        let written = std::fs::read_to_string(&files.paths[0]).unwrap();
+        assert!(
+            written.contains(WHOLE) && !written.contains("passwd"),
+            "{written}"
+        );
+        let mode = std::fs::metadata(&files.paths[0]).unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o600);
+        let mode = std::fs::metadata(files.dir.path()).unwrap().permissions();
+        assert_eq!(mode.mode() & 0o777, 0o700);
+    }
+}
