@@ -22,6 +22,8 @@ const FIELDS_MAX: usize = 3;
 pub struct Candidate {
     collector: Collector,
     available: Available,
+    /// It is no collector, or a wrapper that loses the exit code.
+    accepts_anything: bool,
     /// Kind, type, and `deprecated` or `unmaintained`.
     retiring: Vec<(Kind, String, String)>,
 }
@@ -39,7 +41,11 @@ impl Candidate {
     pub async fn new(collector: Collector) -> Self {
         let listed = validate::components(&collector.path).await;
         let (available, retiring) = read_components(&listed.unwrap_or_default());
+        let body = "no_such_section: {}".to_owned();
+        let content_type = "text/yaml".to_owned();
+        let wrong = [(String::new(), ConfigFile { body, content_type })].into();
         Candidate {
+            accepts_anything: validate(&collector.path, &wrong, &[]).await == Verdict::Sound,
             collector,
             available,
             retiring,
@@ -53,6 +59,10 @@ impl Candidate {
         let verdict = validate(&self.collector.path, &config, &stable.feature_gates).await;
         let for_supervisor = components::lacking(&supervisors_components(), &self.available);
         let outcome = match (verdict, for_supervisor.filter(|_| stable.supervised)) {
+            _ if self.accepts_anything => Outcome::new(
+                Readiness::Unknown,
+                "this program accepts any config: give the collector's binary".to_owned(),
+            ),
             (Verdict::Sound | Verdict::NotValidated(_), Some(names)) => Outcome::new(
                 Readiness::Blocked,
                 format!("a Supervisor cannot start this build, which lacks {names}"),

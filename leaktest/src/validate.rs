@@ -17,7 +17,7 @@ use fleet::value::Value;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
-use files::{Files, PART, SECRET, WHOLE};
+use files::{BOOLEAN, DURATION, Files, NUMBER, PART, SECRET, WHOLE};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -30,11 +30,16 @@ const QUOTE_BYTES_MAX: usize = 1_000;
 /// Feature gates that are tried because the collector asks for them.
 const NEEDED_GATES_MAX: usize = 3;
 
-/// The values of [`WHOLE`] and [`PART`], and the length of [`SECRET`].
-type StandIns = (&'static str, &'static str, usize);
-
-/// For the first run and for the second: an address or text, then a number.
-const STAND_INS: [StandIns; 2] = [("localhost:4317", "1", 64), ("1", "2", 32)];
+/// Each variable's values in the first run and in the second. Where the type is not known, they are an address and a number.
+const STAND_INS: [(&str, [&str; 2]); 5] = [
+    (WHOLE, ["localhost:4317", "1"]),
+    (PART, ["1", "2"]),
+    (DURATION, ["10s", "1s"]),
+    (NUMBER, ["50", "1"]),
+    (BOOLEAN, ["false", "true"]),
+];
+/// Likewise, the lengths of [`SECRET`].
+const SECRET_BYTES: [usize; 2] = [64, 32];
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -51,9 +56,25 @@ pub async fn validate(binary: &Path, config: &ConfigMap, feature_gates: &[String
         Ok(files) => files,
         Err(why) => return Verdict::NotValidated(format!("its files cannot be written: {why}")),
     };
+    let verdict = with_needed_gates(binary, &files, feature_gates).await;
+    let Verdict::NotValidated(why) = &verdict else {
+        return verdict;
+    };
+    // A gate that this build does not know hides every mistake.
+    let is_known = |gate: &&String| !host::is_unknown_gate(why, gate);
+    let known: Vec<String> = feature_gates.iter().filter(is_known).cloned().collect();
+    if known.len() < feature_gates.len()
+        && let refused @ Verdict::Refused(_) = with_needed_gates(binary, &files, &known).await
+    {
+        return refused;
+    }
+    verdict
+}
+
+async fn with_needed_gates(binary: &Path, files: &Files, feature_gates: &[String]) -> Verdict {
     let mut gates = feature_gates.to_vec();
     loop {
-        let verdict = with_stand_ins(binary, &files, &gates).await;
+        let verdict = with_stand_ins(binary, files, &gates).await;
         let added = &gates[feature_gates.len()..];
         let is_new = |gate: &&str| {
             !gates
@@ -81,17 +102,14 @@ pub async fn validate(binary: &Path, config: &ConfigMap, feature_gates: &[String
 }
 
 async fn with_stand_ins(binary: &Path, files: &Files, gates: &[String]) -> Verdict {
-    let [first, second] = STAND_INS;
-    let error = match run(binary, files, gates, first).await {
-        Verdict::Refused(error)
-            if !files.references.is_empty() && !host::is_misspelling(&error) =>
-        {
-            error
-        }
+    let error = match run(binary, files, gates, 0).await {
+        Verdict::Refused(error) if files.may_depend_on_stand_ins(&error) => error,
         verdict => return verdict,
     };
-    match run(binary, files, gates, second).await {
-        Verdict::Refused(again) if host::is_misspelling(&again) => Verdict::Refused(again),
+    match run(binary, files, gates, 1).await {
+        Verdict::Refused(again) if !files.may_depend_on_stand_ins(&again) => {
+            Verdict::Refused(again)
+        }
         Verdict::Refused(again) if same(&error, &again) && !files.is_named_in(&error) => {
             Verdict::Refused(error)
         }
@@ -112,18 +130,11 @@ pub(crate) async fn components(binary: &Path) -> Option<Value> {
     proto::yaml::parse(&stdout).ok().filter(|_| code == Some(0))
 }
 
-async fn run(
-    binary: &Path,
-    files: &Files,
-    gates: &[String],
-    (whole, part, secret): StandIns,
-) -> Verdict {
+async fn run(binary: &Path, files: &Files, gates: &[String], round: usize) -> Verdict {
     let mut command = command(binary);
     command.arg("validate").current_dir(files.dir.path());
-    command
-        .env(WHOLE, whole)
-        .env(PART, part)
-        .env(SECRET, "a".repeat(secret));
+    command.envs(STAND_INS.map(|(name, values)| (name, values[round])));
+    command.env(SECRET, "a".repeat(SECRET_BYTES[round]));
     command.args(gates.iter().map(|it| format!("--feature-gates={it}")));
     for path in &files.paths {
         command.arg("--config").arg(path);
@@ -153,7 +164,9 @@ async fn run(
                         "the result depends on the agent's host: {error}"
                     ))
                 }
-                mistakes => Verdict::Refused(one_line(mistakes, files.dir.path())),
+                mistakes => {
+                    Verdict::Refused(one_line(&files.certain_first(mistakes), files.dir.path()))
+                }
             }
         }
         Ok(Ok((None, ..))) => Verdict::NotValidated(format!("{binary} was killed")),
@@ -216,7 +229,7 @@ fn one_line(words: &str, dir: &Path) -> String {
     }
 }
 
-/// Whether two outputs differ only in their timestamps.
+/// Whether two outputs differ only in their timestamps and in order, since the collector prints the keys of maps at random.
 fn same(one: &str, other: &str) -> bool {
     let is_time = |word: &&str| {
         let of_time = |c: char| c.is_ascii_digit() || "/:.,-+TZ".contains(c);
@@ -224,8 +237,15 @@ fn same(one: &str, other: &str) -> bool {
             && word.starts_with(|c: char| c.is_ascii_digit())
             && word.chars().all(of_time)
     };
-    let words = |text| str::split_whitespace(text).filter(|word| !is_time(word));
-    words(one).eq(words(other))
+    let words = |text| {
+        let words = str::split_whitespace(text).filter(|word| !is_time(word));
+        let mut words: Vec<&str> = words
+            .flat_map(|it| it.split(['[', ']', '(', ')', ',']))
+            .collect();
+        words.sort_unstable();
+        words
+    };
+    words(one) == words(other)
 }
 
 #[cfg(test)]
@@ -277,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_time_may_differ_between_two_runs() {
+    fn only_the_time_and_the_order_may_differ_between_two_runs() {
         assert!(same(
             "2026/01/02 15:04:05 bad: x",
             "2026/01/02 15:04:06 bad: x"
@@ -287,6 +307,10 @@ mod tests {
             "invalid duration \"1\""
         ));
         assert!(!same("port 1", "port 2"));
+        assert!(same(
+            r#"context (["log" "scope"]) x"#,
+            r#"context (["scope" "log"]) x"#
+        ));
     }
 
     /// One test, so that no script is written while another one is started.
@@ -338,7 +362,8 @@ mod tests {
         assert_eq!(words(&refuses, &with).await, refused);
         let bare = words(&bare, &plain).await;
         let known = [
-            "PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART, SECRET,
+            "PATH", "HOME", "PWD", "OLDPWD", "SHLVL", "_", WHOLE, PART, SECRET, DURATION, NUMBER,
+            BOOLEAN,
         ];
         assert!(
             bare.split_whitespace().all(|name| known.contains(&name)),

@@ -63,6 +63,13 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
         findings.push(warning("", message.to_owned()));
     }
     if let Some(variables) = &family.variables {
+        findings.extend(family.paths.guessed_key_column.iter().map(|column| {
+            let message = format!(
+                "no column is named like {}, so the keys are from the first, `{column}`: confirm it with spec.variables.keyColumn",
+                variables.by
+            );
+            warning("", message)
+        }));
         let of_role = |role| told(role, crate::variables::types::warnings(role, variables));
         findings.extend(family.roles.iter().flat_map(of_role));
     }

@@ -84,7 +84,7 @@ pub(super) fn family(
         name,
         owner,
         precedence: precedence?,
-        paths: config_paths(spec, &roles),
+        paths: config_paths(spec, &roles, reader),
         roles,
         variables,
         policies,
@@ -94,7 +94,7 @@ pub(super) fn family(
     })
 }
 
-fn config_paths(spec: &Map, roles: &[Role]) -> ConfigPaths {
+fn config_paths(spec: &Map, roles: &[Role], reader: &mut Reader) -> ConfigPaths {
     let written = spec.get("roles").and_then(Value::as_list);
     let mut paths = BTreeMap::new();
     for (role, fields) in roles.iter().zip(written.unwrap_or_default()) {
@@ -104,7 +104,10 @@ fn config_paths(spec: &Map, roles: &[Role]) -> ConfigPaths {
             }
         }
     }
-    ConfigPaths(paths)
+    ConfigPaths {
+        paths,
+        guessed_key_column: reader.guessed_key_column.take(),
+    }
 }
 
 fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {

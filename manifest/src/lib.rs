@@ -104,14 +104,18 @@ pub struct FamilySpec {
     pub reach: ConfirmedReach,
 }
 
-/// The values of `configFile` and `baselineFile`, for messages. They are not stored, and do not make families unequal.
+/// How a manifest's files were read, for messages. It is not stored, and does not make families unequal.
 #[derive(Clone, Debug, Default)]
-pub struct ConfigPaths(BTreeMap<(String, &'static str), String>);
+pub struct ConfigPaths {
+    /// The values of `configFile` and `baselineFile`.
+    paths: BTreeMap<(String, &'static str), String>,
+    guessed_key_column: Option<String>,
+}
 
 impl ConfigPaths {
     /// The path from which a role's `config` or `baseline` was read. `None` if it is written in the manifest.
     pub fn of(&self, role: &str, key: &'static str) -> Option<&str> {
-        self.0.get(&(role.to_owned(), key)).map(String::as_str)
+        self.paths.get(&(role.to_owned(), key)).map(String::as_str)
     }
 }
 

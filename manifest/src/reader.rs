@@ -7,6 +7,8 @@ use fleet::value::{Map, Value};
 pub struct Reader {
     /// In the order of reading.
     pub mistakes: Vec<String>,
+    /// The column of a values file that has the keys only because it is the first.
+    pub guessed_key_column: Option<String>,
 }
 
 // === impl Reader ===

@@ -134,9 +134,13 @@ fn file(
         (None, _) => Err(format!(
             "{at} was not found: it is read relative to the manifest"
         )),
-        (Some(text), "csv" | "tsv" | "txt") => {
-            csv::read(text, wanted).map_err(|(line, why)| format!("{at}, line {line}: {why}"))
-        }
+        (Some(text), "csv" | "tsv" | "txt") => match csv::read(text, wanted) {
+            Ok((rows, guessed)) => {
+                reader.guessed_key_column = guessed;
+                Ok(rows)
+            }
+            Err((line, why)) => Err(format!("{at}, line {line}: {why}")),
+        },
         (Some(text), "yaml" | "yml" | "json") => match proto::yaml::parse_rows(text) {
             Ok(Value::Null) => Ok(Rows::new()),
             Ok(values) => Ok(rows(&values, &at, reader)),

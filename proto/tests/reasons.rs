@@ -106,7 +106,7 @@ fn causes() -> Vec<Reason> {
         Failures { status: Failure::NoAnswer, agents: 1, failed: 1 };
         Failures { status: Failure::Vanished, agents: 1, failed: 1 };
         Failures { status: Failure::FlowLost, agents: 1, failed: 1 };
-        InstallFailed { agents: 1 };
+        InstallFailed { agents: 1, detail: "download" };
         RestartLoop { agents: 1 };
         FlowRegression { agents: 1, total: 1, detail: flow };
         ResourceRegression { agents: 2, total: 3, detail: memory };

@@ -98,6 +98,10 @@ fn a_component_that_the_newer_build_lacks_blocks_only_the_family_that_uses_it() 
         "{ready}"
     );
     site.cli.ok(&["upgrade", "check", "--otelcol", &current]);
+    let other = site
+        .cli
+        .run(&["upgrade", "check", "--otelcol", "/bin/true"]);
+    assert!(other.stdout.contains("accepts any config"), "{other:#?}");
 
     // A rollback can deliver the baseline, so the newer build must run that too.
     db["roles"][0]["baseline"] = json!({"0.yaml": BASE, "1.yaml": FILTER});
@@ -129,8 +133,13 @@ fn a_correct_config_is_not_refused_for_what_the_server_lacks() {
     let profiles = "{service: {pipelines: {profiles: {receivers: [otlp], exporters: [debug]}}}}";
     let typo = "{processors: {batch: {timout: 1s}}}";
     let sizes = "{processors: {batch: {send_batch_size: 10, send_batch_max_size: 1}}}";
+    let statement = "{processors: {transform: {log_statements: ['sett(log.body, 1)']}}}";
+    let condition = "{processors: {filter: {metrics: {metric: ['${env:CONDITION}']}}}}";
+    let typed = "{processors: {batch/e: {send_batch_size: '${env:N}', timeout: '${env:T}'}}}";
+    let described =
+        "{extensions: {opamp: {agent_description: {non_identifying_attributes: {a: b}}}}}";
     let gate = "service.profilesSupport";
-    let cases: [(&[&str], &[&str], i32, &str); 7] = [
+    let cases: [(&[&str], &[&str], i32, &str); 13] = [
         (&[host], &[], 0, ""),
         (&[host, typo], &[], 1, "invalid keys: timout"),
         (&[host, sizes], &[], 1, "send_batch_max_size"),
@@ -142,6 +151,12 @@ fn a_correct_config_is_not_refused_for_what_the_server_lacks() {
         ),
         (&[profiles], &[gate], 0, ""),
         (&[profiles, sizes], &[], 1, "send_batch_max_size"),
+        (&[host, statement], &[], 1, "sett"),
+        (&[condition, sizes], &[], 1, "send_batch_max_size"),
+        (&[typed], &[], 0, ""),
+        (&[described], &[], 0, ""),
+        (&[typed, sizes], &[], 1, "send_batch_max_size"),
+        (&[typo], &["of.another.build"], 1, "invalid keys: timout"),
         (&[], &["of.another.build"], 0, "no such feature gate"),
     ];
     for (files, gates, code, text) in cases {

@@ -1,9 +1,11 @@
 //! What a reviewer is told about a change.
 
+use muster_loadtest::agent::Order;
 use serde_json::json;
 use system_tests::manifest::{config, family, role};
 use system_tests::scene::Scene;
 use system_tests::server::Server;
+use system_tests::wait::{SOON, eventually, holds};
 
 fn edge(config: &str) -> String {
     family("edge", 10, &[role("agent", "role = agent", config)])
@@ -83,4 +85,52 @@ fn a_time_zone_without_daylight_saving_gets_a_warning() {
         assert_eq!(set.code, 0, "{set:?}");
         assert_eq!(set.stderr.contains("no daylight saving"), warns, "{set:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_values_file_never_sends_agents_to_the_default_without_a_word() {
+    let scene = Scene::of(2).await;
+    let config = config("a").replace("127.0.0.1:4318", "${var:host}:4318");
+    let variables = json!({"by": "role", "valuesFile": "rows.csv", "default": {"host": "x"}});
+    let roles = json!([{"name": "agent", "selector": "role", "config": config}]);
+    let spec = json!({"precedence": 1, "variables": variables, "roles": roles});
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
+    let file = scene.server.write("edge.yaml", &family.to_string());
+    for (rows, succeeds, expected) in [
+        (
+            "kind,host\nagent,a\n",
+            true,
+            "the keys are from the first, `kind`",
+        ),
+        (
+            "role,host\nAGENT,a\n",
+            false,
+            "write the keys in the same case",
+        ),
+        (
+            "chat,role,host,note\n#ops,agent,a\n",
+            false,
+            "a comment or a row",
+        ),
+        ("note,role,note,host\n1,agent,2,a\n", true, "a:4318"),
+    ] {
+        scene.server.write("rows.csv", rows);
+        let diff = scene.cli.run(&["diff", "-f", file.to_str().unwrap()]);
+        let said = diff.stdout + &diff.stderr;
+        assert!(said.contains(expected), "{rows}: {said}");
+        assert_eq!(diff.code == 0, succeeds, "{rows}: {said}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_agent_with_an_empty_host_name_is_listed_by_its_uid() {
+    let scene = Scene::of(1).await;
+    let (key, value) = ("host.name".to_owned(), String::new());
+    let agent = scene.fleet.agent(0);
+    agent.order(Order::Relabel { key, value }).await;
+    eventually(SOON, "its uid in the list", async || {
+        let list = scene.cli.ok(&["agents", "list"]);
+        holds(list.contains(&agent.uid().to_string()), list)
+    })
+    .await;
 }

@@ -90,6 +90,12 @@ pub fn refused(action: &str, status: &Status, server: &str, with_token: bool) ->
         )
         .hint("check that Muster is running and that the proxy or load balancer can reach it");
     }
+    if is_not_grpc(status) && http_status(status) == Some(403) {
+        let message = format!("cannot {action}: {server} has refused the request (HTTP 403)");
+        return Failure::new(Code::Unreachable, message).hint(
+            "a server without tokens accepts only the host name localhost; otherwise check the proxy or load balancer",
+        );
+    }
     if is_not_grpc(status) {
         return Failure::new(
             Code::Unreachable,

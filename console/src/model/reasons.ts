@@ -103,7 +103,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
 
   [Kind.FAILURES]: (r, status) =>
     `${agents(r.failed)} ${r.agents < r.failed ? `failed, of which ${count(r.agents)} ` : ''}${status}`,
-  [Kind.INSTALL_FAILED]: (r) => `${agents(r.agents)} could not download or install the new collector`,
+  [Kind.INSTALL_FAILED]: (r) => `${agents(r.agents)} could not ${r.detail} the new collector`,
   [Kind.RESTART_LOOP]: (r) => `${agents(r.agents)} kept restarting with the new config`,
   [Kind.FLOW_REGRESSION]: (r) => `Data flow got worse on ${count(r.agents)} of ${plural(r.total, 'sampled agent')}`,
   [Kind.RESOURCE_REGRESSION]: (r) =>

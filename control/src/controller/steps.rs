@@ -175,7 +175,11 @@ fn with_failed_installs(cause: &Cause, errors: &[store::ErrorGroup]) -> Cause {
     let is_install = |it: &store::ErrorGroup| it.error.starts_with(INSTALL_ERROR);
     match cause {
         Cause::Failures { failed, .. } if !errors.is_empty() && errors.iter().all(is_install) => {
-            Cause::InstallFailed { agents: *failed }
+            let is_download = errors.iter().all(|it| it.error.contains("download"));
+            Cause::InstallFailed {
+                agents: *failed,
+                detail: if is_download { "download" } else { "install" }.to_owned(),
+            }
         }
         other => other.clone(),
     }

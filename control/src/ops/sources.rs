@@ -65,7 +65,9 @@ pub(super) fn check_applier(documents: &Documents, name: &str, actor: &str) -> R
 pub(super) fn check_commit(documents: &Documents, request: &ApplyRequest) -> Result<(), Refused> {
     match commits(&stored_or_new(documents, &request.source)).split_last() {
         Some((latest, earlier))
-            if earlier.contains(&request.commit) && !request.allow_earlier_commit =>
+            if earlier.iter().any(|it| is_same_commit(it, &request.commit))
+                && !is_same_commit(latest, &request.commit)
+                && !request.allow_earlier_commit =>
         {
             Err(Refused::EarlierCommit {
                 name: request.source.clone(),
@@ -75,6 +77,14 @@ pub(super) fn check_commit(documents: &Documents, request: &ApplyRequest) -> Res
         }
         _ => Ok(()),
     }
+}
+
+/// Git abbreviates a hash to seven digits or more.
+fn is_same_commit(one: &str, other: &str) -> bool {
+    let abbreviates = |short: &str, long: &str| {
+        short.len() >= 7 && long.starts_with(short) && long.bytes().all(|it| it.is_ascii_hexdigit())
+    };
+    one == other || abbreviates(one, other) || abbreviates(other, one)
 }
 
 /// Oldest first. Releases before 0.3.0 stored only the last.

@@ -30,11 +30,11 @@ impl Inputs<'_> {
         unused.retain(|key| *key != DEFAULT_KEY);
         let (table, by) = (&rendered.variables, rendered.rows.by());
         let is_unused = unused.len() == table.rows.len() && !self.request.back;
-        if let Some(column) = is_unused.then(|| self.column_with_keys(table)).flatten() {
-            let message = format!(
-                "no row's key is an agent's {by}, but values of `{column}` are: set spec.variables.keyColumn to {column}"
-            );
-            return Some(error("", message));
+        if let Some(fix) = is_unused.then(|| self.fix_for_keys(table)).flatten() {
+            return Some(error(
+                "",
+                format!("no row's key is an agent's {by}, but {fix}"),
+            ));
         }
         let message = format!(
             "no agent would get {}: check the spelling against the agents' {by}",
@@ -43,8 +43,10 @@ impl Inputs<'_> {
         (!unused.is_empty()).then(|| warning("", message))
     }
 
-    fn column_with_keys(&self, table: &Variables) -> Option<String> {
+    /// Where the table has the agents' keys instead, and what to do about it.
+    fn fix_for_keys(&self, table: &Variables) -> Option<String> {
         let cells = || table.rows.values().flatten();
+        let recased = |key: &String| [key.to_lowercase(), key.to_uppercase()];
         let query = ReportedKeys {
             by: table.by.clone(),
             roles: self.roles.clone(),
@@ -53,6 +55,7 @@ impl Inputs<'_> {
                 .chain(table.rows.keys())
                 .filter(|it| !it.is_empty())
                 .cloned()
+                .chain(table.rows.keys().flat_map(recased))
                 .collect(),
         };
         let reported: BTreeSet<String> = self.cx.gather(&query).flatten().collect();
@@ -60,8 +63,13 @@ impl Inputs<'_> {
         if table.rows.keys().any(|key| reported.contains(key)) {
             return None;
         }
-        let (name, _) = cells().find(|(_, value)| reported.contains(*value))?;
-        Some(name.clone())
+        if let Some((name, _)) = cells().find(|(_, value)| reported.contains(*value)) {
+            return Some(format!(
+                "values of `{name}` are: set spec.variables.keyColumn to {name}"
+            ));
+        }
+        let key = reported.first()?;
+        Some(format!("`{key}` is: write the keys in the same case"))
     }
 }
 

@@ -97,6 +97,14 @@ fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64)
             Api::TlsOff,
             format!("not verify TLS certificates for {subject}"),
         ),
+        EffectKind::TlsByHost => (
+            Api::TlsOff,
+            format!("leave it to each host whether {subject} uses and verifies TLS"),
+        ),
+        EffectKind::SignalRemoved => (
+            Api::PipelineRemoved,
+            format!("no longer take {data} from {subject}"),
+        ),
         EffectKind::NewSecretReference => (
             Api::NewSecretReference,
             format!("use a new secret reference, {subject}"),

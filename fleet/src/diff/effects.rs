@@ -30,11 +30,15 @@ pub enum EffectKind {
     NewSignal,
     TlsOff,
     VerificationOff,
+    /// A reference decides whether TLS is used or verified.
+    TlsByHost,
     NewSecretReference,
     NewFilePath,
     NewListener,
     ListenerRemoved,
     PipelineRemoved,
+    /// A receiver that stays no longer takes a signal.
+    SignalRemoved,
 }
 
 /// One consequence of a change. It holds no secret.
@@ -69,6 +73,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
         previous(it).is_none_or(|old| (old.settings, &old.signals) != (it.settings, &it.signals))
     };
     let mut found = removed_pipelines(before, after);
+    found.extend(removed_signals(&old, &new, &found));
     found.extend(new_images(before, after));
     found.extend(removed_listeners((before, &old), (after, &new)));
     let mut known: Option<Known> = None;
@@ -197,6 +202,10 @@ fn setting_facts(component: &Component, path: &Path, value: &Value, sends: bool)
     let Some(text) = value.as_str().filter(|text| !text.is_empty()) else {
         return facts;
     };
+    if settings::leaves_tls_to_host(path, value) {
+        let subject = Subject::Text(name.clone());
+        add(EffectKind::TlsByHost, format!("{name} {path}"), subject);
+    }
     // A secret that moves to another component can reach another destination, so it is new there.
     for reference in settings::secret_references(&component.path(path), text) {
         let (identity, subject) = (format!("{name} {reference}"), Subject::Text(reference));
@@ -362,17 +371,18 @@ fn removed_listeners(before: (&Value, &[Component]), after: (&Value, &[Component
         found.retain(|it| it.kind == EffectKind::NewListener);
         found
     };
-    let kept: Vec<Fact> = after
-        .1
-        .iter()
-        .flat_map(|it| listeners(after.0, it))
-        .collect();
+    let with_protocol = |component| {
+        let found = listeners(after.0, component).into_iter();
+        found.map(|it| (settings::is_udp(component, &it.setting), it.identity))
+    };
+    let kept: Vec<(bool, String)> = after.1.iter().flat_map(with_protocol).collect();
     let removed = |component| {
         let mut facts = listeners(before.0, component);
         facts.retain(|old| {
+            let was_udp = settings::is_udp(component, &old.setting);
             !kept
                 .iter()
-                .any(|new| settings::may_serve(&new.identity, &old.identity))
+                .any(|(is_udp, new)| *is_udp == was_udp && settings::may_serve(new, &old.identity))
         });
         facts
             .iter_mut()
@@ -409,14 +419,15 @@ fn removed_pipelines(before: &Value, after: &Value) -> Vec<Effect> {
         return vec![]; // a reference hides them
     }
     let [old, new] = [old, new].map(|it| it.and_then(Value::as_map));
+    // A Supervisor runs such a pipeline until its first config.
+    let discards = |stages: &Value| ids(stages.at(&["exporters"])).is_some_and(|it| it == ["nop"]);
     let is_kept = |id: &str, stages: &Value| {
-        new.into_iter().flatten().any(|(other, others)| {
+        let mut exporting = new.into_iter().flatten().filter(|(_, it)| !discards(it));
+        exporting.any(|(other, others)| {
             let is_new = old.is_none_or(|old| !old.contains_key(other));
             other == id || is_new && type_of(other) == type_of(id) && others == stages
         })
     };
-    // A Supervisor runs such a pipeline until its first config.
-    let discards = |stages: &Value| ids(stages.at(&["exporters"])).is_some_and(|it| it == ["nop"]);
     let removed = old.into_iter().flatten();
     removed
         .filter(|(id, stages)| !is_kept(id, stages) && !discards(stages))
@@ -427,6 +438,37 @@ fn removed_pipelines(before: &Value, after: &Value) -> Vec<Effect> {
             path: Path::of(["service", "pipelines", id]),
         })
         .collect()
+}
+
+/// The signals that a receiver loses although it stays in use, unless they go with one of the removed `pipelines`.
+fn removed_signals(old: &[Component], new: &[Component], pipelines: &[Effect]) -> Vec<Effect> {
+    let effect = |was: &Component| {
+        let alike = || {
+            new.iter()
+                .filter(|it| it.kind == was.kind && type_of(it.id) == type_of(was.id))
+        };
+        alike().find(|it| it.id == was.id && !it.signals.is_empty())?;
+        let is_lost = |signal: &&&str| {
+            !alike().any(|it| it.signals.contains(*signal))
+                && !pipelines.iter().any(|it| it.signals.contains(**signal))
+        };
+        let signals: BTreeSet<String> = was
+            .signals
+            .iter()
+            .filter(is_lost)
+            .map(|it| (*it).to_owned())
+            .collect();
+        (!signals.is_empty()).then(|| Effect {
+            kind: EffectKind::SignalRemoved,
+            subject: was.name(),
+            signals,
+            path: was.path(&Path::root()),
+        })
+    };
+    let receivers = old
+        .iter()
+        .filter(|it| it.kind == Kind::Receiver && type_of(it.id) != "nop");
+    receivers.filter_map(effect).collect()
 }
 
 /// One effect for each kind and subject, with the first path.

@@ -12,8 +12,9 @@ pub enum Cause {
         agents: u64,
         failed: u64,
     },
-    #[error("{} could not download or install the new collector", count(agents))]
-    InstallFailed { agents: u64 },
+    /// `detail` is `download` or `install`.
+    #[error("{} could not {detail} the new collector", count(agents))]
+    InstallFailed { agents: u64, detail: String },
     #[error("{} kept restarting with the new config", count(agents))]
     RestartLoop { agents: u64 },
     #[error("{detail}")]

@@ -48,7 +48,7 @@ const LOCAL_EXPORTERS: [&str; 4] = ["debug", "file", "logging", "nop"];
 pub(crate) enum Purpose {
     Backend,
     Proxy,
-    /// Where the exporter gets its credentials.
+    /// Where the exporter gets its credentials, or makes other calls that carry no telemetry.
     Authentication,
     /// The default of a reference. It applies only on hosts that lack the variable.
     Fallback,
@@ -105,6 +105,8 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     found
         .iter_mut()
         .filter(|it| it.only.is_none() && it.purpose != Purpose::Proxy)
+        // A vendor's site gets metadata, wherever a signal goes.
+        .filter(|it| it.subdomain.is_empty())
         .for_each(|it| it.except.clone_from(&specific));
     found
 }
@@ -119,12 +121,25 @@ fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destinati
                         ("endpoints", purpose)
                     }
                     (_, name) if name.starts_with("proxy") => (name, Purpose::Proxy),
-                    (_, name @ ("auth" | "token_url" | "sts_endpoint")) => {
+                    (_, name @ ("auth" | "token_url" | "sts_endpoint" | "api_url")) => {
                         (name, Purpose::Authentication)
                     }
                     (_, name) => (name, purpose),
                 };
+                let before = found.len();
                 collect(value, name, purpose, found);
+                // As in `metrics: {endpoint: …}`, which some exporters write in the singular.
+                let is_named =
+                    |signal: &&str| *signal == name || signal.strip_suffix('s') == Some(name);
+                if let Some(signal) = SIGNALS
+                    .into_iter()
+                    .find(is_named)
+                    .filter(|_| key.is_empty())
+                {
+                    found[before..]
+                        .iter_mut()
+                        .for_each(|it| it.only = Some(signal));
+                }
             }
         }
         Value::List(items) => items
@@ -140,12 +155,29 @@ fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destinati
             for (addresses, purpose) in [(literal, purpose)].into_iter().chain(fallback) {
                 let is_list = LIST_KEYS.contains(&last_word(key)) && !has_reference(&addresses);
                 let addresses = addresses.split(|c| c == ',' && is_list).map(str::trim);
-                let addresses = addresses.filter(|it| !it.is_empty());
-                found.extend(addresses.map(|it| Destination::new(it, text, key, purpose)));
+                let addresses = addresses
+                    .filter(|it| !it.is_empty())
+                    .flat_map(one_host_each);
+                found.extend(addresses.map(|it| Destination::new(&it, text, key, purpose)));
             }
         }
         _ => {}
     }
+}
+
+/// A database's URL can list several hosts: `clickhouse://a:9000,b:9000/db`.
+fn one_host_each(address: &str) -> Vec<String> {
+    let hosts = authority(address);
+    let around = address
+        .rsplit_once(hosts)
+        .filter(|_| hosts.contains(',') && !has_reference(hosts));
+    let Some((before, after)) = around.filter(|(before, _)| before.contains("://")) else {
+        return vec![address.to_owned()];
+    };
+    hosts
+        .split(',')
+        .map(|host| [before, host, after].concat())
+        .collect()
 }
 
 /// The text with the content of each `${yaml:…}` in its place, and if asked, each reference's default.
@@ -181,6 +213,11 @@ fn resolved(text: &str, defaults: bool) -> String {
 
 fn last_word(key: &str) -> &str {
     key.rsplit('_').next().unwrap_or(key)
+}
+
+/// Whether an exporter's setting of this name, or one below it, can change where the exporter sends.
+pub(crate) fn decides_destination(key: &str) -> bool {
+    is_address(key) || matches!(key, "resolver" | "region" | "realm")
 }
 
 fn is_address(key: &str) -> bool {

@@ -298,7 +298,7 @@ fn an_allowlist_judges_the_host_that_receives_the_data() {
 #[test]
 fn a_setting_is_judged_by_what_it_is_for() {
     let (unknown, corp) = ("?", "*.corp.example");
-    let cases: [(&str, &str, &str, &[&str]); 14] = [
+    let cases: [(&str, &str, &str, &[&str]); 19] = [
         (
             "kafka",
             r#"brokers: "old.example:9092, k.corp.example:9092""#,
@@ -361,6 +361,34 @@ fn a_setting_is_judged_by_what_it_is_for() {
                 "https://ingest.us1.observability.splunkcloud.com",
                 "https://ingest.us1.signalfx.com",
             ],
+        ),
+        (
+            "signalfx",
+            "realm: us1, api_url: https://a.corp.example",
+            corp,
+            &[
+                "https://ingest.us1.observability.splunkcloud.com",
+                "https://ingest.us1.signalfx.com",
+            ],
+        ),
+        (
+            "datadog",
+            "metrics: {endpoint: a.corp.example}",
+            corp,
+            &[unknown],
+        ),
+        (
+            "googlecloud",
+            "metric: {endpoint: a.corp.example}",
+            corp,
+            &[unknown],
+        ),
+        ("googlecloud", "log: {endpoint: a.corp.example}", corp, &[]),
+        (
+            "clickhouse",
+            r#"endpoint: "tcp://out.example:9000,b.corp.example:9000/db""#,
+            corp,
+            &["tcp://out.example:9000/db"],
         ),
         (
             "awsxray",

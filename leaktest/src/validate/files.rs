@@ -5,9 +5,10 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;
 
+use fleet::components::Kind;
 use fleet::family::ConfigMap;
 use fleet::merge;
-use fleet::value::Value;
+use fleet::value::{Segment, Value};
 use tempfile::TempDir;
 
 use super::host;
@@ -21,6 +22,11 @@ pub(super) const PART: &str = "MUSTER_PART";
 /// In place of [`WHOLE`] in a setting for a secret, whose length is often checked.
 pub(super) const SECRET: &str = "MUSTER_SECRET";
 
+/// Likewise, in a setting whose name tells its type.
+pub(super) const DURATION: &str = "MUSTER_DURATION";
+pub(super) const NUMBER: &str = "MUSTER_NUMBER";
+pub(super) const BOOLEAN: &str = "MUSTER_BOOLEAN";
+
 /// Never set, so that a reference's default applies.
 const UNSET: &str = "MUSTER_UNSET";
 
@@ -30,9 +36,11 @@ pub(super) struct Files {
     /// In the order in which a Supervisor merges them.
     pub paths: Vec<PathBuf>,
     /// Those that were replaced by stand-ins.
-    pub references: BTreeSet<String>,
+    references: BTreeSet<String>,
     /// The names of the settings that had them.
     settings: BTreeSet<String>,
+    /// The components that had them, as errors name them: `processors::batch`.
+    components: BTreeSet<String>,
 }
 
 impl Files {
@@ -46,6 +54,7 @@ impl Files {
             paths: Vec::new(),
             references: BTreeSet::new(),
             settings: BTreeSet::new(),
+            components: BTreeSet::new(),
         };
         for (i, name) in merge::order(config.keys().map(String::as_str))
             .into_iter()
@@ -54,7 +63,9 @@ impl Files {
             // Serialised again, because a tag or an escape in the author's text could hide a reference.
             let value = proto::yaml::parse(&config[name].body)
                 .map_err(|error| std::io::Error::other(error.to_string()))?;
-            let value = files.detached("", &value);
+            let mut value = files.detached("", &value);
+            add_opamp_server(&mut value);
+            files.note_components(&value);
             let path = files.dir.path().join(format!("{i:02}.yaml"));
             let mut file = std::fs::OpenOptions::new()
                 .write(true)
@@ -76,12 +87,7 @@ impl Files {
                 if text.contains(WHOLE) || text.contains(PART) {
                     self.settings.insert(key.to_owned());
                 }
-                match key.rsplit('_').next() {
-                    Some("key" | "token" | "secret" | "password") => {
-                        text.replace(WHOLE, SECRET).into()
-                    }
-                    _ => text.into(),
-                }
+                text.replace(WHOLE, variable_for(key)).into()
             }
             (Value::List(list), _) => {
                 Value::List(list.iter().map(|it| self.detached(key, it)).collect())
@@ -93,6 +99,39 @@ impl Files {
             }
             (other, _) => other.clone(),
         }
+    }
+
+    fn note_components(&mut self, detached: &Value) {
+        for (path, leaf) in detached.leaves() {
+            if let [Segment::Key(section), Segment::Key(id), ..] = path.segments()
+                && leaf.as_str().is_some_and(|it| it.contains("MUSTER_"))
+            {
+                self.components.insert(format!("{section}::{id}"));
+            }
+        }
+    }
+
+    /// Whether an error starts with the name of a component that has no stand-in.
+    fn is_certain(&self, error: &str) -> bool {
+        let path = error.trim_start_matches("Error: ").split(": ").next();
+        let mut names = path.unwrap_or_default().split("::");
+        names.next().zip(names.next()).is_some_and(|(section, id)| {
+            Kind::of_section(section).is_some()
+                && !self.components.contains(&format!("{section}::{id}"))
+        })
+    }
+
+    /// Of errors on separate lines, those that no stand-in can have caused, or else all.
+    pub(super) fn certain_first(&self, errors: &str) -> String {
+        let certain: Vec<&str> = errors.lines().filter(|it| self.is_certain(it)).collect();
+        match self.references.is_empty() || certain.is_empty() {
+            true => errors.to_owned(),
+            false => certain.join("\n"),
+        }
+    }
+
+    pub(super) fn may_depend_on_stand_ins(&self, error: &str) -> bool {
+        !(self.references.is_empty() || host::is_misspelling(error) || self.is_certain(error))
     }
 
     /// Whether the error names a setting that has a stand-in. It may then be about that value without quoting it.
@@ -112,6 +151,33 @@ impl Files {
             named.push("others".to_owned());
         }
         named.join(", ")
+    }
+}
+
+/// A config may add settings to the Supervisor's extension, whose address only the Supervisor knows.
+fn add_opamp_server(config: &mut Value) {
+    let opamp = ["extensions", "opamp"]
+        .into_iter()
+        .try_fold(config, |node, key| match node {
+            Value::Map(map) => map.get_mut(key),
+            _ => None,
+        });
+    if let Some(Value::Map(opamp)) = opamp {
+        let server = proto::yaml::parse("ws: {endpoint: 'ws://127.0.0.1:1'}");
+        opamp
+            .entry("server".to_owned())
+            .or_insert(server.unwrap_or_default());
+    }
+}
+
+/// The variable for a reference that is the whole value of this setting.
+fn variable_for(key: &str) -> &'static str {
+    match key.rsplit('_').next().unwrap_or(key) {
+        "key" | "token" | "secret" | "password" => SECRET,
+        "timeout" | "interval" | "delay" | "period" | "ttl" | "wait" | "expiration" => DURATION,
+        "size" | "mib" | "percentage" | "port" | "consumers" | "count" | "limit" => NUMBER,
+        "enabled" | "insecure" | "verify" => BOOLEAN,
+        _ => WHOLE,
     }
 }
 

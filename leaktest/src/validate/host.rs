@@ -1,7 +1,7 @@
 //! Tells a mistake in a config from a refusal that is about the validating machine, which is not the agent's host.
 
 /// Parts of the collector's errors about files, the operating system, the environment, the network and feature gates.
-const HOST_MARKS: [&str; 18] = [
+const HOST_MARKS: [&str; 19] = [
     "no such file or directory",
     "not a directory",
     "is a directory",
@@ -14,6 +14,7 @@ const HOST_MARKS: [&str; 18] = [
     "not supported on",
     "only available on",
     "envvar",
+    "env var",
     "environment variable",
     "kubernetes_service_host",
     "no such host",
@@ -58,6 +59,12 @@ pub(super) fn needed_gate(error: &str) -> Option<&str> {
     names.find(|it| it.contains('.') && fleet::family::is_feature_gate(it))
 }
 
+/// Whether the error says that the build has no such gate.
+pub(super) fn is_unknown_gate(error: &str, gate: &str) -> bool {
+    let id = gate.trim_start_matches(['+', '-']);
+    error.contains(&format!("no such feature gate \"{id}\""))
+}
+
 /// What this machine can offer in place of a setting that names a directory or a variable of the host.
 pub(super) fn supplied(key: &str) -> Option<&'static str> {
     match key {
@@ -77,6 +84,10 @@ mod tests {
         let host = "Error: receivers::a: stat /hostfs: no such file or directory\n\
                     receivers::b: windows eventlog receiver is only supported on Windows\n";
         assert_eq!(mistakes(host), "");
+        assert_eq!(
+            mistakes("node name can't be found: set the required env variable"),
+            ""
+        );
         assert_eq!(mistakes(&format!("{host}{batch}\n")), batch);
         let typo = "Error: failed to get config: decoding failed\n\n'' has invalid keys: envvar";
         assert_eq!(mistakes(typo), typo);

@@ -28,14 +28,15 @@ struct Records<'t> {
     header: Option<Header>,
 }
 
-pub(super) fn read(text: &str, wanted: &Wanted) -> Result<Rows, Error> {
+/// Also returns the name of the key column, if only its position chose it.
+pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<String>), Error> {
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
         .replace('\r', "\n");
     let mut records = Records::of(&text);
     let Some((line, cells)) = records.after_titles()? else {
-        return Ok(Rows::new());
+        return Ok(Default::default());
     };
     let header = Header::new(cells, wanted).map_err(|why| (line, why))?;
     records.header = Some(header.clone());
@@ -53,7 +54,10 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<Rows, Error> {
             break;
         }
     }
-    Ok(rows)
+    Ok((
+        rows,
+        header.is_key_guessed.then(|| header.cells[key].clone()),
+    ))
 }
 
 /// An empty cell defines nothing.
@@ -178,8 +182,10 @@ impl<'t> Records<'t> {
             .rest
             .split_at(self.rest.find('\n').unwrap_or(self.rest.len()));
         // No key begins with `#`, but a value such as a chat channel can.
-        let could_be_row =
-            |it: &Header| it.key > 0 && line.split(self.delimiter).count() == it.cells.len();
+        let cells = line.split(self.delimiter).count();
+        let could_be_row = |it: &Header| {
+            it.key > 0 && (cells == it.cells.len() || cells > it.key && !line.starts_with("# "))
+        };
         if self.header.as_ref().is_some_and(could_be_row) {
             return Err(
                 "it could be a comment or a row: remove it, or put its first value in quotes"

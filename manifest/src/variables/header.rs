@@ -24,6 +24,8 @@ pub(super) struct Wanted<'a> {
 pub(super) struct Header {
     pub cells: Vec<String>,
     pub key: usize,
+    /// Nothing named the key column, so it is the first.
+    pub is_key_guessed: bool,
     /// For each cell. `None` for a column that defines no variable.
     pub variables: Vec<Option<String>>,
 }
@@ -38,7 +40,8 @@ impl Header {
                 .cloned()
         };
         let mut variables: Vec<_> = cells.iter().map(used).collect();
-        let key = key_column(&cells, &variables, wanted)?;
+        let named = key_column(&cells, &variables, wanted)?;
+        let key = named.unwrap_or(0);
         let others = cells.iter().enumerate();
         let others: Vec<_> = others
             .filter(|(at, it)| *at != key && !it.is_empty())
@@ -56,7 +59,10 @@ impl Header {
                 ));
             }
             let name = variables[at].take();
-            variables[at] = name.or_else(|| is_name(cell).then(|| cell.clone()));
+            variables[at] = name.or_else(|| {
+                let is_unique = cells.iter().filter(|it| *it == cell).count() == 1;
+                (is_name(cell) && is_unique).then(|| cell.clone())
+            });
         }
         // As in `host,host`, whose first column has the keys.
         if variables.iter().filter(|it| **it == variables[key]).count() > 1 {
@@ -69,16 +75,22 @@ impl Header {
         Ok(Header {
             cells,
             key,
+            is_key_guessed: named.is_none(),
             variables,
         })
     }
 }
 
-/// The column that the manifest names, or that is named like `by`, or else the first.
-fn key_column(cells: &[String], used: &[Option<String>], wanted: &Wanted) -> Result<usize, String> {
+/// The column that the manifest names, or that is named like `by`.
+fn key_column(
+    cells: &[String],
+    used: &[Option<String>],
+    wanted: &Wanted,
+) -> Result<Option<usize>, String> {
     let named = |name: &str| cells.iter().position(|it| it.eq_ignore_ascii_case(name));
     if let Some(name) = &wanted.key_column {
         return named(name)
+            .map(Some)
             .ok_or_else(|| format!("no column is named `{name}`: correct `keyColumn`"));
     }
     let by = wanted.by.strip_prefix("label:").unwrap_or(wanted.by);
@@ -92,9 +104,7 @@ fn key_column(cells: &[String], used: &[Option<String>], wanted: &Wanted) -> Res
         let cell = telling(&cells[*at]);
         !cell.is_empty() && telling(by).ends_with(&cell) && (*at == 0 || used[*at].is_none())
     };
-    Ok(named(by)
-        .or_else(|| (0..cells.len()).find(abbreviates))
-        .unwrap_or(0))
+    Ok(named(by).or_else(|| (0..cells.len()).find(abbreviates)))
 }
 
 fn words(text: &str) -> Vec<String> {

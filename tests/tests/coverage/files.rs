@@ -29,6 +29,7 @@ fn plain_lists_give_the_same_hosts() {
         "web-1\nweb-2",
         "\u{feff}WEB-1.\r\n\r\n  web-2  \r\nweb-1\r\n",
         "web-1\rweb-2\r",
+        "Server Name\nweb-1\nweb-2\n",
         "# hosts, by rack\nweb-1 # old, slow\nweb-2\n",
         "Production hosts\n\nHostname\nweb-1\nweb-2\n",
         "\nName\n----\nweb-1\nweb-2\n\n",

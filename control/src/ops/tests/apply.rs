@@ -216,7 +216,7 @@ fn keys_that_a_node_would_drop_are_refused_until_it_is_upgraded() {
             version: version.to_owned(),
             ..Default::default()
         };
-        let document = Some((1, prost::Message::encode_to_vec(&node).into()));
+        let document = Some((1, prost::Message::encode_to_vec(&node)));
         documents.take(
             partition::ledger::table::NODE,
             &1u64.to_be_bytes(),

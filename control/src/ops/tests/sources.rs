@@ -333,3 +333,16 @@ fn only_its_appliers_may_apply_a_source() {
         &["source git is applied by ci, not by anna: commit"],
     );
 }
+
+#[test]
+fn an_abbreviated_hash_is_the_same_commit() {
+    let mut fleet = Fleet::default();
+    fleet.sync(&[family("web", "a")], "aaaaaaa1111");
+    fleet.sync(&[family("web", "b")], "bbbbbbb");
+    let is_refused =
+        |commit| crate::ops::sources::check_commit(&fleet.documents, &git(commit)).is_err();
+    assert_eq!(
+        ["aaaaaaa", "aaaaaaa11112222", "bbbbbbb2222", "aaaaaa"].map(is_refused),
+        [true, true, false, false]
+    );
+}

@@ -176,11 +176,27 @@ fn is(value: &Value, word: &str) -> bool {
 }
 
 pub(super) fn disables_tls(path: &Path, value: &Value) -> bool {
-    key(path) == "insecure" && is(value, "true")
+    key(path) == "insecure" && is_on(value)
 }
 
 pub(super) fn disables_verification(path: &Path, value: &Value) -> bool {
-    key(path).ends_with("skip_verify") && is(value, "true")
+    key(path).ends_with("skip_verify") && is_on(value)
+}
+
+/// A reference counts by its default.
+fn is_on(value: &Value) -> bool {
+    is(value, "true") || value.as_str().is_some_and(|it| it.ends_with(":-true}"))
+}
+
+pub(super) fn leaves_tls_to_host(path: &Path, value: &Value) -> bool {
+    let is_switch = key(path) == "insecure" || key(path).ends_with("skip_verify");
+    is_switch && value.as_str().is_some_and(has_reference) && !is_on(value)
+}
+
+/// Whether the address at this path takes datagrams, and so does not share its port with a TCP listener.
+pub(super) fn is_udp(component: &Component, path: &Path) -> bool {
+    component.is_one_of(&["udplog", "statsd"])
+        || keys(path).any(|it| matches!(it, "udp" | "thrift_compact" | "thrift_binary"))
 }
 
 /// The `tls` blocks without which the component would not use TLS: a server's with a certificate, and any of Kafka's.

@@ -222,3 +222,41 @@ fn a_new_image_behind_a_bridge_is_a_version_change() {
     }
     assert_eq!(lines(&before, &before), [""; 0]);
 }
+
+#[test]
+fn data_that_stops_and_tls_that_a_host_decides_are_effects() {
+    let insecure = |value| format!(r#"a.example:4317, tls: {{insecure: "${{env:{value}}}"}}"#);
+    for (old, new, expected) in [
+        (
+            "exporters: [otlp]",
+            "exporters: [nop]".to_owned(),
+            "PipelineRemoved logs [logs]",
+        ),
+        (
+            "[otlp, filelog]",
+            "[filelog]".to_owned(),
+            "SignalRemoved receiver otlp [logs]",
+        ),
+        (
+            "a.example:4317",
+            insecure("I:-true"),
+            "TlsOff a.example:4317 [logs]",
+        ),
+        (
+            "a.example:4317",
+            insecure("I"),
+            "TlsByHost exporter otlp [logs]",
+        ),
+    ] {
+        assert_eq!(lines(BASE, &edited(&[(old, &new)])), [expected]);
+    }
+    let syslog = |udp: &str| {
+        let receiver =
+            format!("syslog: {{{udp}tcp: {{listen_address: 0.0.0.0:514}}}}, filelog: {{");
+        edited(&[("filelog: {", &receiver), ("filelog]", "filelog, syslog]")])
+    };
+    assert_eq!(
+        lines(&syslog("udp: {listen_address: 0.0.0.0:514}, "), &syslog("")),
+        ["ListenerRemoved 0.0.0.0:514 [logs]"]
+    );
+}

@@ -45,6 +45,18 @@ pub(super) fn read(
     let mut rows = rows::split(text, delimiter)?;
     // A spreadsheet quotes a comment like any other text.
     rows.retain(|row| row.width() > 1 || !rows::is_comment(row.cell(0)));
+    // Without a delimiter, a header of two words looks like two columns.
+    if let [first, rest @ ..] = rows.as_slice()
+        && delimiter.is_none()
+        && first.width() > 1
+        && rest.iter().all(|row| row.width() == 1)
+        && is_one_of(
+            &simplified(&first.cells().collect::<String>()),
+            HOST_HEADERS,
+        )
+    {
+        rows.remove(0);
+    }
     let header = take_header(&mut rows, &file.host_column, &mut list.notes)?;
     let is_total = |row: &mut Row| {
         row.cells()
