@@ -3,7 +3,9 @@
 //! A batch is one log append, one message to each follower and one state write. Its entries succeed or fail separately.
 //! Callers hold their agent's lock, so a batch has at most one report for each agent.
 
+use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -16,11 +18,14 @@ use tracing::Span;
 use super::evaluation::{Attempt, Evaluated, Request};
 use super::{Error, Partition, TRIES};
 use crate::ledger::{LogError, ProposeError};
-use crate::runtime::{Instant, sleep};
+use crate::runtime::{Instant, sleep, timeout};
 
-/// A busy writer starts its batches at multiples of this, so that the partitions of a node share their fsyncs.
-/// Each batch has a fixed cost on every replica: with half of this, three nodes commit fewer changes.
-const TICK: Duration = Duration::from_millis(50);
+/// A busy writer starts its next batch once the previous one is durable and this many reports wait. Each batch has a fixed
+/// cost on every replica, which fewer reports would not make up for.
+const WORTHWHILE: usize = 16;
+
+/// Otherwise it starts at the next multiple of this, so that the partitions of a node share their fsyncs.
+const TICK: Duration = Duration::from_millis(20);
 
 /// Evaluation blocks a thread that also serves sockets, so a batch ends after this long and the writer yields.
 const EVALUATION_MAX: Duration = Duration::from_millis(10);
@@ -55,6 +60,27 @@ struct Job {
     request: Request,
     span: Span,
     reply: oneshot::Sender<Result<Evaluated, Error>>,
+}
+
+/// The channel of jobs, and the first few, which were taken from it to count them.
+struct Queue {
+    receiver: mpsc::Receiver<Job>,
+    first: VecDeque<Job>,
+}
+
+impl Queue {
+    /// Waits until it has so many jobs. `None` if the channel closes first.
+    async fn fill(&mut self, jobs: usize) -> Option<()> {
+        while self.first.len() < jobs {
+            self.first.push_back(self.receiver.recv().await?);
+        }
+        Some(())
+    }
+
+    fn pop(&mut self) -> Option<Job> {
+        let first = self.first.pop_front();
+        first.or_else(|| self.receiver.try_recv().ok())
+    }
 }
 
 /// Entries to commit, and at the same positions the reports that wait for them.
@@ -97,6 +123,10 @@ impl Partition {
             return;
         };
         let (partition, stop) = (&*self, &stop);
+        let queue = Queue {
+            receiver: queue,
+            first: VecDeque::new(),
+        };
         let batches = stream::unfold((queue, Load::Idle), move |(mut queue, load)| async move {
             let next = partition.next_batch(&mut queue, load);
             let (batch, load) = stop.run_until_cancelled(next).await??;
@@ -105,25 +135,27 @@ impl Partition {
         batches.boxed().buffer_unordered(SLOTS).collect().await
     }
 
-    async fn next_batch(
-        &self,
-        queue: &mut mpsc::Receiver<Job>,
-        load: Load,
-    ) -> Option<(Batch<'_>, Load)> {
+    async fn next_batch(&self, queue: &mut Queue, load: Load) -> Option<(Batch<'_>, Load)> {
         let slots = &self.writer.slots;
-        let first = queue.recv().await?;
+        queue.fill(1).await?;
         match load {
             Load::Idle if slots.available_permits() == SLOTS => {}
-            Load::Idle | Load::Busy => sleep(Instant::now().until_multiple_of(TICK)).await,
+            Load::Idle | Load::Busy => {
+                let is_due = pin!(async {
+                    queue.fill(WORTHWHILE).await?;
+                    slots.acquire_many(SLOTS as u32).await.map(drop).ok()
+                });
+                timeout(Instant::now().until_multiple_of(TICK), is_due).await;
+            }
             Load::Behind => sleep(YIELD).await,
         }
         let slot = slots.acquire().await.ok()?;
         let (began, mut batch, mut load) = (Instant::now(), Batch::default(), Load::Idle);
-        self.add_to(&mut batch, first, slot);
+        self.add_to(&mut batch, queue.pop()?, slot);
         while began.elapsed() < EVALUATION_MAX
             && let Ok(slot) = slots.try_acquire()
         {
-            let Ok(job) = queue.try_recv() else {
+            let Some(job) = queue.pop() else {
                 return Some((batch, load));
             };
             self.add_to(&mut batch, job, slot);

@@ -143,3 +143,33 @@ async fn a_stopped_writer_refuses_reports() {
     let refused = partition.report(report(0, 1, "")).await.unwrap_err();
     assert!(refused.is_leaderless(), "{refused}");
 }
+
+#[tokio::test]
+async fn a_worthwhile_batch_waits_only_for_the_one_before() {
+    let partition = testing::leader().await;
+    let (sender, receiver) = mpsc::channel(WORTHWHILE);
+    let first = VecDeque::new();
+    let (mut queue, mut replies) = (Queue { receiver, first }, vec![]);
+    for agent in 0..u16::try_from(WORTHWHILE).unwrap() {
+        let (reply, replied) = oneshot::channel();
+        let request = Request::from_gateway(uid(agent), report(agent, 1, ""), false);
+        let span = Span::none();
+        assert!(
+            sender
+                .try_send(Job {
+                    request,
+                    span,
+                    reply
+                })
+                .is_ok()
+        );
+        replies.push(replied);
+    }
+    let previous = partition.writer.slots.try_acquire().unwrap();
+    let mut next = Box::pin(partition.next_batch(&mut queue, Load::Busy));
+    // The runtime's timers fire only while it is parked, which this test never lets it be.
+    assert!((&mut next).now_or_never().is_none());
+    drop(previous);
+    let (batch, _) = next.now_or_never().unwrap().unwrap();
+    assert!(!batch.entries.is_empty());
+}
