@@ -123,7 +123,9 @@ impl SimAgent {
 
     /// The config that the collector runs, as YAML; empty when it is stopped.
     pub fn effective_config(&self) -> String {
-        self.collector.config.text(self.disk.uid)
+        self.collector
+            .config
+            .reported(self.disk.uid, &self.identity)
     }
 
     pub(crate) fn config(&self) -> &Arc<crate::collector::Composed> {

@@ -22,6 +22,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use hdrhistogram::Histogram;
 use serde::Serialize;
 
+use crate::pod::Pods;
 use crate::transport::Endpoint;
 
 /// Beyond the set duration, a bench that hangs is given up after this.
@@ -38,6 +39,7 @@ pub struct Plan {
     /// Of the measured part; registering is as long as it takes.
     pub duration: Duration,
     pub seed: u64,
+    pub pods: Pods,
     /// The server is a bare one: nothing is registered and no answer is read beyond its status.
     pub plain: bool,
     /// Whose CPU time is to be counted, too.

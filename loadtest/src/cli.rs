@@ -11,6 +11,7 @@ use muster_loadtest::agent::{Options, capability};
 use muster_loadtest::bench::Plan;
 use muster_loadtest::churn;
 use muster_loadtest::fleet::{FleetConfig, Transport};
+use muster_loadtest::pod::Pods;
 use muster_loadtest::script::ScriptFile;
 use muster_loadtest::transport::Endpoint;
 
@@ -165,6 +166,9 @@ pub struct FleetArgs {
     /// YAML file that assigns behaviours to agents.
     #[arg(long, value_name = "FILE")]
     pub script: Option<PathBuf>,
+    /// What the agents report about themselves.
+    #[arg(long, value_enum, default_value = "varied")]
+    pub pods: Pods,
     /// Random seed for UIDs and attributes; the same seed produces the same fleet.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -255,6 +259,9 @@ pub struct Bench {
     /// Agent token, sent as `Authorization: Bearer`.
     #[arg(long, env = "MUSTER_LOADTEST_TOKEN", hide_env_values = true)]
     pub token: Option<String>,
+    /// What the agents report about themselves.
+    #[arg(long, value_enum, default_value = "varied")]
+    pub pods: Pods,
     /// Random seed for UIDs [default: random, so that the agents are new].
     #[arg(long)]
     pub seed: Option<u64>,
@@ -316,6 +323,7 @@ impl FleetArgs {
             pool: self.pool,
             roles: scaled(&self.roles, self.agents),
             seed: self.seed,
+            pods: self.pods,
             options,
             scripts,
             token: self.token.clone(),
@@ -351,6 +359,7 @@ impl Bench {
             connections: self.connections.clamp(1, self.agents.max(1)),
             duration: self.duration,
             seed: self.seed.unwrap_or_else(rand::random),
+            pods: self.pods,
             plain: self.plain,
             cpu_of: self.cpu_of,
             under_way: 1,

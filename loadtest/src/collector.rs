@@ -9,18 +9,21 @@
 mod components;
 mod health;
 mod merge;
+mod reported;
 
 pub use components::Distribution;
 pub use health::{Health, tree};
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use proto::opamp::AgentConfigMap;
 use proto::uid::Uid;
 use serde_json::{Value, json};
 
+use crate::identity::Identity;
 use crate::telemetry::Reader;
+use reported::Reported;
 
 /// Stands in the composed text where each agent's own uid belongs.
 const UID_PLACEHOLDER: &str = "MUSTER-SIM-INSTANCE-UID";
@@ -40,6 +43,7 @@ pub struct Composed {
     value: Value,
     /// `value` as YAML.
     template: String,
+    reported: OnceLock<Reported>,
     reader: Option<Reader>,
     /// The config map was empty: the collector is stopped on purpose.
     pub stopped: bool,
@@ -63,6 +67,7 @@ impl Composed {
     fn new(value: Value, source: AgentConfigMap, remote: bool) -> Self {
         let template = serde_saphyr::to_string(&value).unwrap_or_default();
         Composed {
+            reported: OnceLock::new(),
             reader: Reader::of(&value),
             source,
             value,
@@ -80,13 +85,20 @@ impl Composed {
             .map(|object| object.body.as_slice())
     }
 
-    /// The effective config as the agent with `uid` reports it. Empty while the collector is stopped.
+    /// The effective config as this agent reports it. Empty while the collector is stopped.
+    pub fn reported(&self, uid: Uid, identity: &Identity) -> String {
+        let Some(pod) = identity.pod.filter(|_| !self.stopped) else {
+            return self.text(uid);
+        };
+        let reported = self.reported.get_or_init(|| Reported::of(&self.value));
+        reported.text(uid, identity, pod)
+    }
+
+    /// The merged config of the agent with `uid`, without defaults or a pod's values.
     pub fn text(&self, uid: Uid) -> String {
-        let [.., high, low] = *uid.as_bytes();
-        let port = u16::from_be_bytes([high, low]) | 0x8000;
         self.template
             .replace(UID_PLACEHOLDER, &uid.to_string())
-            .replace(PORT_PLACEHOLDER, &port.to_string())
+            .replace(PORT_PLACEHOLDER, &port(uid).to_string())
     }
 
     /// Where it sends its own metrics, if anywhere.
@@ -148,10 +160,16 @@ impl Composer {
     }
 }
 
+fn port(uid: Uid) -> u16 {
+    let [.., high, low] = *uid.as_bytes();
+    u16::from_be_bytes([high, low]) | 0x8000
+}
+
 fn composed(map: &AgentConfigMap) -> Result<Composed, String> {
     if map.config_map.is_empty() {
         let (source, template) = (AgentConfigMap::default(), String::new());
         return Ok(Composed {
+            reported: OnceLock::new(),
             reader: None,
             source,
             value: json!({}),
@@ -214,7 +232,6 @@ pub fn config_map(body: &str) -> AgentConfigMap {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::identity::Identity;
 
     const BODY: &str = "receivers: { otlp: null }\nexporters: { debug: null }\n\
         service: { extensions: [health_check], pipelines: { logs: { receivers: [otlp], exporters: [debug] } } }\n";

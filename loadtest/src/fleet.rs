@@ -156,7 +156,8 @@ impl Fleet {
     ) -> usize {
         let drawn = |index: usize| {
             let number = self.config.numbering.number(index);
-            let mut identity = Identity::drawn(self.config.seed, number as u64, role);
+            let mut identity =
+                Identity::in_pod(self.config.seed, number as u64, role, self.config.pods);
             (identity.non_identifying).extend(self.config.attributes.clone());
             identity
         };

@@ -8,6 +8,7 @@ use proto::opamp::{AgentDescription, AnyValue, KeyValue, any_value};
 use proto::uid::Uid;
 
 use crate::collector::Distribution;
+use crate::pod::{Pod, Pods};
 
 const ENVIRONMENTS: [&str; 3] = ["production", "staging", "development"];
 const REGIONS: [&str; 4] = ["eu-west-1", "eu-central-1", "us-east-1", "ap-south-1"];
@@ -30,6 +31,8 @@ pub struct Identity {
     /// Without `service.instance.id`, which follows the uid.
     pub identifying: BTreeMap<String, String>,
     pub non_identifying: BTreeMap<String, String>,
+    /// Adds attributes to `non_identifying`, and values to its effective config.
+    pub pod: Option<Pod>,
     /// Seed of what this agent draws later (jitter).
     pub seed: u64,
 }
@@ -76,19 +79,38 @@ impl Identity {
                 ("env", ENVIRONMENTS[pick(3, ENVIRONMENTS.len())]),
                 ("region", REGIONS[pick(4, REGIONS.len())]),
             ]),
+            pod: None,
             seed: u64::from_be_bytes([
                 dice[8], dice[9], dice[10], dice[11], dice[12], dice[13], dice[14], dice[15],
             ]),
         }
     }
 
+    /// As [`Identity::drawn`], in a fleet of such pods.
+    pub fn in_pod(seed: u64, index: u64, role: &str, pods: Pods) -> Self {
+        Identity {
+            pod: pods.pod(index),
+            ..Identity::drawn(seed, index, role)
+        }
+    }
+
+    /// Empty if it has no such attribute of its own.
+    pub(crate) fn attribute(&self, key: &str) -> &str {
+        self.non_identifying.get(key).map_or("", String::as_str)
+    }
+
     /// What the agent tells about itself under `uid`, keys sorted.
     pub fn description(&self, uid: Uid) -> AgentDescription {
         let mut identifying = self.identifying.clone();
         identifying.insert("service.instance.id".to_owned(), uid.to_string());
+        let mut others = self.non_identifying.clone();
+        let (host, region) = (self.attribute("host.name"), self.attribute("region"));
+        for (key, value) in self.pod.iter().flat_map(|it| it.attributes(host, region)) {
+            others.entry(key.to_owned()).or_insert(value);
+        }
         AgentDescription {
-            identifying_attributes: identifying.iter().map(pair).collect(),
-            non_identifying_attributes: self.non_identifying.iter().map(pair).collect(),
+            identifying_attributes: identifying.into_iter().map(pair).collect(),
+            non_identifying_attributes: others.into_iter().map(pair).collect(),
         }
     }
 }
@@ -104,11 +126,11 @@ fn uid(seed: u64, index: u64) -> Uid {
     Uid::from_wire(&bytes).expect("the version bits are not zero")
 }
 
-fn pair((key, value): (&String, &String)) -> KeyValue {
+fn pair((key, value): (String, String)) -> KeyValue {
     KeyValue {
-        key: key.clone(),
+        key,
         value: Some(AnyValue {
-            value: Some(any_value::Value::StringValue(value.clone())),
+            value: Some(any_value::Value::StringValue(value)),
         }),
     }
 }

@@ -12,6 +12,7 @@ pub mod collector;
 mod driver;
 pub mod fleet;
 pub mod identity;
+pub mod pod;
 pub mod report;
 pub mod scenario;
 pub mod script;

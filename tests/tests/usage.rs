@@ -106,6 +106,7 @@ async fn load(server: &Server, interval: Duration, duration: Duration) -> bench:
         duration,
         seed: 99,
         plain: true,
+        pods: Default::default(),
         cpu_of: None,
         under_way: 1,
     };

@@ -247,6 +247,7 @@ mod tests {
             duration: Duration::from_secs(60),
             seed: 1,
             plain: true,
+            pods: Default::default(),
             cpu_of: None,
             under_way,
         }

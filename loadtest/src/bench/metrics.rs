@@ -47,7 +47,7 @@ pub async fn metrics(
     let pipelines = Arc::new(pipelines);
     let started = unix_time().saturating_sub(Duration::from_secs(60));
     let agent = |index: usize| {
-        let identity = Identity::drawn(plan.seed, index as u64, "agent");
+        let identity = Identity::in_pod(plan.seed, index as u64, "agent", plan.pods);
         Exporting {
             offset: interval.mul_f64(index as f64 / plan.agents as f64),
             meter: Meter::new(&identity, identity.uid, pipelines.clone(), started),

@@ -13,6 +13,7 @@ use super::{Error, Outcome, Plan, Tally, measure};
 use crate::agent::{Disk, Effect, Event, Options, SimAgent, Timer, Wire};
 use crate::collector::{Composer, config_map};
 use crate::identity::Identity;
+use crate::pod::Pods;
 use crate::script::Script;
 
 /// Pause of a connection after 429 or 503.
@@ -26,6 +27,7 @@ const CONFIG: &str = include_str!("register.yaml");
 /// Makes the agents of one connection, one after the other.
 pub(super) struct Newcomers {
     seed: u64,
+    pods: Pods,
     indices: std::iter::StepBy<std::ops::Range<usize>>,
     options: Arc<Options>,
     composer: Arc<Composer>,
@@ -85,6 +87,7 @@ impl Newcomers {
         let indices = (lane.min(plan.agents)..plan.agents).step_by(plan.connections.max(1));
         Newcomers {
             seed: plan.seed,
+            pods: plan.pods,
             indices,
             options: Arc::default(),
             composer: Arc::default(),
@@ -93,7 +96,7 @@ impl Newcomers {
     }
 
     pub fn next(&mut self) -> Option<Newcomer> {
-        let identity = Identity::drawn(self.seed, self.indices.next()? as u64, "agent");
+        let identity = Identity::in_pod(self.seed, self.indices.next()? as u64, "agent", self.pods);
         let config = self
             .composer
             .compose(&config_map(CONFIG))
@@ -189,6 +192,7 @@ mod tests {
             duration: Duration::ZERO,
             seed: 1,
             plain: false,
+            pods: Default::default(),
             cpu_of: None,
             under_way: 1,
         };

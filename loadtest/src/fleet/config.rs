@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::agent::{Options, Wire};
+use crate::pod::Pods;
 use crate::script::ScriptFile;
 
 /// Which transport the agents use.
@@ -66,6 +67,7 @@ pub struct FleetConfig {
     pub roles: Vec<(String, usize)>,
     /// Decides uids and attributes.
     pub seed: u64,
+    pub pods: Pods,
     /// Which agents of a larger fleet these are.
     pub numbering: Numbering,
     /// Non-identifying attributes that replace or add to the drawn ones.
@@ -108,6 +110,7 @@ impl FleetConfig {
             pool: None,
             roles: vec![("agent".to_owned(), agents)],
             seed: 1,
+            pods: Pods::Minimal,
             numbering: Numbering::WHOLE,
             attributes: BTreeMap::new(),
             options: Options::default(),

@@ -239,6 +239,7 @@ fn plan(address: &str, plain: bool) -> bench::Plan {
         duration: Duration::from_millis(400),
         seed: 5,
         plain,
+        pods: Default::default(),
         cpu_of: Some(std::process::id()),
         under_way: 1,
     }
