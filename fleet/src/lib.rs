@@ -26,6 +26,7 @@ pub mod policy;
 pub mod redact;
 pub mod search;
 pub mod sensitive;
+pub mod sharing;
 mod spelling;
 pub mod validate;
 pub mod value;

@@ -34,12 +34,14 @@ mod paths;
 mod place;
 mod prose;
 mod rules;
+mod scalar;
 mod shapes;
 mod statement;
 mod text;
 
 pub(crate) use authored::{expects_secret, redact_path};
 pub use authored::{literal_secrets, redact_changes};
+pub use scalar::ScalarRule;
 pub use text::redact_text;
 
 /// What stands in the place of a secret; the collector's own `configopaque` writes the same.
@@ -54,6 +56,9 @@ const PASSES_MAX: usize = 8;
 
 /// `kubectl apply` copies a whole resource into this annotation as one string, where the rules that need structure fail.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// The keys that name the value beside them.
+const NAME_KEYS: [&str; 3] = ["name", "key", "header"];
 
 /// Settings of the `redaction` processor that hold rules.
 const RULE_KEYS: [&str; 10] = [
@@ -189,7 +194,7 @@ fn walk_map(map: &Map, place: &Place) -> Value {
 /// The name in a map that is a named value: `{name: x-api-key, value: …}`.
 fn name_of(map: &Map) -> Option<&str> {
     let named = map.keys().any(|key| is_value_key(key));
-    ["name", "key", "header"]
+    NAME_KEYS
         .iter()
         .find_map(|key| map.get(*key)?.as_str())
         .filter(|_| named)

@@ -6,6 +6,7 @@
 
 pub mod agents;
 mod command;
+pub mod configs;
 mod leaders;
 mod missed;
 pub mod rollouts;

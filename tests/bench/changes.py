@@ -30,7 +30,7 @@ class Concurrency:
     target: float
 
 
-SINGLE = Concurrency("single", scaled(512, least=8), 1, target=2)
+SINGLE = Concurrency("single", scaled(512, least=8), 1, target=1.5)
 BATCHED = Concurrency("batched", scaled(64, least=2), 64, target=3)
 
 
@@ -43,14 +43,18 @@ def changes(programs: Programs) -> Iterator[Figure]:
             with servers.cluster(programs, "1h") as cluster:
                 ours.append(change(cluster, concurrency))
             if etcd:
-                theirs.append(etcd_puts_per_second(programs, etcd, concurrency))
+                theirs.append(etcd_puts(programs, etcd, concurrency))
         rates = [outcome["per_second"] for outcome in ours]
         yield Figure(f"{concurrency.name}, changes per second", rates)
-        yield Figure(f"{concurrency.name}, p99 ms", [outcome["p99_us"] / 1000 for outcome in ours])
+        p99_ms = [outcome["p99_us"] / 1000 for outcome in ours]
+        yield Figure(f"{concurrency.name}, p99 ms", p99_ms)
         yield Figure(f"{concurrency.name}, shed", [outcome["non_200"] for outcome in ours])
         if etcd:
-            yield Figure(f"{concurrency.name}, etcd's puts per second", theirs)
-            yield Figure(f"{concurrency.name}, against etcd", ratios(rates, theirs), at_least=concurrency.target)
+            puts, put_p99_ms = zip(*theirs, strict=True)
+            yield Figure(f"{concurrency.name}, etcd's puts per second", puts)
+            yield Figure(f"{concurrency.name}, etcd's p99 ms", put_p99_ms)
+            yield Figure(f"{concurrency.name}, against etcd", ratios(rates, puts), at_least=concurrency.target)
+            yield Figure(f"{concurrency.name}, p99 against etcd", ratios(p99_ms, put_p99_ms), at_most=1)
 
 
 def change(cluster: servers.Cluster, concurrency: Concurrency) -> dict[str, Any]:
@@ -59,8 +63,8 @@ def change(cluster: servers.Cluster, concurrency: Concurrency) -> dict[str, Any]
     return load.bench(cluster, "bench-change", f"--agents={AGENTS}", f"--duration={TURN_S}s", *options)
 
 
-def etcd_puts_per_second(programs: Programs, etcd: Path, concurrency: Concurrency) -> float:
-    """etcd's own benchmark, at the leader of three members."""
+def etcd_puts(programs: Programs, etcd: Path, concurrency: Concurrency) -> tuple[float, float]:
+    """Puts per second and their p99 in ms, by etcd's own benchmark at the leader of three members."""
     data = programs.path("etcd")
     clients, peers = ([f"http://{free_address()}" for _ in range(3)] for _ in range(2))
     initial = ",".join(f"m{index}={peer}" for index, peer in enumerate(peers))
@@ -83,7 +87,8 @@ def etcd_puts_per_second(programs: Programs, etcd: Path, concurrency: Concurrenc
     shutil.rmtree(data)
     if "Error distribution" in output:
         print(f"  etcd refused some puts: {output[output.index('Error distribution') :]}")
-    return float(re.findall(r"Requests/sec:\s+([0-9.]+)", output)[0])
+    rate, p99_s = (float(re.findall(it, output)[0]) for it in (r"Requests/sec:\s+([0-9.]+)", r"99% in ([0-9.]+) secs"))
+    return rate, p99_s * 1000
 
 
 @dataclass

@@ -29,6 +29,7 @@ class Fleet:
     apply_s: int = scaled(5, least=1)
     # With few connections, the load generator's own queue would limit a wave.
     connections: int = 4096
+    pods: str = "varied"
 
     @property
     def interval(self) -> str:
@@ -41,7 +42,7 @@ class Fleet:
 
     def options(self) -> list[str]:
         timing = [f"--interval={self.interval}", f"--apply-timeout={self.apply_s}s", f"--ramp={self.ramp_s}s"]
-        return [f"--agents={self.agents}", f"--pool={self.connections}", *timing]
+        return [f"--agents={self.agents}", f"--pool={self.connections}", f"--pods={self.pods}", *timing]
 
 
 def bench(server: Listener, kind: str, *options: object, token: str = "") -> dict[str, Any]:

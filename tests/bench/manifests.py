@@ -31,15 +31,26 @@ def family(name: str, config: str, selector: str = "role = agent", precedence: i
 
 
 def large_config(seed: int = 0) -> str:
-    """At least 8 KiB. The rules differ from each other, so that it compresses about as well as a written config."""
+    """At least 8 KiB, with a pod's address, node and name as the usual charts have them.
+
+    The rules differ from each other, so that it compresses about as well as a written config.
+    """
     choose, rules = random.Random(seed), ""
     while len(rules) < 7500:
         old, new = (".".join(choose.sample(WORDS.split(), 3)) for _ in range(2))
         rules += f'- set(attributes["{new}"], attributes["{old}"]) where severity_number > {choose.randrange(24)}\n'
     return f"""\
 receivers:
-  otlp: {{protocols: {{grpc: {{endpoint: "127.0.0.1:4317"}}, http: {{endpoint: "127.0.0.1:4318"}}}}}}
+  otlp: {{protocols: {{grpc: {{endpoint: "${{env:MY_POD_IP}}:4317"}}, http: {{endpoint: "${{env:MY_POD_IP}}:4318"}}}}}}
+  zipkin: {{endpoint: "${{env:MY_POD_IP}}:9411"}}
+  jaeger: {{protocols: {{grpc: {{endpoint: "${{env:MY_POD_IP}}:14250"}}}}}}
+extensions:
+  health_check: {{endpoint: "${{env:MY_POD_IP}}:13133"}}
 processors:
+  resource:
+    attributes:
+      - {{key: k8s.node.name, value: "${{env:K8S_NODE_NAME}}", action: upsert}}
+      - {{key: collector.pod, value: "${{env:K8S_POD_NAME}}", action: upsert}}
   memory_limiter: {{check_interval: 1s, limit_percentage: 80, spike_limit_percentage: 20}}
   batch: {{send_batch_size: 8192, timeout: 200ms}}
   transform:
@@ -49,7 +60,8 @@ processors:
 exporters:
   otlphttp: {{endpoint: "https://otlp.example.com:4318", compression: gzip}}
 service:
+  extensions: [health_check]
   pipelines:
-    logs: {{receivers: [otlp], processors: [memory_limiter, transform, batch], exporters: [otlphttp]}}
-    traces: {{receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp]}}
+    logs: {{receivers: [otlp], processors: [memory_limiter, resource, transform, batch], exporters: [otlphttp]}}
+    traces: {{receivers: [otlp, zipkin, jaeger], processors: [memory_limiter, batch], exporters: [otlphttp]}}
 """

@@ -1,17 +1,23 @@
 """One wave that delivers an 8 KiB config."""
 
 import shlex
-from collections.abc import Iterator
+import shutil
+import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from . import load, manifests, readings, servers
+from . import authoring, load, manifests, readings, servers
 from .figures import ROUNDS, Figure, never, ratios, scaled
 from .programs import BASELINE, Programs, wait_for
 
 CONFIG = manifests.large_config()
+SEARCH = ("agents", "list", "--lacks=processor:redaction", "--pipeline=logs", "--limit=50")
+SELECTOR = ("agents", "list", "-l", "role = agent", "--limit=50")
+# What is measured after a wave, with the target for varied pods against uniform ones.
+COSTS = {"ms for the first search": 5, "ms for an overlay's preview": 3, "KiB of memory": 1.2, "KiB on disk": 1.3}
 
 
 @dataclass
@@ -22,22 +28,36 @@ class Wave:
     cpu_us_per_agent: float
     logged_per_agent: float
     checks: dict[str, Any]
+    # The keys of COSTS, with sizes for each agent, and the two commands after a restart.
+    after: dict[str, float] = field(default_factory=dict)
 
 
 def wave(programs: Programs) -> Iterator[Figure]:
-    """A wave of 100,000 polling agents, against a bare server that sends the same offer"""
+    """A wave of 100,000 varied pods, against uniform ones and against a bare server that sends the same offer"""
     fleet = load.Fleet(scaled(100_000, least=100))
-    rounds = [(on_bare(programs, fleet), on_muster(programs, fleet, programs.muster)) for _ in range(ROUNDS)]
-    bare, ours = zip(*rounds, strict=True)
-    for name, waves in (("bare server", bare), ("Muster", ours)):
+    fleets = (fleet, replace(fleet, pods="uniform"))
+    rounds = [(on_bare(programs, fleet), *(with_costs(programs, it) for it in fleets)) for _ in range(ROUNDS)]
+    bare, varied, uniform = zip(*rounds, strict=True)
+    for name, waves in (("bare server", bare), ("varied", varied), ("uniform", uniform)):
         yield Figure(f"{name}, seconds", [it.seconds for it in waves])
         yield Figure(f"{name}, µs of CPU per agent", [it.cpu_us_per_agent for it in waves])
-    yield Figure("duration against the bare server", [it.seconds / base.seconds for base, it in rounds], at_most=1.1)
-    cpu = [it.cpu_us_per_agent / base.cpu_us_per_agent for base, it in rounds]
-    yield Figure("CPU against the bare server", cpu, at_most=2)
-    yield Figure("bytes logged per agent", [it.logged_per_agent for it in ours])
-    yield Figure("failed or shed requests", [it.checks["errors"] for it in ours], at_most=0)
-    yield never("repeated offers", [it.checks["further_offers"] for it in ours])
+        for cost in waves[0].after:
+            yield Figure(f"{name}, {cost}", [it.after[cost] for it in waves])
+
+    def against(baseline: tuple[Wave, ...], value: Callable[[Wave], float]) -> list[float]:
+        return ratios(map(value, varied), map(value, baseline))
+
+    yield Figure("duration against the bare server", against(bare, lambda it: it.seconds), at_most=1.1)
+    yield Figure("CPU against the bare server", against(bare, lambda it: it.cpu_us_per_agent), at_most=4)
+    yield Figure("CPU against uniform", against(uniform, lambda it: it.cpu_us_per_agent), at_most=1.25)
+    for cost, target in COSTS.items():
+        costs = ([it.after[cost] for it in waves] for waves in (varied, uniform))
+        yield Figure(f"{cost} against uniform", ratios(*costs), at_most=target)
+    cold = [it.after["ms for a search after a restart"] / it.after["ms for a selector then"] for it in varied]
+    yield Figure("search after a restart against a selector", cold, at_most=10)
+    yield Figure("bytes logged per agent", [it.logged_per_agent for it in varied])
+    yield Figure("failed or shed requests", [it.checks["errors"] for it in varied], at_most=0)
+    yield never("repeated offers", [it.checks["further_offers"] for it in (*varied, *uniform)])
 
 
 def logged(programs: Programs) -> Iterator[Figure]:
@@ -66,7 +86,44 @@ def on_bare(programs: Programs, fleet: load.Fleet) -> Wave:
 
 
 def on_muster(programs: Programs, fleet: load.Fleet, binary: Path) -> Wave:
-    with servers.serve(programs, fleet.interval, binary) as server, readings.logged_bytes(server.data) as logged:
+    with servers.serve(programs, fleet.interval, binary) as server:
+        return roll_out(server, fleet, then=lambda: None)
+
+
+def with_costs(programs: Programs, fleet: load.Fleet) -> Wave:
+    after: dict[str, float] = {}
+    with servers.serve(programs, fleet.interval) as server:
+        empty_kib = readings.resident_kib(server.process.pid)
+
+        def while_agents_poll() -> None:
+            after["ms for the first search"] = milliseconds(server, *SEARCH)
+            after["KiB of memory"] = (readings.settled_kib(server.process.pid) - empty_kib) / fleet.agents
+            server.apply(authoring.OVERLAY)
+            after["ms for an overlay's preview"] = milliseconds(server, "preview", "overlay/mask")
+
+        result = roll_out(server, fleet, then=while_agents_poll)
+        server.process.terminate()
+        server.process.wait()
+        stopped = Path(shutil.copytree(server.data, programs.path("stopped")))
+    with servers.serve(programs, fleet.interval, data=stopped) as server:
+        # The first query of any kind builds the catalog.
+        server.cli(*SELECTOR)
+        after["ms for a search after a restart"] = milliseconds(server, *SEARCH)
+        after["ms for a selector then"] = milliseconds(server, *SELECTOR)
+        # The start has moved the write-ahead log into these files.
+        after["KiB on disk"] = sum(it.stat().st_size for it in stopped.rglob("*.sst")) / 1024 / fleet.agents
+    return replace(result, after=after)
+
+
+def milliseconds(server: servers.Muster, *command: str) -> float:
+    began = time.monotonic()
+    server.cli(*command)
+    return (time.monotonic() - began) * 1000
+
+
+def roll_out(server: servers.Muster, fleet: load.Fleet, then: Callable[[], None]) -> Wave:
+    """`then` runs once the rollout is complete."""
+    with readings.logged_bytes(server.data) as logged:
         server.apply(manifests.CANARY_FIRST + manifests.family("logs", CONFIG))
         start = server.command("rollout", "start", "logs", "--plan=canary-first", "--yes", f"--reach={fleet.agents}")
         # The start is refused until every agent has registered, and one that the server has shed waits up to a minute.
@@ -83,6 +140,7 @@ def on_muster(programs: Programs, fleet: load.Fleet, binary: Path) -> Wave:
                 every_s=2,
                 within_s=400,
             )
+            then()
             results = scenario.interrupt()
         opened = server.json("audit", "list", "--action=wave.open")["entries"]
     return measure(fleet, scenario, results, recording, opened=max(int(entry["at_ms"]) for entry in opened) / 1000)

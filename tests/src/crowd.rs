@@ -5,6 +5,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use muster_loadtest::fleet::Transport;
+use muster_loadtest::pod::Pods;
 use muster_loadtest::{Fleet, FleetConfig};
 
 use crate::api::Api;
@@ -49,7 +50,12 @@ pub struct Crowd {
 impl Crowd {
     /// So many agents, half of them over WebSocket, spread over these gateways; listed and healthy. Its operator is at `api`.
     pub async fn of(agents: usize, urls: Vec<String>, api: SocketAddr) -> Self {
+        Self::of_pods(Pods::Minimal, agents, urls, api).await
+    }
+
+    pub async fn of_pods(pods: Pods, agents: usize, urls: Vec<String>, api: SocketAddr) -> Self {
         let mut config = FleetConfig::fast(urls[0].clone(), 0);
+        config.pods = pods;
         config.servers = urls;
         config.roles = vec![("agent".to_owned(), agents)];
         config.transport = Transport::Mixed;
@@ -237,6 +243,31 @@ impl Crowd {
         }
         assert!(lost.is_empty(), "{lost:#?}");
         assert_eq!(agents.len(), self.fleet.len());
+    }
+
+    /// The effective config of each agent has its own pod's name, whichever release stored it and whichever reads it.
+    pub async fn assert_own_configs(&self) {
+        eventually(PATIENCE, "each agent's own config", async || {
+            let agents = self.api.try_list("").await;
+            for agent in agents.map_err(|status| status.to_string())? {
+                let shown = self.cli.run(&["agents", "get", &agent.uid, "-o", "json"]);
+                let detail: serde_json::Value =
+                    serde_json::from_str(&shown.stdout).unwrap_or_default();
+                let mut attributes = detail["attributes"].as_array().into_iter().flatten();
+                let pod = attributes.find(|it| it["key"] == "k8s.pod.name");
+                let texts = pod
+                    .and_then(|it| it["value"].as_str())
+                    .zip(detail["effective"][0]["body"].as_str());
+                holds(
+                    texts.is_some_and(|(pod, config)| {
+                        config.contains(pod) && !config.contains("{{")
+                    }),
+                    &shown,
+                )?;
+            }
+            Ok(())
+        })
+        .await;
     }
 
     pub fn assert_audit_verifies(&self) {

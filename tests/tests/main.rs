@@ -34,6 +34,7 @@ mod overload;
 mod ownership;
 mod packages;
 mod placement;
+mod pods;
 mod proof;
 mod pull_requests;
 mod quorum;

@@ -6,6 +6,7 @@ mod retention;
 
 use std::path::{Path, PathBuf};
 
+use muster_loadtest::pod::Pods;
 use system_tests::by_hand::{ByHand, arrange, node};
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::plan;
@@ -52,7 +53,7 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     cluster.found(program, NODES);
     cluster.start_gateways(program, GATEWAYS);
     cluster.is_ready_as_a_whole();
-    let crowd = Crowd::of(24, cluster.urls(), cluster.api()).await;
+    let crowd = Crowd::of_pods(Pods::Varied, 24, cluster.urls(), cluster.api()).await;
     let file = cluster.path("slowly.yaml");
     std::fs::write(&file, slowly()).unwrap();
     crowd.cli.apply(&file);
@@ -78,6 +79,7 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
         cluster.again(&name, program);
         cluster.is_ready(&name);
         crowd.cluster_is_whole().await;
+        crowd.assert_own_configs().await;
         // Leaders move to it before the next one goes, so that old and new ones follow each other.
         eventually(
             PATIENCE,
@@ -174,7 +176,7 @@ async fn five_older_nodes_keep_their_extra_replicas_until_the_last_one_is_upgrad
 async fn the_data_of_an_older_server_are_opened_and_everything_goes_on() {
     let older = older();
     let mut server = Server::start_as(&older, &NODE);
-    let crowd = Crowd::of(8, vec![server.http_url()], server.api).await;
+    let crowd = Crowd::of_pods(Pods::Varied, 8, vec![server.http_url()], server.api).await;
     let file = server.write("edge.yaml", "");
     let one = crowd.store(&file, "one").await;
     let id = crowd.api.start("edge", "quick").await.unwrap().id;

@@ -3,7 +3,8 @@
 use std::time::Instant;
 
 use api::Api;
-use partition::body::{BodyCache, effective_file};
+use partition::body::{BodyCache, VALUES_MAX};
+use partition::effective::{Reporter, effective_file};
 use partition::ledger::{Mirror, entry, put_any, table};
 use prost::Message;
 use proto::api::agent_service_server::AgentService;
@@ -21,13 +22,15 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     let (api, partitions) = (Api::new(node.clone()), node.hosted());
     let files: Vec<_> = (0..CONFIGS)
         .map(|number| {
-            effective_file(
-                "",
-                config(number).as_bytes(),
-                &[],
-                &BodyCache::default(),
-                &Default::default(),
-            )
+            let agent = Reporter {
+                uid: proto::uid::Uid::from_wire(&[1; 16]).expect("a uid"),
+                own: &[],
+                mask: &Default::default(),
+                delivery: None,
+                delivered: &|| None,
+                values_max: VALUES_MAX,
+            };
+            effective_file("", config(number).as_bytes(), &agent, &BodyCache::default())
         })
         .collect();
     let record = |i: usize| store::Agent {

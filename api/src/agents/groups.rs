@@ -107,10 +107,14 @@ impl Query for GroupBy {
     type Reply = Groups;
 
     fn run(&self, partition: &Partition) -> Groups {
+        let answers = (self.config.as_ref()).map(|it| {
+            it.answers(partition, |catalog| {
+                self.filter.select(catalog, &self.norms)
+            })
+        });
         let catalog = partition.catalog();
         let selection = self.filter.select(&catalog, &self.norms);
-        let (selection, unknown_configs) =
-            search::narrow(self.config.as_ref(), partition, selection);
+        let (selection, unknown_configs) = search::narrow(answers, selection);
         let each = catalog.by_class(Counts::of);
         let mut groups = Groups {
             unknown_configs,

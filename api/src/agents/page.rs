@@ -97,14 +97,18 @@ impl Query for Scan {
                 _ => partition
                     .members_in(rollout, |other| bucket.is_empty() || other.name() == bucket),
             });
+        let answers = (self.config.as_ref()).map(|it| {
+            it.answers(partition, |catalog| {
+                self.filter.select(catalog, &self.norms)
+            })
+        });
         let catalog = partition.catalog();
         let selection = self.filter.select(&catalog, &self.norms);
         let (selection, unknown) = match members {
             Some(members) => selection.among(&members),
             None => (selection, vec![]),
         };
-        let (selection, unknown_configs) =
-            search::narrow(self.config.as_ref(), partition, selection);
+        let (selection, unknown_configs) = search::narrow(answers, selection);
         let class_keys = class_key(&self.by).map(|key| catalog.by_class(key));
         let (mut total, mut remaining) = (0, 0);
         let mut top = Top::new(self.size, |a: &Rank<'_>, b: &Rank<'_>| {

@@ -5,21 +5,19 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
 use fleet::search::{Search, Topology};
 use partition::Partition;
-use partition::client::Query;
-use partition::client::agents::{GetRecord, searchable_config};
+use partition::client::configs;
 use proto::api;
 use proto::uid::Uid;
-use state::catalog::Selection;
-use state::inventory::effective_key;
+use state::catalog::{Catalog, Selection};
 use tonic::Status;
 
 /// The cache starts again when the configs behind it, as they were reported, exceed this.
 const CACHED_BYTES_MAX: u64 = 256 << 20;
 
-/// What a small config counts as, so that the number of entries is limited too.
-const ENTRY_BYTES_MIN: u64 = 8 << 10;
+/// Agents can report new configs while the known ones are parsed.
+const ROUNDS_MAX: usize = 3;
 
-/// Parsed configs by the addresses of their contents, so all partitions of a process can share them.
+/// Topologies by the addresses of their contents, so all partitions of a process can share them.
 static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
 
 #[derive(Default)]
@@ -57,16 +55,55 @@ impl ConfigFilter {
     }
 }
 
-pub(super) fn narrow<'a>(
-    filter: Option<&ConfigFilter>,
-    partition: &Partition,
-    selection: Selection<'a>,
-) -> (Selection<'a>, Unknown) {
-    let Some(ConfigFilter { search, unknown }) = filter else {
+/// A search's answer for each config of one partition.
+pub(super) struct Answers {
+    by_config: HashMap<Arc<str>, Option<bool>>,
+    wanted: Option<bool>,
+}
+
+impl ConfigFilter {
+    /// Judges the configs of the agents that `select` chooses. Call it before locking the catalog: it may parse them.
+    pub(super) fn answers(
+        &self,
+        partition: &Partition,
+        select: impl for<'c> Fn(&'c Catalog) -> Selection<'c>,
+    ) -> Answers {
+        let mut by_config = HashMap::new();
+        for _ in 0..ROUNDS_MAX {
+            let mut unread = Vec::new();
+            let note = |key: &Arc<str>, example| {
+                unread.extend((!by_config.contains_key(key)).then(|| (key.clone(), example)));
+                None
+            };
+            select(&partition.catalog()).with_config(note, None);
+            let mut has_parsed = false;
+            for (key, example) in unread {
+                let cached = cache().topologies.get(&key).cloned();
+                has_parsed |= cached.is_none();
+                if let Some(topology) = cached.or_else(|| topology(partition, &key, example)) {
+                    by_config.insert(key, topology.and_then(|it| self.search.matches(&it)));
+                }
+            }
+            if !has_parsed {
+                break;
+            }
+        }
+        Answers {
+            by_config,
+            wanted: (!self.unknown).then_some(true),
+        }
+    }
+}
+
+/// An agent that has reported a new config since `answers` were found counts as unknown.
+pub(super) fn narrow(
+    answers: Option<Answers>,
+    selection: Selection<'_>,
+) -> (Selection<'_>, Unknown) {
+    let Some(Answers { by_config, wanted }) = answers else {
         return (selection, None);
     };
-    let judge = |key: &Arc<str>, example| search.matches(&*topology(partition, key, example)?);
-    let (selection, unjudged) = selection.with_config(judge, (!unknown).then_some(true));
+    let (selection, unjudged) = selection.with_config(|key, _| *by_config.get(key)?, wanted);
     (selection, Some(unjudged))
 }
 
@@ -84,29 +121,17 @@ pub(super) fn result(
     }
 }
 
-/// `example` is an agent that has the config with this `key`.
-fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Arc<Topology>> {
-    if let Some(cached) = cache().topologies.get(key) {
-        return cached.clone();
-    }
-    let (_, agent) = GetRecord(example).run(partition).ok()??;
-    // The agent may have reported another config since the catalog was read.
-    let config = agent.effective.as_ref();
-    let config = config.filter(|_| *effective_key(&agent) == **key)?;
-    let topology = Topology::of(&searchable_config(partition, &agent)?).map(Arc::new);
-    let bytes = config
-        .files
-        .iter()
-        .map(|file| file.size)
-        .sum::<u64>()
-        .max(ENTRY_BYTES_MIN);
+/// `None` if `example` no longer has the config with this `key`. The inner `None`: the config has no topology.
+fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Option<Arc<Topology>>> {
+    let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;
+    let topology = config.and_then(|it| Topology::of(&it)).map(Arc::new);
     let mut cache = cache();
     if cache.bytes + bytes > CACHED_BYTES_MAX {
         *cache = Cache::default();
     }
     cache.bytes += bytes;
     cache.topologies.insert(key.clone(), topology.clone());
-    topology
+    Some(topology)
 }
 
 fn cache() -> MutexGuard<'static, Cache> {

@@ -6,7 +6,6 @@ use fleet::leak_test::LeakTest;
 use fleet::overlay::stages::Status;
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
-use fleet::selector::Version;
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store};
@@ -74,9 +73,7 @@ pub(super) fn check_upgraded(documents: &Documents) -> Result<(), Refused> {
 }
 
 fn check_release(documents: &Documents, first: &str, what: &'static str) -> Result<(), Refused> {
-    let mut nodes = documents.nodes.values().map(|doc| &doc.value);
-    let old = nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(first));
-    match old {
+    match documents.node_before(first) {
         Some(node) => Err(Refused::OldNode(
             node.address.clone(),
             node.version.clone(),

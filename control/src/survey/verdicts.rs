@@ -1,5 +1,6 @@
 //! Judges each distinct config once, and remembers the verdicts.
 
+use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -7,10 +8,9 @@ use fleet::digest::Digest;
 use fleet::gaps::{Demand, Verdict};
 use fleet::value::Value;
 use partition::Partition;
-use partition::client::Query;
-use partition::client::agents::{GetRecord, searchable_config};
+use partition::client::configs;
 use proto::uid::Uid;
-use state::inventory::{Columns, Row, effective_key};
+use state::inventory::{Columns, Row};
 
 /// The cache starts again when it exceeds this.
 const CACHED_BYTES_MAX: usize = 64 << 20;
@@ -67,10 +67,10 @@ impl<'a> Judge<'a> {
     }
 
     /// `key` identifies the content that `read` returns. Hold no lock, since this can parse a config.
-    pub(crate) fn config(
+    pub(crate) fn config<V: Borrow<Value>>(
         &self,
         key: &Arc<str>,
-        read: impl FnOnce() -> Option<Value>,
+        read: impl FnOnce() -> Option<V>,
     ) -> Option<Arc<[Verdict]>> {
         let key = (self.digest, key.clone());
         if let Some(cached) = cache().verdicts.get(&key) {
@@ -83,7 +83,10 @@ impl<'a> Judge<'a> {
         let prepared = self
             .prepared
             .get_or_init(|| self.demands.iter().map(prepare).collect());
-        let verdicts: Arc<[Verdict]> = prepared.iter().map(|judge| judge(&config)).collect();
+        let verdicts: Arc<[Verdict]> = prepared
+            .iter()
+            .map(|judge| judge(config.borrow()))
+            .collect();
         let bytes = OVERHEAD_BYTES + key.1.len() + verdicts.iter().map(size).sum::<usize>();
         let mut cache = cache();
         if cache.bytes + bytes > CACHED_BYTES_MAX {
@@ -135,7 +138,9 @@ impl<'a> Judge<'a> {
             for (key, example) in unread {
                 let mut has_changed = false;
                 let judged = self.config(&key, || {
-                    effective(partition, &key, example, &mut has_changed)
+                    let parsed = configs::parsed(partition, &key, example);
+                    has_changed = parsed.is_none();
+                    parsed?.config
                 });
                 if !has_changed {
                     let judged = judged.unwrap_or_else(|| verdicts.unreported.clone());
@@ -145,19 +150,6 @@ impl<'a> Judge<'a> {
         }
         read(&partition.index().read(), &verdicts)
     }
-}
-
-/// The config with this `key`, from the record of an agent that had it. Sets `has_changed` if it has another by now.
-pub(super) fn effective(
-    partition: &Partition,
-    key: &str,
-    example: Uid,
-    has_changed: &mut bool,
-) -> Option<Value> {
-    let record = GetRecord(example).run(partition).ok()?;
-    let record = record.filter(|(_, agent)| effective_key(agent) == key);
-    *has_changed = record.is_none();
-    searchable_config(partition, &record?.1)
 }
 
 fn size(verdict: &Verdict) -> usize {

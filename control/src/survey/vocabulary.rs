@@ -11,7 +11,6 @@ use partition::client::Query;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 
-use super::verdicts::effective;
 use crate::Context;
 
 /// Distinct effective configs that one partition reads for one query.
@@ -244,7 +243,7 @@ fn cached(partition: &Partition, key: Arc<str>, example: Uid) -> Option<Arc<Sett
     if let Some(found) = cache().0.get(&key) {
         return Some(found.clone());
     }
-    let config = effective(partition, &key, example, &mut false)?;
+    let config = partition::client::configs::parsed(partition, &key, example)?.config?;
     let settings = Arc::new(Settings::of(&config));
     let mut cache = cache();
     if cache.1 >= CACHED_SETTINGS_MAX {

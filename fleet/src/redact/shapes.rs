@@ -120,7 +120,11 @@ pub(super) fn has_random_run(text: &str) -> bool {
 fn strict(line: &str) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     pems(line, &mut found);
-    for (prefix, rest) in PREFIXES {
+    // Most settings are too short for any of them, and a search has a fixed cost.
+    let fitting = PREFIXES
+        .iter()
+        .filter(|(it, rest)| it.len() + rest <= line.len());
+    for (prefix, rest) in fitting {
         tokens(
             line,
             prefix,

@@ -24,6 +24,8 @@ use state::partition::{assignment_of, body, delivered_config, desired_config, mi
 use super::bodies::Generation;
 use super::lead::Lease;
 use super::{Error, Partition};
+use crate::client::Query;
+use crate::client::agents::GetBody;
 use crate::ledger::{ProposeError, now_ms, table};
 use crate::runtime::{self, Instant};
 
@@ -224,6 +226,8 @@ impl Partition {
             re_offers: &|family| re_offering.contains(family),
             reserve_quota: &reserve,
             body_cache: basis.body_cache,
+            body: &|address| GetBody(address.to_vec()).run(self).ok().flatten(),
+            values_max: &|| self.values_max(),
             secrets: &|agent, text| self.secrets(snapshot, agent, text),
             knows_components: &|hash| self.index.read().components.contains_key(hash),
             build: &|hash| Some(self.index.read().components.get(hash)?.build.clone()),
@@ -261,6 +265,13 @@ impl Partition {
         // Finding a revision's secrets for the first time is slow, so the documents are unlocked first.
         let revisions = masks::known_to(&self.control.read(), snapshot, agent);
         masks::of_revisions(&revisions, text)
+    }
+
+    fn values_max(&self) -> usize {
+        match self.control.read().node_before("0.3.0") {
+            Some(_) => body::VALUES_MAX_OF_OLDER_NODES,
+            None => body::VALUES_MAX,
+        }
     }
 
     fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {

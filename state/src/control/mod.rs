@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use fleet::desired_state::{Epoch, PinTarget, RevisionNumber, Snapshot, SnapshotPin};
 use fleet::rollout::State;
+use fleet::selector::Version;
 use prost::Message;
 use proto::cluster_id::ClusterId;
 use proto::store::{self, RevisionState};
@@ -196,6 +197,12 @@ impl Documents {
     /// Stamp of the program that these documents make.
     pub fn epoch(&self) -> Epoch {
         Epoch::new(self.incarnation(), self.snapshot_version)
+    }
+
+    /// A node of the cluster that runs a release before this one.
+    pub fn node_before(&self, release: &str) -> Option<&store::ClusterNode> {
+        let mut nodes = self.nodes.values().map(|doc| &*doc.value);
+        nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(release))
     }
 
     /// Which cluster of its name this is.

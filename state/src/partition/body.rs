@@ -1,19 +1,16 @@
 //! Content-addressed, compressed bodies that agents share.
 //!
-//! An agent's *own texts*, such as its uid and host name, are replaced by placeholders so that equal configs match.
+//! A config's body has numbered placeholders for the values that its agent's record keeps: see [`super::effective`].
 
-use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use fleet::digest::Digest;
-use fleet::redact::redact_text;
-use fleet::variables::Mask;
-use memchr::memmem;
 use prost::Message;
 use proto::opamp::AgentToServer;
-use proto::store::{self, EffectiveFile, Write};
+use proto::store::{self, Write};
 
+use super::effective::Templates;
 use crate::ledger::table;
 
 /// A larger body is dropped and only its name is kept. The status in the same report still counts.
@@ -22,17 +19,13 @@ pub const KEPT_BYTES_MAX: usize = 1 << 20;
 /// Format 1 is zstd.
 const FORMAT: u32 = 1;
 
-/// Prefix of the placeholder for an own text.
-const PLACEHOLDER: &str = "{{muster:";
+/// Starts a placeholder.
+pub(super) const PLACEHOLDER: &str = "{{muster:";
 
-/// The uid, instance ID and host name, and the Supervisor's process ID and endpoint.
-const OWN_TEXTS_MAX: usize = 5;
-
-/// A process ID is too short to be replaced wherever it occurs, so it is found by its key. The key stays in the body.
-const PPID: &str = "ppid: ";
-
-/// Texts shorter than this are too likely to mean something else.
-const SUBSTITUTED_CHARS_MIN: usize = 8;
+/// Placeholders in one body.
+pub const VALUES_MAX: usize = 48;
+/// As many as a node before 0.3.0 can show in a preview.
+pub const VALUES_MAX_OF_OLDER_NODES: usize = 5;
 
 /// Level at which a config compresses to about a tenth in well under a millisecond.
 const ZSTD_LEVEL: i32 = 3;
@@ -43,7 +36,10 @@ const CACHE_ENTRIES_MAX: usize = 16_384;
 /// A leader's cache of stored bodies, so that a config shared by many agents is parsed, redacted and logged only once. It
 /// may be cleared at any time.
 #[derive(Default)]
-pub struct BodyCache(Mutex<Bodies>);
+pub struct BodyCache {
+    bodies: Mutex<Bodies>,
+    templates: Mutex<Templates>,
+}
 
 #[derive(Default)]
 struct Bodies {
@@ -55,18 +51,9 @@ struct Bodies {
 /// The result of redacting a reported text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redacted {
-    address: Digest,
-    /// Indexes of the own texts that were replaced, in placeholder order.
-    own: Vec<usize>,
-}
-
-/// A reported file, ready to be stored.
-pub struct Effective {
-    pub file: EffectiveFile,
-    /// Stores the body. `None` if it is already stored or was dropped.
-    pub write: Option<Write>,
-    /// The cache entry to add once the write is committed.
-    pub cache_entries: Option<(Digest, Redacted)>,
+    pub(super) address: Digest,
+    /// Indexes of the own texts that were replaced, in placeholder order. Empty for a template's body.
+    pub(super) own: Vec<usize>,
 }
 
 impl BodyCache {
@@ -110,7 +97,7 @@ impl BodyCache {
         })
     }
 
-    fn redacted(&self, reported: &Digest) -> Option<Redacted> {
+    pub(super) fn redacted(&self, reported: &Digest) -> Option<Redacted> {
         let bodies = self.lock();
         let redacted = bodies.redacted.get(reported)?;
         bodies
@@ -119,8 +106,14 @@ impl BodyCache {
             .then(|| redacted.clone())
     }
 
+    pub(super) fn templates(&self) -> MutexGuard<'_, Templates> {
+        self.templates
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn lock(&self) -> MutexGuard<'_, Bodies> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -181,148 +174,20 @@ pub fn open(body: &store::Body) -> Option<Vec<u8>> {
     zstd::bulk::decompress(&body.zstd, size).ok()
 }
 
-/// One entry of a reported effective config, redacted and made shareable.
-///
-/// `own` are the texts that only this agent has.
-pub fn effective_file(
-    name: &str,
-    reported: &[u8],
-    own: &[&str],
-    body_cache: &BodyCache,
-    mask: &Mask,
-) -> Effective {
-    let mut file = EffectiveFile {
-        name: name.to_owned(),
-        size: reported.len() as u64,
-        ..EffectiveFile::default()
-    };
-    let dropped = |why: &str, mut file: EffectiveFile| {
-        file.dropped = why.to_owned();
-        Effective {
-            file,
-            write: None,
-            cache_entries: None,
-        }
-    };
-    if reported.len() > KEPT_BYTES_MAX {
-        return dropped("too large to keep", file);
-    }
-    let Ok(text) = std::str::from_utf8(reported) else {
-        return dropped("not text", file);
-    };
-    // A result without the mask must not be reused for an agent that has one.
-    let masked = [u8::from(!mask.is_empty())];
-    let reported = with_placeholders(text, own)
-        .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes(), &masked]));
-    let known = reported.and_then(|reported| body_cache.redacted(&reported));
-    let (redacted, write) = match known {
-        Some(redacted) => (redacted, None),
-        None => {
-            let (shared, own) = substitute(without_secrets(text, mask), own);
-            let (address, write) = body_cache.keep(shared.as_bytes());
-            (Redacted { address, own }, write)
-        }
-    };
-    file.body = redacted.address.as_bytes().to_vec();
-    let value = |i: &usize| key_and_value(own[*i]).1.to_owned();
-    file.substitutions = redacted.own.iter().map(value).collect();
-    Effective {
-        file,
-        write,
-        cache_entries: reported.map(|reported| (reported, redacted)),
-    }
-}
-
-fn without_secrets(text: &str, mask: &Mask) -> String {
-    let Ok(value) = proto::yaml::parse(text) else {
-        let mut text = redact_text(text);
-        mask.hide_in_text(&mut text);
-        return text;
-    };
-    let mut value = fleet::redact::redact(&value);
-    mask.hide_in_config(&mut value);
-    proto::yaml::to_yaml(&value)
-}
-
-/// Replaces own texts with placeholders. `None` if the text already contains one, which would be ambiguous.
-fn with_placeholders<'t>(text: &'t str, own: &[&str]) -> Option<Cow<'t, str>> {
-    if memmem::find(text.as_bytes(), PLACEHOLDER.as_bytes()).is_some() {
-        return None;
-    }
-    let long = own.iter().enumerate().filter(|(_, own)| is_own(own));
-    Some(long.fold(Cow::Borrowed(text), |text, (i, own)| {
-        match memmem::find(text.as_bytes(), own.as_bytes()) {
-            Some(_) => replace(&text, own, &placeholder(own, i)).into(),
-            None => text,
-        }
-    }))
-}
-
-/// As `str::replace`, whose searcher shows in the profile of a wave.
-fn replace(text: &str, from: &str, to: &str) -> String {
-    let (mut replaced, mut done) = (String::with_capacity(text.len()), 0);
-    for at in memmem::find_iter(text.as_bytes(), from) {
-        replaced.extend([&text[done..at], to]);
-        done = at + from.len();
-    }
-    replaced + &text[done..]
-}
-
-fn substitute(mut text: String, own: &[&str]) -> (String, Vec<usize>) {
-    let mut substituted = Vec::new();
-    if text.contains(PLACEHOLDER) {
-        return (text, substituted);
-    }
-    for (i, own) in own.iter().enumerate().filter(|(_, own)| is_own(own)) {
-        if text.contains(own) {
-            text = text.replace(own, &placeholder(own, substituted.len()));
-            substituted.push(i);
-        }
-    }
-    (text, substituted)
-}
-
-fn key_and_value(own: &str) -> (&str, &str) {
-    own.strip_prefix(PPID).map_or(("", own), |id| (PPID, id))
-}
-
-fn placeholder(own: &str, index: usize) -> String {
-    format!("{}{PLACEHOLDER}{index}}}}}", key_and_value(own).0)
-}
-
-/// The process ID and the random port that a Supervisor writes into its collector's config; empty if absent.
-pub fn supervisor_texts(reported: &[u8]) -> [&str; 2] {
-    let text = std::str::from_utf8(reported).unwrap_or_default();
-    [PPID, "ws://127.0.0.1:"].map(|start| {
-        let rest = memmem::find(text.as_bytes(), start.as_bytes()).map_or("", |at| &text[at..]);
-        let digits = rest
-            .bytes()
-            .skip(start.len())
-            .take_while(u8::is_ascii_digit);
-        match digits.count() {
-            0 => "",
-            digits => &rest[..start.len() + digits],
-        }
-    })
-}
-
-/// Whether a text is long enough to be replaced by a placeholder.
-pub fn is_own(text: &str) -> bool {
-    text.len() >= SUBSTITUTED_CHARS_MIN
+pub(super) fn placeholder(index: usize) -> String {
+    format!("{PLACEHOLDER}{index}}}}}")
 }
 
 /// Shows each placeholder as `(own)`, to display a body that is not tied to one agent.
-pub fn anonymous(mut shared: String) -> String {
-    for i in 0..OWN_TEXTS_MAX {
-        shared = shared.replace(&format!("{PLACEHOLDER}{i}}}}}"), "(own)");
-    }
-    shared
+pub fn anonymous(shared: String) -> String {
+    let count = shared.matches(PLACEHOLDER).count().min(VALUES_MAX);
+    restore(shared, &vec!["(own)".to_owned(); count])
 }
 
-/// Puts an agent's own texts back.
+/// Puts an agent's values back.
 pub fn restore(mut shared: String, substitutions: &[String]) -> String {
     for (i, own) in substitutions.iter().enumerate() {
-        shared = shared.replace(&format!("{PLACEHOLDER}{i}}}}}"), own);
+        shared = shared.replace(&placeholder(i), own);
     }
     shared
 }
@@ -352,91 +217,5 @@ mod tests {
             address(text).to_hex(),
             "56ef1ed7de37cb15891ea6e8c959943c1fc7577807340448e24fe1b5e6c72591"
         );
-    }
-
-    #[test]
-    fn agents_share_a_body_and_get_their_own_texts_back() {
-        let config = |uid: &str| format!("extensions:\n  opamp:\n    instance_uid: {uid}\n");
-        let body_cache = BodyCache::default();
-        let of = |uid: &str| {
-            effective_file(
-                "",
-                config(uid).as_bytes(),
-                &["x", uid],
-                &body_cache,
-                &Mask::default(),
-            )
-        };
-        let first = of("0190-aaaa-bbbb");
-        let stored = first.write.unwrap();
-        body_cache.stored(
-            kept_by(std::slice::from_ref(&stored)),
-            first.cache_entries.as_slice(),
-        );
-        let second = of("0190-cccc-dddd");
-        assert_eq!(first.file.body, second.file.body);
-        assert_eq!(second.write, None, "what is stored is not written again");
-        let body = store::Body::decode(stored.value.as_slice()).unwrap();
-        let text = restore(
-            String::from_utf8(open(&body).unwrap()).unwrap(),
-            &second.file.substitutions,
-        );
-        assert!(text.contains("0190-cccc-dddd"), "{text}");
-    }
-
-    #[test]
-    fn supervisors_share_a_body_despite_their_process_ids_and_ports() {
-        let body_cache = BodyCache::default();
-        let config = |ppid: u32, port: u16| {
-            let text =
-                format!("opamp: {{ppid: {ppid}, endpoint: 'ws://127.0.0.1:{port}/v1/opamp'}}");
-            proto::yaml::to_yaml(&proto::yaml::parse(&text).unwrap())
-        };
-        let of = |text: &str| {
-            let own = supervisor_texts(text.as_bytes());
-            effective_file("", text.as_bytes(), &own, &body_cache, &Mask::default())
-        };
-        let (first, second) = (of(&config(812, 40_001)), of(&config(90_017, 33_456)));
-        assert_eq!(first.file.body, second.file.body);
-        let body = store::Body::decode(first.write.unwrap().value.as_slice()).unwrap();
-        let shared = String::from_utf8(open(&body).unwrap()).unwrap();
-        proto::yaml::parse(&anonymous(shared.clone())).unwrap();
-        assert_eq!(
-            restore(shared, &second.file.substitutions),
-            config(90_017, 33_456)
-        );
-    }
-
-    #[test]
-    fn a_body_that_was_not_stored_is_written_again() {
-        let body_cache = BodyCache::default();
-        let first = effective_file("", b"receivers: {}", &[], &body_cache, &Mask::default());
-        body_cache.stored([], first.cache_entries.as_slice());
-        assert!(
-            effective_file("", b"receivers: {}", &[], &body_cache, &Mask::default())
-                .write
-                .is_some()
-        );
-    }
-
-    #[test]
-    fn secrets_do_not_reach_a_body() {
-        let reported = b"exporters:\n  otlp:\n    headers:\n      api-key: s3cr3t-value-42\n";
-        let write =
-            effective_file("", reported, &[], &BodyCache::default(), &Mask::default()).write;
-        let body = store::Body::decode(write.unwrap().value.as_slice()).unwrap();
-        assert!(
-            !String::from_utf8(open(&body).unwrap())
-                .unwrap()
-                .contains("s3cr3t")
-        );
-    }
-
-    #[test]
-    fn an_oversized_body_is_dropped() {
-        let reported = vec![b'a'; KEPT_BYTES_MAX + 1];
-        let dropped = effective_file("", &reported, &[], &BodyCache::default(), &Mask::default());
-        assert_eq!(dropped.file.dropped, "too large to keep");
-        assert_eq!(dropped.write, None);
     }
 }

@@ -10,13 +10,15 @@ use proto::store::{self, Attribute, ConfigState, Link, Transition, Write};
 use proto::uid::Uid;
 
 use super::body::{self, BodyCache, Redacted};
+use super::effective::{Fingerprint, merge_effective};
 use super::errors::without_secrets;
+use super::evaluate::Context;
 use super::supervisor::{has_restarted, without_log_noise};
 use crate::bridge::with_pod_health;
 use crate::control::masks::Text;
 
 /// Limits on a stored agent description.
-const ATTRIBUTES_MAX: usize = 128;
+pub(super) const ATTRIBUTES_MAX: usize = 128;
 const TEXT_BYTES_MAX: usize = 1024;
 
 /// Limit on the compressed bodies of one report.
@@ -64,21 +66,13 @@ impl Merged {
     }
 }
 
-/// What an effective config has in common with those of similar agents.
-pub struct Fingerprint {
-    /// Covers its files with `own` replaced by placeholders. `None` if a file could not be read.
-    pub digest: Option<Digest>,
-    /// The texts that only this agent has.
-    pub own: Vec<String>,
-}
-
 pub fn merge(
     agent: &mut store::Agent,
     uid: Uid,
     message: &AgentToServer,
-    (body_cache, secrets): (&BodyCache, Secrets<'_>),
-    now_ms: u64,
+    ctx: &Context<'_>,
 ) -> Merged {
+    let (body_cache, secrets, now_ms) = (ctx.body_cache, ctx.secrets, ctx.now_ms);
     let mut merged = Merged::default();
     if message.capabilities != 0 {
         agent.capabilities = message.capabilities;
@@ -102,11 +96,7 @@ pub fn merge(
         merged.package_progress = status != agent.package;
         agent.package = status;
     }
-    let effective = message.effective_config.as_ref();
-    if let Some(files) = effective.and_then(|it| it.config_map.as_ref()) {
-        let mask = secrets(agent, Text::Config);
-        merge_effective(agent, uid, files, (body_cache, &mask), now_ms, &mut merged);
-    }
+    merge_effective(agent, uid, message, ctx, &mut merged);
     if let Some(components) = &message.available_components {
         merge_components(agent, components, body_cache, &mut merged);
     }
@@ -353,77 +343,6 @@ fn merge_status(
         error,
         since_ms,
     });
-}
-
-fn merge_effective(
-    agent: &mut store::Agent,
-    uid: Uid,
-    map: &opamp::AgentConfigMap,
-    (body_cache, mask): (&BodyCache, &Mask),
-    now_ms: u64,
-    merged: &mut Merged,
-) {
-    // A starting Supervisor can connect before it has composed its config.
-    let is_blank = |file: &opamp::AgentConfigObject| file.body.trim_ascii().is_empty();
-    if !map.config_map.is_empty() && map.config_map.values().all(is_blank) {
-        return;
-    }
-    let uid = uid.to_string();
-    let first = map.config_map.values().next();
-    let [ppid, endpoint] = body::supervisor_texts(first.map_or(&[], |file| &file.body));
-    let own = [
-        uid.as_str(),
-        attribute(agent, "service.instance.id"),
-        attribute(agent, "host.name"),
-        ppid,
-        endpoint,
-    ];
-    let mut files = Vec::new();
-    let mut parts: Vec<Vec<u8>> = Vec::new();
-    for (name, object) in map.config_map.iter().take(ATTRIBUTES_MAX) {
-        let effective = body::effective_file(name, &object.body, &own, body_cache, mask);
-        if let Some((reported, _)) = &effective.cache_entries {
-            parts.push([reported.as_bytes(), name.as_bytes()].concat());
-        }
-        files.push(effective.file);
-        merged.bodies.extend(effective.write);
-        merged.cache_entries.extend(effective.cache_entries);
-    }
-    if agent.delivery.is_some() {
-        let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
-        let is_whole = parts.len() == map.config_map.len();
-        let own = own.into_iter().filter(|text| body::is_own(text));
-        merged.effective = Some(Fingerprint {
-            digest: is_whole.then(|| Digest::of("muster.effective.v1", &parts)),
-            own: own.map(str::to_owned).collect(),
-        });
-    }
-    set_effective(agent, files, now_ms, merged);
-}
-
-fn set_effective(
-    agent: &mut store::Agent,
-    files: Vec<store::EffectiveFile>,
-    now_ms: u64,
-    merged: &mut Merged,
-) {
-    let same = agent
-        .effective
-        .as_ref()
-        .is_some_and(|before| before.files == files);
-    if !same {
-        merged.transitions.push(transition(
-            now_ms,
-            "config changed",
-            "",
-            "",
-            "effective config",
-        ));
-        agent.effective = Some(store::EffectiveConfig {
-            files,
-            at_ms: now_ms,
-        });
-    }
 }
 
 fn merge_components(

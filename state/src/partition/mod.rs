@@ -12,6 +12,7 @@ pub mod body;
 pub mod config;
 pub mod counting;
 pub mod due;
+pub mod effective;
 mod errors;
 pub mod evaluate;
 pub mod expiry;

@@ -10,7 +10,7 @@ use proto::store::{self, Match};
 
 use super::Evaluator;
 use crate::partition::config::{merged_config, unstable_keys};
-use crate::partition::merge::Fingerprint;
+use crate::partition::effective::Fingerprint;
 
 impl Evaluator<'_> {
     pub(super) fn match_of(&self, delivery: &store::Delivery, fingerprint: &Fingerprint) -> Match {

@@ -81,6 +81,10 @@ pub struct Context<'a> {
     /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
     pub reserve_quota: &'a dyn Fn(&Desired, &dyn Facts, bool) -> bool,
     pub body_cache: &'a BodyCache,
+    /// Reads the stored body with this address.
+    pub body: &'a dyn Fn(&[u8]) -> Option<Vec<u8>>,
+    /// How many values of a config every node can read from a record.
+    pub values_max: &'a dyn Fn() -> usize,
     pub secrets: Secrets<'a>,
     /// Whether the component list with this hash is stored.
     pub knows_components: &'a dyn Fn(&[u8]) -> bool,
@@ -323,13 +327,7 @@ impl<'a> Evaluator<'a> {
         self.record_check_in(message);
         let reported_before = self.reported_hash();
         let agent = &mut self.agent;
-        self.merged = merge(
-            agent,
-            self.uid,
-            message,
-            (ctx.body_cache, ctx.secrets),
-            ctx.now_ms,
-        );
+        self.merged = merge(agent, self.uid, message, ctx);
         if let Some(skipped) = ctx.skipped {
             self.recover_skipped(skipped);
         }

@@ -172,6 +172,8 @@ impl World {
             re_offers: &|family| family == "web" && self.re_offers,
             reserve_quota: &|_, _, _| self.has_quota,
             body_cache: &self.body_cache,
+            body: &|_| None,
+            values_max: &|| crate::partition::body::VALUES_MAX,
             secrets: &|_, _| Default::default(),
             knows_components: &|_| self.knows_components,
             build: &|hash| self.build.clone().filter(|build| build.hash() == hash),

@@ -1,0 +1,58 @@
+//! Parsed effective configs, for searches, compliance, previews and the editor.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use fleet::value::Value;
+use proto::uid::Uid;
+use state::inventory::effective_key;
+
+use super::Query;
+use super::agents::{GetRecord, searchable_config};
+use crate::Partition;
+
+/// The cache starts again when its configs, as they were reported, exceed this. Parsed, they are several times as large.
+const BYTES_MAX: u64 = 8 << 20;
+
+/// What a small config counts as, so that the number of entries is limited too.
+const ENTRY_BYTES_MIN: u64 = 8 << 10;
+
+/// Keyed by content, so every partition of a process can share it.
+static CACHE: Mutex<(BTreeMap<Arc<str>, Parsed>, u64)> = Mutex::new((BTreeMap::new(), 0));
+
+#[derive(Clone)]
+pub struct Parsed {
+    /// The same for all agents that share it, and without secrets. `None` if it cannot be read.
+    pub config: Option<Arc<Value>>,
+    /// What it counts as in a cache.
+    pub bytes: u64,
+}
+
+/// The config with this `key`, from the record of an agent that had it. `None` if that agent has another by now.
+///
+/// Hold no lock, since this can parse a config.
+pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Parsed> {
+    if let Some(cached) = cache().0.get(key) {
+        return Some(cached.clone());
+    }
+    let (_, agent) = GetRecord(example).run(partition).ok()??;
+    if *effective_key(&agent) != **key {
+        return None;
+    }
+    let files = agent.effective.iter().flat_map(|it| &it.files);
+    let parsed = Parsed {
+        config: searchable_config(partition, &agent).map(Arc::new),
+        bytes: files.map(|it| it.size).sum::<u64>().max(ENTRY_BYTES_MIN),
+    };
+    let (configs, bytes) = &mut *cache();
+    if *bytes + parsed.bytes > BYTES_MAX {
+        (*configs, *bytes) = Default::default();
+    }
+    *bytes += parsed.bytes;
+    configs.insert(key.clone(), parsed.clone());
+    Some(parsed)
+}
+
+fn cache() -> MutexGuard<'static, (BTreeMap<Arc<str>, Parsed>, u64)> {
+    CACHE.lock().unwrap_or_else(PoisonError::into_inner)
+}

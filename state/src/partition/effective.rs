@@ -1,0 +1,251 @@
+//! Stores a reported effective config as a redacted body that similar agents share, and a few values in the agent's record.
+//!
+//! Parsing and redacting a config takes about a millisecond, so both are done once for each body. A report is recognised
+//! without parsing if it differs from an earlier one only in its agent's [`own_texts`], or in the holes of a [`template`].
+
+mod own_texts;
+mod template;
+mod templates;
+#[cfg(test)]
+mod tests;
+mod words;
+
+use std::sync::Arc;
+
+use fleet::digest::Digest;
+use fleet::redact::redact_text;
+use fleet::value::Value;
+use fleet::variables::Mask;
+use proto::opamp::{AgentConfigObject, AgentToServer};
+use proto::store::{self, EffectiveFile, Write};
+use proto::uid::Uid;
+
+pub(super) use templates::Templates;
+
+use super::body::{self, BodyCache, KEPT_BYTES_MAX, Redacted};
+use super::evaluate::Context;
+use super::merge::{ATTRIBUTES_MAX, Merged, attribute, transition};
+use super::merged_config;
+use crate::control::masks::Text;
+use template::Template;
+use templates::Origin;
+
+/// What an effective config has in common with those of similar agents.
+pub struct Fingerprint {
+    /// Covers all of its files that a comparison with the delivery depends on, except `own`. `None` if a file could not be read.
+    pub digest: Option<Digest>,
+    /// The texts that only this agent has.
+    pub own: Vec<String>,
+}
+
+/// The agent that reports a config.
+pub struct Reporter<'a> {
+    pub uid: Uid,
+    pub own: &'a [&'a str],
+    /// The secrets that it may know.
+    pub mask: &'a Mask,
+    pub delivery: Option<&'a store::Delivery>,
+    /// That delivery's merged config.
+    pub delivered: &'a dyn Fn() -> Option<Value>,
+    pub values_max: usize,
+}
+
+/// A reported file, ready to be stored.
+pub struct Effective {
+    pub file: EffectiveFile,
+    /// Stores the body. `None` if it is already stored or was dropped.
+    pub write: Option<Write>,
+    /// The cache entry to add once the write is committed.
+    pub cache_entry: Option<(Digest, Redacted)>,
+}
+
+pub(super) fn merge_effective(
+    agent: &mut store::Agent,
+    uid: Uid,
+    message: &AgentToServer,
+    ctx: &Context<'_>,
+    merged: &mut Merged,
+) {
+    let effective = message.effective_config.as_ref();
+    let Some(map) = effective.and_then(|it| Some(&it.config_map.as_ref()?.config_map)) else {
+        return;
+    };
+    // A starting Supervisor can connect before it has composed its config.
+    let is_blank = |file: &AgentConfigObject| file.body.trim_ascii().is_empty();
+    if !map.is_empty() && map.values().all(is_blank) {
+        return;
+    }
+    let uid_text = uid.to_string();
+    let first = map.values().next().map_or(&[][..], |file| &file.body);
+    let [ppid, endpoint] = own_texts::supervisor_texts(first);
+    let [instance, host] = ["service.instance.id", "host.name"].map(|key| attribute(agent, key));
+    let (mask, delivery) = ((ctx.secrets)(agent, Text::Config), agent.delivery.as_ref());
+    let reporter = Reporter {
+        uid,
+        own: &[&uid_text, instance, host, ppid, endpoint],
+        mask: &mask,
+        delivery,
+        delivered: &|| merged_config(&(ctx.config)(delivery?)?),
+        values_max: (ctx.values_max)(),
+    };
+    let (mut files, mut parts) = (Vec::new(), Vec::new());
+    for (name, object) in map.iter().take(ATTRIBUTES_MAX) {
+        let effective = effective_file(name, &object.body, &reporter, ctx.body_cache);
+        if let Some((reported, _)) = &effective.cache_entry {
+            parts.push([reported.as_bytes(), name.as_bytes()].concat());
+        }
+        files.push(effective.file);
+        merged.bodies.extend(effective.write);
+        merged.cache_entries.extend(effective.cache_entry);
+    }
+    merged.effective = delivery.map(|_| {
+        let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
+        let own = reporter.own.iter().filter(|it| own_texts::is_own(it));
+        Fingerprint {
+            digest: (parts.len() == map.len()).then(|| Digest::of("muster.effective.v1", &parts)),
+            own: own.map(|it| (*it).to_owned()).collect(),
+        }
+    });
+    // A full report repeats the config, whose body is another one if a template has been learned or forgotten since.
+    let is_repeated =
+        |((old, new), object): ((&EffectiveFile, &EffectiveFile), &AgentConfigObject)| {
+            let is_full = message.agent_description.is_some();
+            let may_be =
+                is_full && (&old.name, old.size) == (&new.name, new.size) && old.body != new.body;
+            old == new || may_be && is_stored_as(old, &object.body, &mask, ctx)
+        };
+    let before = agent.effective.as_ref().filter(|it| {
+        it.files.len() == files.len()
+            && it
+                .files
+                .iter()
+                .zip(&files)
+                .zip(map.values())
+                .all(is_repeated)
+    });
+    let at_ms = before.map_or(ctx.now_ms, |it| it.at_ms);
+    if before.is_none() {
+        let changed = transition(at_ms, "config changed", "", "", "effective config");
+        merged.transitions.push(changed);
+    }
+    agent.effective = Some(store::EffectiveConfig { files, at_ms });
+}
+
+fn is_stored_as(file: &EffectiveFile, reported: &[u8], mask: &Mask, ctx: &Context<'_>) -> bool {
+    let stored = (ctx.body)(&file.body).and_then(|it| String::from_utf8(it).ok());
+    let texts = stored.zip(std::str::from_utf8(reported).ok());
+    texts.is_some_and(|(stored, reported)| {
+        body::restore(stored, &file.substitutions) == without_secrets(reported, mask)
+    })
+}
+
+/// One entry of a reported effective config, redacted and made shareable.
+pub fn effective_file(
+    name: &str,
+    reported: &[u8],
+    agent: &Reporter<'_>,
+    cache: &BodyCache,
+) -> Effective {
+    let mut effective = match std::str::from_utf8(reported) {
+        _ if reported.len() > KEPT_BYTES_MAX => Effective::dropped("too large to keep"),
+        Err(_) => Effective::dropped("not text"),
+        Ok(text) => shared(text, agent, cache),
+    };
+    name.clone_into(&mut effective.file.name);
+    effective.file.size = reported.len() as u64;
+    effective
+}
+
+fn shared(text: &str, agent: &Reporter<'_>, cache: &BodyCache) -> Effective {
+    let origin = Origin::of(text, agent);
+    let matching = cache.templates().matching(text, &origin);
+    if let Some(effective) = matching.and_then(|it| by_template(&it, text, agent, cache)) {
+        return effective;
+    }
+    // A result without the mask must not be reused for an agent that has one.
+    let masked = [u8::from(!agent.mask.is_empty())];
+    let key = own_texts::with_placeholders(text, agent.own)
+        .map(|text| Digest::of("muster.reported.v1", &[text.as_bytes(), &masked]));
+    let (redacted, write) = match key.and_then(|key| cache.redacted(&key)) {
+        Some(redacted) => (redacted, None),
+        None => {
+            let learned = key.and_then(|key| cache.templates().learn(text, key, &origin));
+            if let Some(effective) = learned.and_then(|it| by_template(&it, text, agent, cache)) {
+                return effective;
+            }
+            let (shared, own) = own_texts::substitute(without_secrets(text, agent.mask), agent.own);
+            let (address, write) = cache.keep(shared.as_bytes());
+            (Redacted { address, own }, write)
+        }
+    };
+    let value = |at: &usize| own_texts::key_and_value(agent.own[*at]).1.to_owned();
+    let values = redacted.own.iter().map(value).collect();
+    Effective::of(key, redacted, values, write)
+}
+
+/// `None` if a word in a hole needs the full parse.
+fn by_template(
+    template: &Arc<Template>,
+    text: &str,
+    agent: &Reporter<'_>,
+    cache: &BodyCache,
+) -> Option<Effective> {
+    let scalars = cache.templates().scalars(template, agent)?;
+    let filled = template.fill(text, &scalars, agent)?;
+    let (redacted, write) = match cache.redacted(&filled.key) {
+        Some(redacted) => (redacted, None),
+        None => {
+            let body = template.body(redacted_config(text, agent.mask)?, &filled)?;
+            let ((address, write), own) = (cache.keep(body.as_bytes()), vec![]);
+            (Redacted { address, own }, write)
+        }
+    };
+    Some(Effective::of(
+        Some(filled.key),
+        redacted,
+        filled.values,
+        write,
+    ))
+}
+
+fn redacted_config(text: &str, mask: &Mask) -> Option<Value> {
+    let mut config = fleet::redact::redact(&proto::yaml::parse(text).ok()?);
+    mask.hide_in_config(&mut config);
+    Some(config)
+}
+
+fn without_secrets(text: &str, mask: &Mask) -> String {
+    if let Some(config) = redacted_config(text, mask) {
+        return proto::yaml::to_yaml(&config);
+    }
+    let mut text = redact_text(text);
+    mask.hide_in_text(&mut text);
+    text
+}
+
+impl Effective {
+    fn of(key: Option<Digest>, body: Redacted, values: Vec<String>, write: Option<Write>) -> Self {
+        let file = EffectiveFile {
+            body: body.address.as_bytes().to_vec(),
+            substitutions: values,
+            ..EffectiveFile::default()
+        };
+        Effective {
+            file,
+            write,
+            cache_entry: key.map(|key| (key, body)),
+        }
+    }
+
+    fn dropped(why: &str) -> Self {
+        let file = EffectiveFile {
+            dropped: why.to_owned(),
+            ..EffectiveFile::default()
+        };
+        Effective {
+            file,
+            write: None,
+            cache_entry: None,
+        }
+    }
+}
