@@ -74,15 +74,10 @@ fn more(kind: api::EffectKind) -> &'static str {
     }
 }
 
-fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64))) -> api::Effect {
+/// Its kind in the API, and what follows "would" in its message.
+fn describe(kind: EffectKind, subject: &str, data: &str) -> (api::EffectKind, String) {
     use api::EffectKind as Api;
-    let signals: Vec<String> = signals.into_iter().collect();
-    let data = match signals.as_slice() {
-        [] => "data".to_owned(),
-        [one] => one.clone(),
-        [most @ .., last] => format!("{} and {last}", most.join(", ")),
-    };
-    let (kind, what) = match kind {
+    match kind {
         EffectKind::CollectorVersion => (Api::CollectorVersion, format!("run collector {subject}")),
         EffectKind::NewDestination => (
             Api::NewDestination,
@@ -122,7 +117,17 @@ fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64)
             Api::PipelineRemoved,
             format!("no longer run the pipeline {subject}"),
         ),
+    }
+}
+
+fn convert(((kind, role, subject, signals), (path, agents)): (Key, (String, u64))) -> api::Effect {
+    let signals: Vec<String> = signals.into_iter().collect();
+    let data = match signals.as_slice() {
+        [] => "data".to_owned(),
+        [one] => one.clone(),
+        [most @ .., last] => format!("{} and {last}", most.join(", ")),
     };
+    let (kind, what) = describe(kind, &subject, &data);
     let affected = match (agents, role.as_str()) {
         (0, "") => "Agents".to_owned(),
         (0, role) => format!("Agents of role {role}"),

@@ -10,7 +10,7 @@ use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::selector::Facts;
 use fleet::variables::Mask;
-use proto::edge::Report;
+use proto::edge::{Report, Transport};
 use proto::store::{self, Entry};
 use proto::uid::Uid;
 use state::control::masks::{self, Text};
@@ -128,6 +128,9 @@ impl Partition {
             known: request.known.get_or_insert_with(known),
             body_cache: &bodies.body_cache,
         };
+        if responds && !basis.lease && report.transport() == Transport::Websocket {
+            self.owes_push.store(true, Ordering::SeqCst);
+        }
         let (mut evaluation, mut quota) = self.evaluate_on(&basis, uid, report)?;
         if evaluation.offers {
             self.last_grant_ms
@@ -175,8 +178,10 @@ impl Partition {
         if evaluation.can_wait {
             self.core().wrote(uid);
         }
+        let lease_expired = attempt.lease.is_some_and(|lease| !self.holds(lease));
+        self.owes_push.fetch_or(lease_expired, Ordering::SeqCst);
         Ok(Evaluated {
-            lease_expired: attempt.lease.is_some_and(|lease| !self.holds(lease)),
+            lease_expired,
             ..attempt.evaluated
         })
     }
@@ -196,11 +201,7 @@ impl Partition {
         let assignment =
             assignment_of(&self.index.read(), snapshot, uid, ownership).map(OwnedAssignment::of);
         self.expire_quotas();
-        let quota = RefCell::new(Reservation {
-            quotas: &self.quotas,
-            key: None,
-            outcome: Outcome::Nothing,
-        });
+        let quota = RefCell::new(Reservation::of(&self.quotas));
         let reserve = |desired: &Desired, facts: &dyn Facts, unhealthy: bool| {
             let waits = self.awaits_inheritance(record, &report.token, facts, desired)
                 || self.awaits_move(record, report);
@@ -315,7 +316,15 @@ struct Reservation<'a> {
     outcome: Outcome,
 }
 
-impl Reservation<'_> {
+impl<'a> Reservation<'a> {
+    fn of(quotas: &'a quota::QuotaTracker) -> Self {
+        Reservation {
+            quotas,
+            key: None,
+            outcome: Outcome::Nothing,
+        }
+    }
+
     /// False if the quota is used up.
     fn take(&mut self, desired: &Desired, facts: &dyn Facts, unhealthy: bool) -> bool {
         match self.quotas.take(desired, facts, unhealthy) {

@@ -188,7 +188,12 @@ impl Partition {
         self.sync_desired_state();
         if self.leads() {
             match self.ledger.linearize().await {
-                Ok(()) => self.confirm(sent),
+                Ok(()) => {
+                    self.confirm(sent);
+                    if self.owes_push.swap(false, Ordering::SeqCst) {
+                        self.notify_pending(&self.snapshot());
+                    }
+                }
                 Err(error) => {
                     tracing::debug!(partition = self.ledger.name(), %error, "the lead was not confirmed")
                 }
@@ -253,5 +258,37 @@ mod tests {
         partition.last_grant_ms.store(granted, Ordering::SeqCst);
         partition.raise_fencing_epoch(epoch).await.unwrap();
         assert!(partition.monotonic_ms() >= granted + millis(GRANT_LIFE));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn work_that_was_pulled_without_a_lease_is_announced_again_with_one() {
+        let partition = testing::leader().await;
+        let uid = Uid::from_wire(&[1; 16]).unwrap();
+        let agent = store::Agent {
+            uid: uid.as_bytes().to_vec(),
+            link: store::Link::Connected.into(),
+            capabilities: proto::opamp::AgentCapabilities::AcceptsRemoteConfig as u64,
+            stopped: true,
+            ..store::Agent::default()
+        };
+        let write = crate::ledger::put(crate::ledger::table::AGENT, *uid.as_bytes(), 0, &agent);
+        partition
+            .ledger
+            .propose(entry(vec![write], vec![]))
+            .await
+            .unwrap();
+        let mut notices = partition.notices.subscribe();
+        partition.confirmed_ms.store(0, Ordering::SeqCst);
+        let pull = proto::edge::Report {
+            instance_uid: agent.uid.clone().into(),
+            transport: proto::edge::Transport::Websocket.into(),
+            ..Default::default()
+        };
+        assert_eq!(partition.report(pull.into()).await.unwrap().grant_ms, 0);
+        assert!(notices.is_empty());
+        partition.renew_lease(Instant::now()).await;
+        assert_eq!(notices.try_recv().unwrap()[0].instance_uid, agent.uid);
+        partition.renew_lease(Instant::now()).await;
+        assert!(notices.is_empty());
     }
 }

@@ -179,6 +179,8 @@ pub struct Partition {
     without_quorum: AtomicBool,
     /// When the desired state and the leadership were last confirmed, in milliseconds since `started`. 0 means never.
     confirmed_ms: AtomicU64,
+    /// An agent on a WebSocket was answered without a lease. If it sends no heartbeats, it will not ask again.
+    owes_push: AtomicBool,
     last_grant_ms: AtomicU64,
     /// When this node's last scan for lost agents ended.
     scanned_ms: AtomicU64,
@@ -254,6 +256,7 @@ impl Partition {
             led_since_ms: 0.into(),
             without_quorum: false.into(),
             confirmed_ms: 0.into(),
+            owes_push: false.into(),
             last_grant_ms: 0.into(),
             scanned_ms: 0.into(),
             overdue_scan_ms: 0.into(),

@@ -86,7 +86,8 @@ pub(super) fn merge_effective(
         mask: &mask,
         delivery,
         delivered: &|| merged_config(&(ctx.config)(delivery?)?),
-        values_max: (ctx.values_max)(),
+        // However many files it has, a record keeps at most the values of two.
+        values_max: (ctx.values_max)().min(2 * body::VALUES_MAX / map.len().max(1)),
     };
     let (mut files, mut parts) = (Vec::new(), Vec::new());
     for (name, object) in map.iter().take(ATTRIBUTES_MAX) {
@@ -107,23 +108,29 @@ pub(super) fn merge_effective(
         }
     });
     // A full report repeats the config, whose body is another one if a template has been learned or forgotten since.
-    let is_repeated =
-        |((old, new), object): ((&EffectiveFile, &EffectiveFile), &AgentConfigObject)| {
-            let is_full = message.agent_description.is_some();
-            let may_be =
-                is_full && (&old.name, old.size) == (&new.name, new.size) && old.body != new.body;
-            old == new || may_be && is_stored_as(old, &object.body, &mask, ctx)
-        };
-    let before = agent.effective.as_ref().filter(|it| {
-        it.files.len() == files.len()
-            && it
-                .files
-                .iter()
-                .zip(&files)
-                .zip(map.values())
-                .all(is_repeated)
+    let is_full = message.agent_description.is_some();
+    set_files(agent, files, ctx.now_ms, merged, |old| {
+        let reported = map.get(&old.name).filter(|_| is_full);
+        reported.is_some_and(|it| is_stored_as(old, &it.body, &mask, ctx))
     });
-    let at_ms = before.map_or(ctx.now_ms, |it| it.at_ms);
+}
+
+/// Notes a change in the history, unless each file `is_repeated` or has the same body and values as before.
+fn set_files(
+    agent: &mut store::Agent,
+    files: Vec<EffectiveFile>,
+    now_ms: u64,
+    merged: &mut Merged,
+    is_repeated: impl Fn(&EffectiveFile) -> bool,
+) {
+    let is_same = |(old, new): (&EffectiveFile, &EffectiveFile)| {
+        let may_be = (&old.name, old.size) == (&new.name, new.size) && old.body != new.body;
+        old == new || may_be && is_repeated(old)
+    };
+    let before = agent.effective.as_ref();
+    let before = before
+        .filter(|it| it.files.len() == files.len() && it.files.iter().zip(&files).all(is_same));
+    let at_ms = before.map_or(now_ms, |it| it.at_ms);
     if before.is_none() {
         let changed = transition(at_ms, "config changed", "", "", "effective config");
         merged.transitions.push(changed);
