@@ -4,11 +4,11 @@ import { card } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
-/** It knows every component but the exporter `otlphttp`. */
+/** It knows every component but the exporter `otlphttp`, and refuses the config with which the server tests a candidate. */
 const CANDIDATE = `#!/bin/sh
 case $1 in
   --version) echo 'otelcol version 0.170.0' ;;
-  validate) shift; for config; do ! grep -qs -- otlphttp "\${config#file:}" || { echo 'no <b>otlphttp</b>' >&2; exit 1; }; done ;;
+  validate) shift; for config; do ! grep -qs -e otlphttp -e no_such_section "\${config#file:}" || { echo 'no <b>otlphttp</b>' >&2; exit 1; }; done ;;
 esac
 `
 
