@@ -10,8 +10,11 @@ use crate::search::destinations::decides_destination;
 use crate::spelling::is_unresolved;
 use crate::value::{Path, Segment, Value};
 
-/// From this length on, a word that starts with a digit is an ID and not a quantity.
+/// From this length on, hexadecimal digits are an ID and not a quantity.
 const ID_BYTES_MIN: usize = 16;
+
+/// Words in the name of a setting whose value names the agent's machine or pod.
+const HOST_WORDS: [&str; 5] = ["host", "hostname", "instance", "node", "pod"];
 
 /// What one scalar of a reported config is to its readers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,15 +59,35 @@ impl Scalar {
         }
     }
 
-    /// Whether a word in which two agents differ is kept with each. `is_own` says that it is the agent's name or ID.
-    pub fn is_kept_with_agent(self, word: &str, is_own: bool) -> bool {
+    /// Whether a word in which two agents differ is kept with each. `is_name` says that it is likely to name the agent.
+    ///
+    /// A preview shows such a word as `(own)`, so one that many agents may have, such as `zone-1`, is not.
+    pub fn is_kept_with_agent(self, word: &str, is_name: bool) -> bool {
         match self {
-            Scalar::Delivered => false,
-            Scalar::Destination => is_own,
+            Scalar::Delivered | Scalar::Destination => false,
             Scalar::OfHost => true,
-            Scalar::Other => is_own || names_a_host(word),
+            Scalar::Other => is_name || is_address_or_id(word),
         }
     }
+}
+
+/// Whether the setting is called like `node`, or is the value in `{key: k8s.pod.name, value: …}`.
+pub fn names_the_host(config: &Value, path: &Path) -> bool {
+    let [parents @ .., Segment::Key(key)] = path.segments() else {
+        return false;
+    };
+    let parent = parents
+        .iter()
+        .try_fold(config, |node, segment| match segment {
+            Segment::Key(key) => node.at(&[key]),
+            Segment::Index(at) => node.as_list()?.get(*at),
+        });
+    let beside = ["key", "name"].map(|it| parent?.at(&[it])?.as_str().filter(|_| key == "value"));
+    let name = beside.into_iter().flatten().next().unwrap_or(key);
+    let mut words = name
+        .rsplit(['.', '_'])
+        .skip_while(|it| matches!(*it, "name" | "id"));
+    words.next().is_some_and(|it| HOST_WORDS.contains(&it)) && !name.contains("_per_")
 }
 
 fn by_delivery(path: &[Segment], delivered: &Value) -> Scalar {
@@ -79,12 +102,13 @@ fn by_delivery(path: &[Segment], delivered: &Value) -> Scalar {
     below.map_or(Scalar::Other, |it| by_delivery(&path[1..], it))
 }
 
-/// An address, or a name such as `node-7`, unlike `5s`, `gzip` or `0.0.0.0`.
-fn names_a_host(word: &str) -> bool {
-    if let Ok(address) = word.parse::<IpAddr>() {
-        return !address.is_unspecified() && !matches!(word, "127.0.0.1" | "::1");
+/// Unlike `0.0.0.0`, which is the same address on every host.
+fn is_address_or_id(word: &str) -> bool {
+    match word.parse::<IpAddr>() {
+        Ok(address) => !address.is_unspecified() && !matches!(word, "127.0.0.1" | "::1"),
+        Err(_) => {
+            word.len() >= ID_BYTES_MIN
+                && word.bytes().all(|it| it.is_ascii_hexdigit() || it == b'-')
+        }
     }
-    let is_name = word.starts_with(|c: char| c.is_ascii_alphabetic())
-        && word.contains(|c: char| c.is_ascii_digit() || c == '-' || c == '.');
-    is_name || word.len() >= ID_BYTES_MIN && word.contains(|c: char| c.is_ascii_digit())
 }

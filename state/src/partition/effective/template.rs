@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use fleet::digest::Digest;
 use fleet::redact::ScalarRule;
-use fleet::sharing::Scalar;
+use fleet::sharing::{Scalar, names_the_host};
 use fleet::value::{Path, Segment, Value};
 
 use super::{Reporter, words};
@@ -33,6 +33,7 @@ pub(super) struct Template {
 struct Pattern {
     path: Path,
     rule: ScalarRule,
+    names_the_host: bool,
     /// Each hole's index with the text before it.
     parts: Vec<(String, usize)>,
     end: String,
@@ -139,7 +140,10 @@ impl Template {
             agent.mask.hide_in_value(&mut scalar);
             let is_kept = |word: &str| {
                 pattern.holes().any(|hole| words[hole] == word)
-                    && class.is_kept_with_agent(word, agent.own.contains(&word))
+                    && class.is_kept_with_agent(
+                        word,
+                        pattern.names_the_host || agent.own.contains(&word),
+                    )
             };
             let printed = share(&scalar.to_string(), is_kept, &mut values, agent.values_max)?;
             // A printed scalar has no line break.
@@ -206,6 +210,7 @@ impl Pattern {
         let (parts, end) = split(marked, holes)?;
         Some(Pattern {
             rule: ScalarRule::at(document, &path)?,
+            names_the_host: names_the_host(document, &path),
             path,
             parts,
             end,

@@ -368,3 +368,20 @@ fn with_references(value: Value) -> Value {
         other => other,
     }
 }
+
+#[test]
+fn a_value_that_many_agents_may_have_and_a_destination_stay_in_the_body() {
+    let store = Store::default();
+    for number in 1..6 {
+        let (zone, own) = (format!("zone-{number}"), uid(number).to_string());
+        let text = pod(number)
+            .replace("eu-1", &zone)
+            .replace("otlp.example.com", &own);
+        let body = store.report(number, &text).body;
+        assert!(body.contains(&zone), "{body}");
+        assert!(
+            number == 1 || body.contains(&own) && !body.contains("node-"),
+            "{body}"
+        );
+    }
+}
