@@ -40,6 +40,9 @@ const VERB: Duration = Duration::from_secs(7);
 /// Each verb must succeed more often than this.
 const FEW_VERBS: usize = 1;
 
+/// The same for reads and for writes.
+const FEW_CALLS: usize = 50;
+
 /// An operator at one of the gateways.
 struct Client {
     number: usize,
@@ -60,8 +63,14 @@ impl Client {
 
     /// Reads and writes until then, every key in turn, never twice the same value.
     async fn run(self, until: Instant) {
+        let has_enough = |op: &Op| self.history.count(*op, Outcome::Ok) > FEW_CALLS;
         for turn in 0.. {
-            if Instant::now() >= until {
+            // On a busy machine, elections can take up most of the fixed time.
+            let end = match [Op::Read, Op::Write].iter().all(has_enough) {
+                true => until,
+                false => until + RUN,
+            };
+            if Instant::now() >= end {
                 return;
             }
             let key = (turn + self.number / 2) % KEYS;
@@ -257,7 +266,8 @@ async fn is_one_history(clients: Vec<JoinHandle<()>>, history: &History, checker
         client.await.unwrap();
     }
     let verbs = [Op::Pause, Op::Resume, Op::Halt].map(|verb| (verb, FEW_VERBS));
-    for (op, few) in [(Op::Read, 50), (Op::Write, 50)].into_iter().chain(verbs) {
+    let calls = [Op::Read, Op::Write].map(|op| (op, FEW_CALLS));
+    for (op, few) in calls.into_iter().chain(verbs) {
         let done = history.count(op, Outcome::Ok);
         assert!(done > few, "{done} × {op:?}: too few to show anything");
     }
