@@ -217,6 +217,10 @@ fn redact_string(text: &str, class: Class) -> String {
     if class == Class::Secret {
         return hide::hide(text);
     }
+    // Every pod reports its own address many times, and no rule reads a secret in one.
+    if class == Class::Plain && is_numeric_address(text) {
+        return text.to_owned();
+    }
     settle(text, |text| {
         if text.contains('\n') {
             text::pass(text)
@@ -224,6 +228,11 @@ fn redact_string(text: &str, class: Class) -> String {
             pass(text, class)
         }
     })
+}
+
+/// Such as `10.0.0.7:4317`.
+fn is_numeric_address(text: &str) -> bool {
+    (text.bytes()).all(|byte| byte.is_ascii_digit() || matches!(byte, b'.' | b':'))
 }
 
 /// One pass over one line.

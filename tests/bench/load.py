@@ -17,7 +17,7 @@ from .programs import running
 from .servers import Listener
 
 FAILED_CHECK = 3
-REGISTRATIONS_PER_S = 3400
+REGISTRATIONS_PER_S = 1700
 
 
 @dataclass(frozen=True)

@@ -19,7 +19,9 @@ pub(super) struct Words(pub(super) &'static str);
 
 impl Words {
     pub(super) fn contains(&self, word: &str) -> bool {
-        self.0.split(' ').any(|known| known == word)
+        // `str::split` starts a search for each word, which costs more than these short words do.
+        let mut known = self.0.as_bytes().split(|byte| *byte == b' ');
+        known.any(|it| it == word.as_bytes())
     }
 }
 

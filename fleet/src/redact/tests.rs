@@ -622,3 +622,12 @@ proptest! {
         prop_assert_eq!(super::text::pass(&word), word);
     }
 }
+
+#[test]
+fn the_shortcut_for_addresses_agrees_with_the_rules() {
+    let long = "1234567890".repeat(5);
+    for text in ["", "10.0.0.7:4317", ":::", "::1", "1:2:3.4", &long] {
+        assert!(is_numeric_address(text));
+        assert_eq!(pass(text, Class::Plain), text);
+    }
+}

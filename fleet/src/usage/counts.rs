@@ -139,6 +139,11 @@ impl Counts {
         &self.steps[..self.steps.len() - self.counters]
     }
 
+    /// It has neither steps nor totals.
+    pub(super) fn is_empty(&self) -> bool {
+        self.steps.is_empty()
+    }
+
     /// Takes the readings of an export that ends `interval`. With `from_zero` they cover only that interval.
     pub(super) fn update(&mut self, readings: &[Reading], interval: &Step, from_zero: bool) {
         let since_s = interval.to_s.saturating_sub((KEPT_MS / 1000) as u32);

@@ -195,7 +195,7 @@ impl Series {
         [started_ms, from_ms, to_ms]: [u64; 3],
         from_zero: bool,
     ) {
-        if self.steps().is_empty() && readings.is_empty() {
+        if self.counts.is_empty() && readings.is_empty() {
             return;
         }
         let interval = Step {

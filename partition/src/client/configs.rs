@@ -4,11 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::value::Value;
+use proto::store::EffectiveFile;
 use proto::uid::Uid;
 use state::inventory::effective_key;
 
 use super::Query;
-use super::agents::{GetRecord, searchable_config};
+use super::agents::{GetBody, GetRecord, searchable_config};
 use crate::Partition;
 
 /// The cache starts again when its configs, as they were reported, exceed this. Parsed, they are several times as large.
@@ -28,7 +29,8 @@ pub struct Parsed {
     pub bytes: u64,
 }
 
-/// The config with this `key`, from the record of an agent that had it. `None` if that agent has another by now.
+/// The config with this `key`, from the record of an agent that had it. `None` if that agent has another by now, or if the
+/// store did not return a body. Neither is remembered.
 ///
 /// Hold no lock, since this can parse a config.
 pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Parsed> {
@@ -42,8 +44,14 @@ pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Par
     let files = agent.effective.iter().flat_map(|it| &it.files);
     let parsed = Parsed {
         config: searchable_config(partition, &agent).map(Arc::new),
-        bytes: files.map(|it| it.size).sum::<u64>().max(ENTRY_BYTES_MIN),
+        bytes: (files.clone().map(|it| it.size).sum::<u64>()).max(ENTRY_BYTES_MIN),
     };
+    let is_missing = |file: &EffectiveFile| {
+        !file.body.is_empty() && !matches!(GetBody(file.body.clone()).run(partition), Ok(Some(_)))
+    };
+    if parsed.config.is_none() && files.clone().any(is_missing) {
+        return None;
+    }
     let (configs, bytes) = &mut *cache();
     if *bytes + parsed.bytes > BYTES_MAX {
         (*configs, *bytes) = Default::default();
