@@ -1,6 +1,7 @@
 //! Handlers for rollouts, and rollouts as the API shows them.
 
 mod approvals;
+mod logged;
 mod overlay;
 mod waves;
 
@@ -171,7 +172,8 @@ impl Api {
         let mut observed = self.observed(stored);
         observed.findings = self.node.check_runner.shown_findings(stored, domain);
         observed.churn = self.node.waiting.churn(&stored.id);
-        let measured = self.node.evidence.shown(stored);
+        let mut measured = self.node.evidence.shown(stored);
+        logged::add(&self.node, stored, measured.values_mut());
         evidence::add_findings(&measured, &mut observed.findings);
         let total = observed.total();
         let failed = failed(stored, &total);

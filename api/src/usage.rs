@@ -194,7 +194,7 @@ impl Api {
     }
 }
 
-fn scope(selector_text: &str, family: &str) -> Result<Scope, Status> {
+pub(crate) fn scope(selector_text: &str, family: &str) -> Result<Scope, Status> {
     Ok(Scope {
         selector: selector(selector_text)?,
         family: family.to_owned(),

@@ -18,11 +18,13 @@ use partition::client::Query;
 use partition::control::{Documents, is_draft};
 
 mod hosts;
+mod ports;
 
 pub use hosts::incomplete;
 pub use manifest::checks::{
     blind_spots, conditional, configs, error, is_error, paste_warnings, warning,
 };
+pub use ports::closed_ports;
 
 /// Errors that a message repeats; all of them stand with the revision.
 const ERRORS_TOLD: usize = 5;

@@ -14,7 +14,7 @@ use crate::redact;
 use crate::value::{Map, Path, Segment, Value};
 use std::fmt;
 
-pub use effects::{Effect, EffectKind, effects, masked_effects};
+pub use effects::{Effect, EffectKind, bound_addresses, effects, listens_on, masked_effects};
 
 mod effects;
 

@@ -27,11 +27,17 @@ pub enum Cause {
     UnknownConfig,
     /// Its config has the overlay, but its collector has exported a match.
     Leaking,
+    /// It accepts no remote config.
+    ReportOnly,
 }
+
+/// What to do about an agent that accepts no remote config.
+pub const REPORT_ONLY: &str = "it only reports: put a Supervisor with `accepts_remote_config` in front of it (`muster supervisor-config --for helm|systemd|windows`), or change its config where it is deployed";
 
 /// An agent's relation to the config that its family has for it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Situation {
+    pub is_report_only: bool,
     pub is_assigned: bool,
     pub is_pinned: bool,
     pub lacks_components: bool,
@@ -47,6 +53,10 @@ pub struct Situation {
 /// does not reach a pinned agent, and a host is worth a visit only once it has applied a config that complies.
 pub fn cause(agent: Situation) -> Cause {
     match agent {
+        Situation {
+            is_report_only: true,
+            ..
+        } => Cause::ReportOnly,
         Situation {
             is_assigned: false, ..
         } => Cause::Unassigned,
@@ -88,6 +98,7 @@ impl Cause {
             Cause::LocalPipeline => "local pipeline",
             Cause::UnknownConfig => "unknown config",
             Cause::Leaking => "leaking",
+            Cause::ReportOnly => "report only",
         }
     }
 }

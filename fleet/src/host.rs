@@ -1,9 +1,16 @@
 //! The part of an agent's config that comes from its host's local files.
 
 use crate::components::Kind;
+use crate::diff::listens_on;
 use crate::merge::over;
 use crate::validate::{Finding, validate};
 use crate::value::{Map, Value};
+
+/// The attribute in which an agent lists the TCP ports that its probes and Services need, such as `4317,4318`.
+pub const PORTS_ATTRIBUTE: &str = "muster.ports";
+
+/// More ports of one agent are ignored.
+const PORTS_MAX: usize = 32;
 
 /// Whether a host's local files supply what a config lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,6 +52,33 @@ pub fn check(config: &Value, delivered: &Value, effective: &Value) -> Local {
                             keep it in the config, where `{}` leaves a component's local settings as they are";
     }
     Local::Hidden(findings)
+}
+
+/// The ports of [`PORTS_ATTRIBUTE`] that `config` would leave closed on a host that was sent `delivered` and reports `effective`.
+///
+/// A port that its collector does without today is not one of them, so that a stale list blocks no change.
+pub fn closed_ports(ports: &str, config: &Value, delivered: &Value, effective: &Value) -> Vec<u16> {
+    let mut running = effective.as_map().cloned().unwrap_or_default();
+    remove_placeholder(&mut running);
+    let running = Value::Map(running);
+    let pipelines = running
+        .at(&["service", "pipelines"])
+        .and_then(Value::as_map);
+    let is_new = pipelines.is_none_or(Map::is_empty);
+    let local = Value::Map(undelivered(&running, delivered));
+    // The Supervisor joins the lists of extensions, so the local ones stay.
+    let extensions = Map::from([(
+        "extensions".to_owned(),
+        local.at(&["extensions"]).cloned().unwrap_or_default(),
+    )]);
+    let [local, config] = [&local, config].map(|it| it.as_map().cloned().unwrap_or_default());
+    let after = [over(local, &config), extensions].map(Value::Map);
+    let ports = ports.split(',').take(PORTS_MAX);
+    let ports = ports.filter_map(|it| it.trim().parse().ok());
+    let needed = ports.filter(|port| is_new || listens_on(&running, *port));
+    needed
+        .filter(|port| !after.iter().any(|it| listens_on(it, *port)))
+        .collect()
 }
 
 /// The components and pipelines of `running`, without what `delivered` sets.
@@ -191,5 +225,21 @@ mod tests {
             &Value::Null,
             &flow("{exporters: {c: {}}}")
         ));
+    }
+
+    #[test]
+    fn a_config_may_not_close_a_port_that_is_in_use() {
+        let with = |protocols: &str| {
+            flow(&format!(
+                "{{receivers: {{otlp: {{protocols: {protocols}}}}}, service: {{pipelines: {{logs: {{receivers: [otlp]}}}}}}}}"
+            ))
+        };
+        let both = with(r#"{grpc: {endpoint: ":4317"}, http: {endpoint: ":4318"}}"#);
+        let grpc = with(r#"{grpc: {endpoint: ":4317"}}"#);
+        let closed = |delivered, effective| closed_ports("4318, 4317", &grpc, delivered, effective);
+        assert_eq!(closed(&both, &both), [4318]);
+        assert_eq!(closed(&Value::Null, &Value::Null), [4318], "a new pod");
+        assert_eq!(closed(&grpc, &grpc), [0; 0], "it was closed before");
+        assert_eq!(closed(&Value::Null, &both), [0; 0], "a local file opens it");
     }
 }

@@ -3,14 +3,19 @@
 //! A collector reports its decoded settings, which do not read back as they are: `grpc: null` means "off" in the report
 //! and "on, with defaults" in a config.
 
+use std::collections::BTreeMap;
+
 use crate::components::{Kind, is_same_type, type_of};
 use crate::host::remove_placeholder;
 use crate::redact::redact;
 use crate::validate::marks::NOT_REPORTED;
 use crate::value::{Map, Path, Value};
 
+mod hosts;
 mod secrets;
 
+use hosts::Host;
+pub use hosts::REFERENCES_ATTRIBUTE;
 pub use secrets::Variable;
 
 /// Receiver settings that a collector leaves out of its report.
@@ -30,34 +35,38 @@ pub struct Import {
     pub warnings: Vec<String>,
     /// The interval of `spec.telemetry`, if the agent's family has it on.
     pub telemetry_interval_ms: Option<u64>,
+    pub telemetry_errors: bool,
 }
 
-/// Imports `effective`. `delivered` is the config that the agent is known to run, or null: it still has the references
-/// and the unreported settings. `attributes` are the keys of the agent's description.
-pub fn import(effective: &Map, delivered: &Value, attributes: &[&str]) -> Import {
-    let mut config = effective.clone();
-    // A collector prints all sections, even empty ones. Other agents report the config as it was written.
-    if Kind::ALL
+/// What one agent reports.
+pub struct Source<'a> {
+    pub name: &'a str,
+    pub effective: Value,
+    /// `effective` is the config as it was written, with its references.
+    pub is_raw: bool,
+    pub attributes: BTreeMap<&'a str, &'a str>,
+}
+
+/// Imports the config of `agent`, and compares it with those of `peers`, which the family selects too. `delivered` is the
+/// config that they are known to run, or null: it still has the references and the unreported settings.
+pub fn import(agent: &Source<'_>, peers: &[Source<'_>], delivered: &Value) -> Import {
+    let peers: Vec<_> = peers
         .iter()
-        .all(|kind| config.contains_key(kind.section()))
-    {
-        for entry in config
-            .values_mut()
-            .filter_map(map)
-            .flat_map(Map::values_mut)
-        {
-            encode(entry);
+        .map(|it| Host::new(it, as_written(it)))
+        .collect();
+    let (mut config, mut warnings) = hosts::shared(&Host::new(agent, as_written(agent)), &peers);
+    if let Value::Map(sections) = &mut config {
+        if let Value::Map(delivered) = redact(delivered) {
+            overlay(sections, delivered);
         }
+        sections.retain(|_, section| !is_empty(section));
     }
-    remove_supervisor_keys(&mut config, attributes);
-    if let Value::Map(delivered) = redact(delivered) {
-        overlay(&mut config, delivered);
-    }
-    config.retain(|_, section| !is_empty(section));
-    let mut config = Value::Map(config);
-    let (variables, mut warnings) = secrets::replace(&mut config);
-    warnings.extend(mark_unreported(&mut config));
-    if let Some(exporters) = config.at(&["exporters"]) {
+    warnings.extend(hosts::warnings(&config));
+    let (variables, of_secrets) = secrets::replace(&mut config);
+    warnings.extend(of_secrets);
+    if !agent.is_raw {
+        warnings.extend(mark_unreported(&mut config));
+        let exporters = config.at(&["exporters"]).unwrap_or(&Value::Null);
         unreported_sizers(exporters, &Path::of(["exporters"]), &mut warnings);
     }
     Import {
@@ -65,7 +74,21 @@ pub fn import(effective: &Map, delivered: &Value, attributes: &[&str]) -> Import
         variables,
         warnings,
         telemetry_interval_ms: None,
+        telemetry_errors: false,
     }
+}
+
+/// The agent's config as a file could have it, without what its Supervisor adds.
+fn as_written(agent: &Source<'_>) -> Value {
+    let mut config = agent.effective.as_map().cloned().unwrap_or_default();
+    // A collector prints all sections, even empty ones. Other agents report the config as it was written.
+    if !agent.is_raw && (Kind::ALL.iter()).all(|kind| config.contains_key(kind.section())) {
+        let sections = config.values_mut().filter_map(map);
+        sections.flat_map(Map::values_mut).for_each(encode);
+    }
+    let attributes: Vec<&str> = agent.attributes.keys().copied().collect();
+    remove_supervisor_keys(&mut config, &attributes);
+    Value::Map(config)
 }
 
 fn map(value: &mut Value) -> Option<&mut Map> {
@@ -199,11 +222,13 @@ mod tests {
     use crate::value::testing::flow;
 
     fn imported(effective: &str, delivered: &str) -> Import {
-        import(
-            flow(effective).as_map().unwrap(),
-            &flow(delivered),
-            &["host.name"],
-        )
+        let agent = Source {
+            name: "web-1",
+            effective: flow(effective),
+            is_raw: false,
+            attributes: [("host.name", "web-1")].into(),
+        };
+        import(&agent, &[], &flow(delivered))
     }
 
     #[test]

@@ -203,7 +203,7 @@ impl Exclusion {
                 "it matches more than one role: make the selectors exclude each other"
             }
             Exclusion::DoesNotAccept => {
-                "it does not accept remote configuration: allow it in the supervisor's capabilities"
+                "it does not accept remote configuration: run it under a Supervisor with `accepts_remote_config`"
             }
             Exclusion::ManyCollectors => {
                 "it is an opamp-bridge or an SDK, and cannot be sent this config"

@@ -3,10 +3,13 @@
 pub mod branch;
 mod built_in;
 mod counter;
+mod finder;
 mod statements;
 pub mod status;
 #[cfg(test)]
 mod tests;
+
+pub use finder::Finder;
 
 use crate::components::Kind;
 use crate::digest::Digest;

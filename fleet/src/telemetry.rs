@@ -12,8 +12,10 @@ use crate::selector::Version;
 use crate::value::{Map, Value};
 
 mod blind;
+mod logs;
 
 pub use blind::{blind_spots, hides_counts, why_ignored};
+pub use logs::{quoted_data, remove_log_exporter};
 
 /// The first collector release that can run the reader. Earlier ones crash on its unset header, or ignore its client
 /// certificate.
@@ -44,6 +46,9 @@ pub const CA_FILE_VARIABLE: &str = "MUSTER_METRICS_CA_FILE";
 /// Reported by agents whose Supervisor config sets those variables.
 pub const READY_ATTRIBUTE: &str = "muster.own_metrics";
 
+/// Reported by collectors without a Supervisor, whose own config has the reader.
+pub const OWN_READER_ATTRIBUTE: &str = "muster.own_reader";
+
 /// The endpoint on a host without [`ENDPOINT_VARIABLE`]. An empty URL would crash the collector; nothing can listen on
 /// port 0, so exports fail at once, and the effective config shows why.
 const NO_ENDPOINT: &str = "http://127.0.0.1:0/muster-endpoint-not-set";
@@ -69,6 +74,8 @@ pub struct Telemetry {
     /// By role, the share of accepted items that its config drops on purpose, in thousandths of a percent. The empty
     /// name stands for every role.
     pub may_drop: BTreeMap<String, u32>,
+    /// Collectors also send their own log.
+    pub errors: bool,
 }
 
 /// Why a reader cannot be added to a config.
@@ -77,7 +84,7 @@ pub enum Error {
     #[error("it sets service.telemetry.metrics.level to `none`: use `basic` or higher")]
     LevelNone,
     #[error(
-        "its {0} is a reference or has the wrong type, so its readers cannot be kept: write it out"
+        "its {0} is a reference or has the wrong type, so its entries cannot be kept: write it out"
     )]
     Opaque(String),
 }
@@ -140,12 +147,7 @@ pub fn lists_readers(config: &Value) -> bool {
 
 /// Takes the reader that [`Telemetry::overlay`] appends out of a merged config, and returns its interval.
 pub fn remove_reader(config: &mut Value) -> Option<u64> {
-    let mut keys = METRICS.into_iter().chain(["readers"]);
-    let Value::List(readers) = keys.try_fold(config, |node, key| match node {
-        Value::Map(map) => map.get_mut(key),
-        _ => None,
-    })?
-    else {
+    let Value::List(readers) = at_mut(at_mut(config, &METRICS)?, &["readers"])? else {
         return None;
     };
     let is_ours = |reader: &mut Value| {
@@ -172,6 +174,7 @@ impl Default for Telemetry {
             cert_file: None,
             key_file: None,
             may_drop: BTreeMap::new(),
+            errors: false,
         }
     }
 }
@@ -209,13 +212,21 @@ impl Telemetry {
             Some(_) => return Err(Error::Opaque(format!("{}.readers", METRICS.join(".")))),
         };
         readers.push(self.reader());
-        Ok(nested(&METRICS, map([("readers", Value::List(readers))])))
+        let metrics = map([("readers", Value::List(readers))]);
+        let telemetry = match self.errors {
+            true => map([("metrics", metrics), ("logs", self.logs(config)?)]),
+            false => map([("metrics", metrics)]),
+        };
+        Ok(nested(&METRICS[..2], telemetry))
     }
 
-    fn reader(&self) -> Value {
-        let from_host = |name: &str, default: &str| format!("${{env:{name}:-{default}}}");
+    fn metrics_endpoint(&self) -> String {
         let endpoint = self.endpoint.clone();
-        let endpoint = endpoint.unwrap_or_else(|| from_host(ENDPOINT_VARIABLE, NO_ENDPOINT));
+        endpoint.unwrap_or_else(|| from_host(ENDPOINT_VARIABLE, NO_ENDPOINT))
+    }
+
+    /// The settings of an OTLP exporter that sends to Muster.
+    fn otlp(&self, endpoint: String) -> Map {
         // An unset variable becomes a null: no header, and the system's CAs. Only the CA has `null` as its default,
         // which avoids a warning in the collector's log; in a header it would look like a literal secret.
         let authorization = match &self.token_env {
@@ -237,19 +248,29 @@ impl Telemetry {
             ),
             ("client_key", self.key_file.clone().map(Value::from)),
         ];
-        let otlp = otlp
-            .into_iter()
-            .filter_map(|(key, value)| Some((key.to_owned(), value?)));
+        let given = otlp.into_iter();
+        given
+            .filter_map(|(key, value)| Some((key.to_owned(), value?)))
+            .collect()
+    }
+
+    /// A reader for own metrics, as an item of `service.telemetry.metrics.readers`.
+    pub fn reader(&self) -> Value {
+        let otlp = self.otlp(self.metrics_endpoint());
         let periodic = map([
             (
                 "interval",
                 Value::Int(i64::try_from(self.interval_ms).unwrap_or(i64::MAX)),
             ),
             ("timeout", Value::Int(EXPORT_TIMEOUT_MS)),
-            ("exporter", map([("otlp", Value::Map(otlp.collect()))])),
+            ("exporter", map([("otlp", Value::Map(otlp))])),
         ]);
         map([("periodic", periodic)])
     }
+}
+
+fn from_host(variable: &str, default: &str) -> String {
+    format!("${{env:{variable}:-{default}}}")
 }
 
 /// The reader of a collector whose config names none.
@@ -264,14 +285,24 @@ fn default_reader() -> Value {
     nested(&["pull", "exporter", "prometheus"], prometheus)
 }
 
-/// The collector accepts headers as a map or as a list, but only one form for all readers.
-fn with_header_list(mut reader: Value) -> Value {
-    let mut keys = ["periodic", "exporter", "otlp", "headers"].into_iter();
-    let headers = keys.try_fold(&mut reader, |node, key| match node {
-        Value::Map(map) => map.get_mut(key),
+fn at_mut<'v>(config: &'v mut Value, keys: &[&str]) -> Option<&'v mut Value> {
+    keys.iter().try_fold(config, |node, key| match node {
+        Value::Map(map) => map.get_mut(*key),
         _ => None,
-    });
-    if let Some(headers) = headers
+    })
+}
+
+/// The collector accepts headers as a map or as a list, but only one form for all readers and log processors.
+fn with_header_list(mut reader: Value) -> Value {
+    let kind = reader.as_map().and_then(|it| it.keys().next().cloned());
+    let kind = kind.filter(|it| it == "batch" || it == "simple");
+    let keys = [
+        kind.as_deref().unwrap_or("periodic"),
+        "exporter",
+        "otlp",
+        "headers",
+    ];
+    if let Some(headers) = at_mut(&mut reader, &keys)
         && let Some(pairs) = headers.as_map()
     {
         let list = pairs

@@ -2,6 +2,7 @@
 
 pub mod components;
 pub mod counts;
+pub mod errors;
 pub mod outliers;
 pub mod series;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 pub use fleet::import::Import;
-use fleet::import::import;
+use fleet::import::{Source, import};
 use fleet::selector::Selector;
 use fleet::telemetry;
 use fleet::value::Value;
@@ -21,16 +21,47 @@ pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
     fleet::family::check_name("family", name).map(|()| name.to_owned())
 }
 
-/// Extracts the agent's effective config. The error is a reason to show to the user.
-pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
+/// Agents whose configs are compared with the imported one.
+const PEERS_MAX: usize = 4;
+
+/// Asks for the agents among which [`peers`] chooses.
+pub fn candidates(selector: &str) -> api::ListAgentsRequest {
+    api::ListAgentsRequest {
+        selector: selector.to_owned(),
+        state: "connected".to_owned(),
+        page_size: 200,
+        ..Default::default()
+    }
+}
+
+/// Asks for a few other agents, spread over the list. With another delivery or version, their configs would differ for that reason.
+pub fn peers(detail: &api::AgentDetail, listed: &[api::Agent]) -> Vec<api::GetAgentRequest> {
+    let is_alike = |it: &&api::Agent| {
+        (detail.agent.as_ref()).is_some_and(|own| {
+            it.uid != own.uid
+                && (&it.delivery_hash, &it.version) == (&own.delivery_hash, &own.version)
+        })
+    };
+    let alike: Vec<_> = listed.iter().filter(is_alike).collect();
+    let spread = alike.iter().step_by(alike.len().div_ceil(PEERS_MAX).max(1));
+    let request = |it: &&api::Agent| api::GetAgentRequest {
+        uid: it.uid.clone(),
+        ..Default::default()
+    };
+    spread.map(request).collect()
+}
+
+/// Extracts the agent's effective config, for a family that also selects `peers`. The error is a reason to show to the user.
+pub fn imported(
+    detail: &api::AgentDetail,
+    peers: &[api::AgentDetail],
+) -> Result<Import, &'static str> {
     if detail.effective.is_empty() {
         return Err("it has not reported an effective config; enable reports_effective_config");
     }
-    let Some(Value::Map(effective)) = merged(&in_effect(&detail.effective)) else {
-        return Err(
-            "its effective config is too large or is not a YAML map; copy the config from the host",
-        );
-    };
+    let (agent, has_counter) = source(detail).ok_or(
+        "its effective config is too large or is not a YAML map; copy the config from the host",
+    )?;
     let applied = detail
         .delivery
         .as_ref()
@@ -39,29 +70,50 @@ pub fn imported(detail: &api::AgentDetail) -> Result<Import, &'static str> {
     let delivered = merged(&detail.delivered)
         .filter(|_| runs_it)
         .unwrap_or_default();
-    let attributes: Vec<&str> = detail.attributes.iter().map(|a| a.key.as_str()).collect();
-    // An overlay's counter belongs to no family, and brings a reader of its own.
-    let whole = Value::Map(effective);
-    let own = fleet::sensitive::branch::without(&whole);
-    let effective = own.as_map().cloned().unwrap_or_default();
-    let mut import = import(&effective, &delivered, &attributes);
+    let peers = peers.iter().filter_map(|it| Some(source(it)?.0));
+    let peers: Vec<_> = peers.filter(|it| it.is_raw == agent.is_raw).collect();
+    let mut import = import(&agent, &peers, &delivered);
     // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
-    if *own != whole
-        || detail
-            .delivered
-            .iter()
-            .any(|file| file.name == telemetry::FILE)
-    {
+    if has_counter || (detail.delivered.iter()).any(|file| file.name == telemetry::FILE) {
         import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
+        import.telemetry_errors = telemetry::remove_log_exporter(&mut import.config);
         import.warnings.push(
             "spec.telemetry has only its interval: copy any other options from the agent's family"
                 .to_owned(),
         );
+    } else if agent
+        .attributes
+        .contains_key(telemetry::OWN_READER_ATTRIBUTE)
+    {
+        import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
     }
+    let config = &import.config;
+    (import.variables).retain(|it| config.get(&it.path).is_some());
     match import.config.at(&["service", "pipelines"]) {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
     }
+}
+
+/// Also returns whether it had the counter of an overlay, which belongs to no family and brings a reader of its own.
+fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
+    // A `raw` entry alone is an ordinary file.
+    let raw = detail.effective.iter().find(|it| it.name == "raw");
+    let raw = raw.filter(|_| detail.effective.len() > 1);
+    let raw = raw.and_then(|it| merged(std::slice::from_ref(it)));
+    let is_raw = raw.is_some();
+    let whole = raw.or_else(|| merged(&in_effect(&detail.effective)));
+    let whole = whole.filter(|it| it.as_map().is_some())?;
+    let effective = fleet::sensitive::branch::without(&whole).into_owned();
+    let attributes = detail.attributes.iter();
+    let has_counter = effective != whole;
+    let source = Source {
+        name: detail.agent.as_ref().map_or("", |it| &it.name),
+        effective,
+        is_raw,
+        attributes: attributes.map(|it| (&*it.key, &*it.value)).collect(),
+    };
+    Some((source, has_counter))
 }
 
 fn is_version_drift(drift: &api::Drift) -> bool {
@@ -111,9 +163,14 @@ pub fn manifest(
     notes: &[String],
 ) -> String {
     let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
+    let errors = if import.telemetry_errors {
+        ", errors: true"
+    } else {
+        ""
+    };
     let telemetry = import.telemetry_interval_ms.map(|ms| {
         format!(
-            "\n  telemetry: {{interval: {}}}",
+            "\n  telemetry: {{interval: {}{errors}}}",
             manifest::duration_text(ms)
         )
     });

@@ -8,7 +8,7 @@ use prost::Message;
 use crate::budget::Budget;
 use crate::limits::Limits;
 use crate::opamp::{inflate, wire};
-use crate::otlp::decode;
+use crate::otlp::{decode, logs};
 
 /// A message: whatever the scanner lets through must decode and agree with the outline.
 pub fn fuzz_opamp(bytes: &[u8]) {
@@ -39,6 +39,15 @@ pub fn fuzz_otlp(bytes: &[u8]) {
         assert!(sample.components.len() <= decode::COMPONENTS_MAX);
         assert!(sample.cpu_seconds.is_finite() && sample.uptime_seconds.is_finite());
         assert!((0.0..=1.0).contains(&sample.queue_fill));
+    }
+    for sample in logs::decode(bytes).unwrap_or_default().samples {
+        assert_eq!(sample.instance_uid.len(), 16);
+        assert!((1..=logs::ERRORS_MAX).contains(&sample.errors.len()));
+        for error in sample.errors {
+            // A byte that is not UTF-8 becomes three.
+            assert!(error.message.len().max(error.detail.len()) <= 3 * logs::TEXT_BYTES_MAX);
+            assert!(error.detail.is_empty() || proto::keeps_detail(&error.kind));
+        }
     }
 }
 

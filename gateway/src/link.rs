@@ -24,10 +24,10 @@ pub trait Link: Send + Sync + 'static {
     /// Tells all voters which agents spoke. Called every 100 ms, also with an empty batch. Loss is tolerated.
     fn presence(&self, batch: Vec<edge::Presence>) -> impl Future<Output = ()> + Send;
 
-    /// Passes collectors' own metrics to the replicas of their partitions, without waiting. Returns the number of samples
+    /// Passes collectors' own metrics and logs to the replicas of their partitions, without waiting. Returns the number of samples
     /// that reached no replica.
-    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
-        batch.len()
+    fn samples(&self, batch: edge::Samples) -> usize {
+        batch.samples.len() + batch.logs.len()
     }
 
     /// Tells all voters that agents were turned away since it was called last, which may be silent for that. Their gateway

@@ -58,13 +58,14 @@ pub struct Metrics {
     pub accepting_paused: Counter,
     /// Collectors' own metrics.
     pub exports: Exports,
+    pub log_exports: Exports,
     /// Round trips to leaders. Check-ins answered from memory are not timed.
     pub report_duration: Latency,
     /// Operator calls.
     pub api: ApiMetrics,
 }
 
-/// Requests to `/v1/metrics`. Each has exactly one of the first six outcomes.
+/// Requests with one signal. Each has exactly one of the first six outcomes.
 #[derive(Clone, Debug)]
 pub struct Exports {
     outcomes: Family<Labels, Counter>,
@@ -192,10 +193,15 @@ impl Metrics {
             "Requests with collectors' own metrics, by outcome",
             self.exports.outcomes.clone(),
         );
+        registry.register(
+            "log_exports",
+            "Requests with collectors' own logs, by outcome",
+            self.log_exports.outcomes.clone(),
+        );
         let counters = [
             (
                 "samples_dropped",
-                "Samples of collectors' own metrics that reached no node",
+                "Samples of collectors' own metrics and logs that reached no node",
                 &self.exports.undelivered,
             ),
             (
@@ -294,6 +300,7 @@ impl Default for Metrics {
             slow: Counter::default(),
             accepting_paused: Counter::default(),
             exports: Exports::default(),
+            log_exports: Exports::default(),
             report_duration: Latency::new(
                 "muster_gateway_report_duration_seconds",
                 "Time from sending a report to its partition leader until the response or failure",

@@ -240,6 +240,9 @@ pub struct BenchMetrics {
     /// Include the counts of an overlay that masks sensitive data.
     #[arg(long)]
     pub counts: bool,
+    /// Send the log of an exporter whose backend responds with 401, instead of metrics.
+    #[arg(long, conflicts_with = "counts")]
+    pub errors: bool,
 }
 
 #[derive(Debug, Args)]

@@ -40,7 +40,7 @@ async fn main() -> ExitCode {
                     true => muster_loadtest::telemetry::Pipelines::typical_counted(),
                     false => muster_loadtest::telemetry::Pipelines::typical(),
                 };
-                bench::metrics(plan, args.interval, pipelines)
+                bench::metrics(plan, args.interval, pipelines, args.errors)
             })
             .await
         }

@@ -1,6 +1,7 @@
 //! A simulated collector's own metrics: where its config sends them, and the task that does so.
 
 mod counters;
+pub mod logs;
 mod meter;
 
 use std::io::Write;

@@ -79,15 +79,23 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
     findings
 }
 
-/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check.
+/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check, or send
+/// data with the log.
 pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
-    if family.settings.telemetry.is_none() {
+    let Some(telemetry) = &family.settings.telemetry else {
         return vec![];
-    }
+    };
     let of_role = |role: &Role| {
         let files = role.config.values();
         let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
-        let found = bodies.flat_map(|body| fleet::telemetry::blind_spots(&body));
+        let found = bodies.flat_map(|body| {
+            let quoted = (telemetry.errors).then(|| fleet::telemetry::quoted_data(&body));
+            [
+                fleet::telemetry::blind_spots(&body),
+                quoted.unwrap_or_default(),
+            ]
+            .concat()
+        });
         told(role, found.collect())
     };
     family.roles.iter().flat_map(of_role).collect()

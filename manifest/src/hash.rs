@@ -140,6 +140,7 @@ fn telemetry(telemetry: &Telemetry) -> String {
         cert_file,
         key_file,
         may_drop,
+        errors,
     } = telemetry;
     let interval = match *interval_ms {
         60_000 => None,
@@ -159,6 +160,7 @@ fn telemetry(telemetry: &Telemetry) -> String {
         entry("caFile", ca_file),
         entry("certFile", cert_file),
         entry("endpoint", endpoint),
+        errors.then(|| "errors: true".to_owned()),
         entry("interval", &interval),
         entry("keyFile", key_file),
         may_drop.map(|shares| format!("mayDrop: {shares}")),

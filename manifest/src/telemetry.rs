@@ -31,7 +31,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         }
     };
     let keys = [
-        "interval", "endpoint", "tokenEnv", "caFile", "certFile", "keyFile", "mayDrop",
+        "interval", "endpoint", "tokenEnv", "caFile", "certFile", "keyFile", "mayDrop", "errors",
     ];
     reader.known(map, AT, &keys);
     let mut text = |key: &str, is_valid: fn(&str) -> bool, expected: &str| {
@@ -59,6 +59,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         key_file: text("keyFile", is_path, path),
         interval_ms: interval(map, reader),
         may_drop: may_drop(map, reader),
+        errors: errors(map, reader),
     };
     if telemetry.cert_file.is_some() != telemetry.key_file.is_some() {
         reader.mistake(format!(
@@ -117,6 +118,15 @@ fn interval(map: &Map, reader: &mut Reader) -> u64 {
             ));
             default
         })
+}
+
+fn errors(map: &Map, reader: &mut Reader) -> bool {
+    let given = map.get("errors").unwrap_or(&Value::Bool(false));
+    if !matches!(given, Value::Bool(_)) {
+        let kind = given.kind();
+        reader.mistake(format!("{AT}.errors is {kind}: use `true` or `false`"));
+    }
+    *given == Value::Bool(true)
 }
 
 fn may_drop(map: &Map, reader: &mut Reader) -> BTreeMap<String, u32> {
@@ -202,6 +212,7 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
         cert_file,
         key_file,
         may_drop,
+        errors,
     } = telemetry;
     let interval =
         (*interval_ms != Telemetry::default().interval_ms).then(|| duration_text(*interval_ms));
@@ -216,6 +227,7 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
     let given =
         |(key, text): (&str, &Option<String>)| Some((key.to_owned(), Value::from(text.clone()?)));
     let mut fields: Map = texts.into_iter().filter_map(given).collect();
+    fields.extend(errors.then(|| ("errors".to_owned(), Value::Bool(true))));
     let share = |(role, share): (&String, &u32)| {
         (role.clone(), Value::from(size_text(Size::Percent(*share))))
     };

@@ -220,7 +220,11 @@ fn gap_of(agent: &Agent) -> Option<CoverageGap> {
     let (kind, since_ms, detail) = match &agent.status {
         Status::Covered => return None,
         Status::Outdated(why) => (GapKind::Outdated, 0, why.as_str()),
-        Status::Unmanaged => (GapKind::Unmanaged, 0, "no family owns this agent"),
+        Status::Unmanaged => (
+            GapKind::Unmanaged,
+            0,
+            "no family owns this agent: select it in one, and run it under a Supervisor if it only reports",
+        ),
         Status::Silent(since) => {
             let detail = agent.down.as_deref();
             (

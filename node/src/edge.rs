@@ -234,7 +234,7 @@ impl Conversation {
                 }
                 Some(upward::What::Presences(presences)) => self.heard(&presences),
                 Some(upward::What::Samples(batch)) => {
-                    self.node.record_samples(&self.hello.region, batch.samples);
+                    self.node.record_samples(&self.hello.region, batch);
                 }
                 Some(upward::What::Closed(closed)) => self.closed(&closed),
                 Some(upward::What::Denials(denials)) => self.node.audit_refused_tokens(&denials),

@@ -7,6 +7,7 @@ mod conditions;
 pub mod event;
 pub mod known;
 mod leaks;
+mod lost_data;
 pub mod outbox;
 mod rollouts;
 pub mod send;
@@ -77,7 +78,12 @@ async fn follow_rollouts(node: &Arc<Node>) {
 }
 
 async fn follow_fleet(node: &Arc<Node>) {
-    let mut watchers = [Watcher::gaps(), Watcher::outliers(), Watcher::violations()];
+    let mut watchers = [
+        Watcher::gaps(),
+        Watcher::outliers(),
+        Watcher::violations(),
+        Watcher::lost_data(),
+    ];
     let mut pause = SCAN_PAUSE;
     loop {
         tokio::time::sleep(pause).await;

@@ -1,13 +1,14 @@
-//! Collectors' own metrics on a node: samples from gateways, and the fleet-wide reads of them.
+//! Collectors' own metrics and logs on a node: samples from gateways, and the fleet-wide reads of them.
 
 mod backend;
 pub mod describe;
+pub mod errors;
 mod outliers;
 pub mod queries;
 
 use std::collections::HashMap;
 
-use proto::edge::{Report, Sample};
+use proto::edge::{Report, Samples};
 use proto::uid::Uid;
 
 pub use backend::Backend;
@@ -18,26 +19,34 @@ use crate::local::Node;
 
 impl Node {
     /// Records a gateway's samples. It touches only memory, and needs no leader.
-    pub fn record_samples(&self, region: &str, samples: Vec<Sample>) {
+    pub fn record_samples(&self, region: &str, batch: Samples) {
         let mut valid_tokens: HashMap<String, bool> = HashMap::new();
-        let mut checked = Vec::with_capacity(samples.len());
-        for sample in samples {
-            let Ok(uid) = Uid::from_wire(&sample.instance_uid) else {
-                continue;
-            };
-            // The gateway's list of tokens can lag, as it can for reports.
-            let valid = valid_tokens.entry(sample.token.clone());
-            let valid = *valid.or_insert_with_key(|token| {
+        // The gateway's list of tokens can lag, as it can for reports.
+        let mut is_valid = |token: &str| {
+            let valid = valid_tokens.entry(token.to_owned());
+            *valid.or_insert_with_key(|token| {
                 let report = Report {
                     token: token.clone(),
                     ..Report::default()
                 };
                 self.admit_report(&report).is_ok()
-            });
-            checked.push((uid, (uid, sample, valid)));
-        }
-        for (partition, samples) in self.region_replicas(region).split(checked) {
+            })
+        };
+        let replicas = self.region_replicas(region);
+        let samples = batch.samples.into_iter().filter_map(|sample| {
+            let uid = Uid::from_wire(&sample.instance_uid).ok()?;
+            let valid = is_valid(&sample.token);
+            Some((uid, (uid, sample, valid)))
+        });
+        for (partition, samples) in replicas.split(samples) {
             partition.record_samples(samples);
+        }
+        let logs = batch.logs.into_iter().filter_map(|sample| {
+            let uid = Uid::from_wire(&sample.instance_uid).ok()?;
+            is_valid(&sample.token).then_some((uid, (uid, sample)))
+        });
+        for (partition, logs) in replicas.split(logs) {
+            partition.record_logs(&logs);
         }
     }
 }

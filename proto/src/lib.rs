@@ -86,6 +86,8 @@ pub use fleet::duration;
 pub use fleet::sensitive::branch as counting;
 /// The names that a Supervisor config and the own-metrics reader share.
 pub use fleet::telemetry;
+/// For gateways, which drop the error texts that nodes would not keep.
+pub use fleet::usage::errors::keeps_detail;
 
 pub mod batch;
 pub mod cluster_id;

@@ -9,13 +9,14 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 6] = [
+pub const SUBSCRIBABLE: [EventType; 7] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
     EventType::OutlierFound,
     EventType::CoverageGap,
     EventType::PolicyViolated,
+    EventType::DataLost,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -27,6 +28,7 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::OutlierFound => "outlier.found",
         EventType::CoverageGap => "coverage.gap",
         EventType::PolicyViolated => "policy.violated",
+        EventType::DataLost => "data.lost",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

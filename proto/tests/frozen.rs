@@ -861,6 +861,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
         cert_file: text("c"),
         key_file: text("k"),
         may_drop: [(text("r"), 2)].into(),
+        errors: false,
     };
     let settings = store::FamilySettings {
         telemetry: Some(telemetry),

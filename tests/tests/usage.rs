@@ -110,7 +110,7 @@ async fn load(server: &Server, interval: Duration, duration: Duration) -> bench:
         cpu_of: None,
         under_way: 1,
     };
-    bench::metrics(plan, interval, Pipelines::typical())
+    bench::metrics(plan, interval, Pipelines::typical(), false)
         .await
         .unwrap()
 }

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::Norms;
+use node::usage::errors::Logged;
 use partition::Partition;
 use partition::client::Query;
 use proto::api;
@@ -125,8 +126,16 @@ impl Api {
         let groups = largest(groups.into_values(), request.limit as usize, |group| {
             group.agents
         });
+        let mut collector_errors = self.node.logged(&Logged {
+            scope: crate::usage::scope(&request.selector, "")?,
+            ..Logged::default()
+        });
+        if request.limit > 0 {
+            collector_errors.truncate(request.limit as usize);
+        }
         Ok(api::ListErrorsResponse {
             groups,
+            collector_errors,
             unreadable: vec![],
         })
     }

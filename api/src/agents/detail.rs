@@ -1,5 +1,6 @@
 //! Everything that `muster agents get` shows about one agent.
 
+use node::usage::errors::Logged;
 use partition::client::agents::{GetBody, GetHistory, GetRow};
 use partition::client::{Located, PartitionClient, Query, StoreError};
 use partition::{Partition, body};
@@ -33,6 +34,10 @@ impl Api {
             effective: effective_config(&client, agent)?,
             delivered: self.delivered_config(agent).unwrap_or_default(),
             components: components(&client, agent)?,
+            collector_errors: self.node.logged(&Logged {
+                uids: Some(vec![uid]),
+                ..Logged::default()
+            }),
             ..record_fields(agent)
         };
         if row.many_collectors() {

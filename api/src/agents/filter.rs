@@ -14,7 +14,7 @@ use tonic::Status;
 use crate::{Api, selector};
 
 /// The connection, health and delivery states that a filter accepts.
-const STATES: [&str; 22] = [
+const STATES: [&str; 23] = [
     "connected",
     "lost",
     "left",
@@ -22,6 +22,7 @@ const STATES: [&str; 22] = [
     "healthy",
     "unhealthy",
     "unassigned",
+    "report only",
     "unowned",
     "pending pickup",
     "not reached",
@@ -41,6 +42,9 @@ const STATES: [&str; 22] = [
 
 /// The condition of an agent that runs a collector version with which its revision was not validated.
 const UNVALIDATED: &str = "unvalidated version";
+
+/// The condition of an agent whose own metrics show that an exporter fails or is stalled.
+pub(super) const LOSING_DATA: &str = "losing data";
 
 /// For each family, its revision numbers and the collector versions that each was validated with.
 type Validated = BTreeMap<String, Vec<(u64, BTreeSet<String>)>>;
@@ -111,7 +115,12 @@ impl Filter {
         let state = state.as_str();
         let kind = state.strip_suffix(DRIFT);
         let drift = kind.and_then(|kind| KINDS.into_iter().find(|known| *known == kind));
-        let conditions = || Condition::NAMES.into_iter().chain(FLAGS);
+        let conditions = || {
+            Condition::NAMES
+                .into_iter()
+                .chain(FLAGS)
+                .chain([LOSING_DATA])
+        };
         let condition = conditions().find(|known| *known == state);
         let is_other = drift.is_some() || condition.is_some();
         if !given.is_empty() && !is_other && !STATES.contains(&state) {
@@ -159,6 +168,10 @@ impl Filter {
 
     pub(super) fn select<'a>(&self, catalog: &'a Catalog, norms: &Norms) -> Selection<'a> {
         let selection = catalog.select(|cohort| self.matches(cohort, norms));
+        let selection = match self.condition {
+            Some(LOSING_DATA) => selection.among(&catalog.losing_data).0,
+            _ => selection,
+        };
         let selection = match &self.selector {
             Some(selector) => selection.matching(selector),
             None => selection,
@@ -173,6 +186,7 @@ impl Filter {
             && (self.state.is_empty() || is_in(cohort, &self.state))
             && self.condition.is_none_or(|name| match name {
                 UNVALIDATED => self.is_unvalidated(cohort),
+                LOSING_DATA => status.link == Link::Connected,
                 name => status.conditions.contains(&name),
             })
             && self

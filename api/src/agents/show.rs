@@ -4,6 +4,7 @@ use control::typed;
 use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
 use fleet::selector::Facts;
+use fleet::usage::series::LOSING_INTERVALS;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
@@ -122,6 +123,7 @@ impl Query for Describe {
         let snapshot = partition.snapshot();
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
+        let is_losing = partition.usages().is_losing_data(uid, now_ms());
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
@@ -135,6 +137,10 @@ impl Query for Describe {
         );
         let desired = desired_of(row, assignment, &snapshot);
         let mut line = view(row, &desired, beside);
+        if is_losing && row.link == Link::Connected {
+            let limit = LOSING_INTERVALS as u64;
+            line.add_conditions([AgentCondition::LosingData { limit }]);
+        }
         line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);
         let claims = snapshot.claims(row).into_iter();

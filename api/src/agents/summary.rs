@@ -9,7 +9,7 @@ use partition::client::agents::{Tallies, Tally};
 use proto::api::{self, fleet_summary};
 use proto::store::Link;
 
-use super::filter::DRIFT;
+use super::filter::{DRIFT, LOSING_DATA};
 use crate::Api;
 
 const VERSIONS_MAX: usize = 100;
@@ -41,6 +41,9 @@ impl Api {
                 *conditions.entry(name).or_default() += agents;
             }
             *versions.entry(status.version.to_string()).or_default() += agents;
+        }
+        for role in self.node.losing_data().values() {
+            *conditions.entry(LOSING_DATA).or_default() += role.agents;
         }
         let state = |(name, agents): (&str, u64)| fleet_summary::StateCount {
             state: typed::agent_state(name).into(),

@@ -85,6 +85,7 @@ pub(super) fn import(
     documents: &Documents,
     request: &api::ImportFamilyRequest,
     agent: &api::AgentDetail,
+    peers: &[api::AgentDetail],
 ) -> Result<api::ImportFamilyResponse, Status> {
     let name = match request.name.as_str() {
         "" => import::DEFAULT_NAME.to_owned(),
@@ -93,7 +94,7 @@ pub(super) fn import(
     };
     let refused =
         |why| Status::failed_precondition(format!("cannot import agent {}: {why}", request.agent));
-    let imported = import::imported(agent).map_err(refused)?;
+    let imported = import::imported(agent, peers).map_err(refused)?;
     let selector = selector(&request.selector)?.map(|selector| selector.to_string());
     let selector = selector
         .or_else(|| import::own_selector(agent))

@@ -150,10 +150,22 @@ impl FamilyService for Api {
         let (metadata, extensions, request) = request.into_parts();
         let (uid, why) = (request.agent.clone(), String::new());
         // As the caller, so that the manifest has nothing that GetAgent would hide from them.
-        let get = Request::from_parts(metadata, extensions, api::GetAgentRequest { uid, why });
-        let agent = self.get_agent(get).await?;
+        let get = |it| Request::from_parts(metadata.clone(), extensions.clone(), it);
+        let agent = self
+            .get_agent(get(api::GetAgentRequest { uid, why }))
+            .await?;
+        let mut peers = Vec::new();
+        if !request.selector.trim().is_empty() {
+            let list = formats::import::candidates(&request.selector);
+            let list = Request::from_parts(metadata.clone(), extensions.clone(), list);
+            let listed = self.list_agents(list).await?.into_inner().agents;
+            for peer in formats::import::peers(agent.get_ref(), &listed) {
+                peers.push(self.get_agent(get(peer)).await?.into_inner());
+            }
+        }
         let documents = self.node.control.read().clone();
-        heavy::run(|| manifests::import(&documents, &request, agent.get_ref())).map(Response::new)
+        heavy::run(|| manifests::import(&documents, &request, agent.get_ref(), &peers))
+            .map(Response::new)
     }
 
     async fn get_family(

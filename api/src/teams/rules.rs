@@ -169,7 +169,7 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),
         "AgentHistory" => (Read, names!(AgentHistoryRequest, agent, uid)),
         "GetAgentUsage" => (Read, names!(GetAgentUsageRequest, agent, uid)),
-        "ImportFamily" => (Read, names!(ImportFamilyRequest, agent, agent)),
+        "ImportFamily" => (Read, rule!(Object, ImportFamilyRequest, |s, r| s.imported_agent(r))),
         "LabelAgents" => (ManageAgents, rule!(Selection, LabelAgentsRequest, |s, r| s.labels(r))),
         "RestartAgents" => (ManageAgents, chooses!(RestartAgentsRequest)),
         "RetryAgents" => (ManageAgents, chooses!(RetryAgentsRequest)),

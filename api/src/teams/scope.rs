@@ -431,6 +431,12 @@ impl<'a> Scope<'a> {
         self.agent(&mut request.uid)
     }
 
+    /// An import also reads other agents that its selector matches.
+    pub fn imported_agent(&self, request: &mut api::ImportFamilyRequest) -> Checked {
+        self.agent(&mut request.agent)?;
+        self.narrow_given(&mut request.selector)
+    }
+
     pub fn listed_agents(&self, request: &mut api::ListAgentsRequest) -> Checked {
         if !request.rollout.is_empty() {
             self.rollout(&request.rollout)?;

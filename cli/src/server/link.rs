@@ -81,7 +81,7 @@ impl Link for Embedded {
         }
     }
 
-    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
+    fn samples(&self, batch: edge::Samples) -> usize {
         self.node.record_samples("", batch);
         0
     }

@@ -203,15 +203,15 @@ pub enum Operator {
         after_help = "Examples:\n  muster certs init --cluster prod --dir ./authority\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1"
     )]
     Certs(certs::Command),
-    /// Print a config for a given OpAMP Supervisor version (offline)
-    SupervisorConfig(Box<supervisor::SupervisorArgs>),
+    /// Print a Supervisor config, Helm values or a script that connects a collector
+    SupervisorConfig(Box<supervisor::ConfigArgs>),
 }
 
-fn supervisor_config(args: &supervisor::SupervisorArgs, out: Output) -> Result<(), Failure> {
-    if let Some(warning) = supervisor::warning(args) {
+fn supervisor_config(args: &supervisor::ConfigArgs, out: Output) -> Result<(), Failure> {
+    if let Some(warning) = supervisor::warning(&args.supervisor) {
         output::notice(format_args!("warning: {warning}"));
     }
-    out.text(&supervisor::config(args))
+    out.text(&supervisor::printed(args)?)
 }
 
 /// `read_data_dir` is `None` in a client-only build.

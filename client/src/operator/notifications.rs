@@ -94,6 +94,8 @@ enum Event {
     Gap,
     #[value(name = "policy.violated")]
     Violation,
+    #[value(name = "data.lost")]
+    DataLost,
 }
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
@@ -159,6 +161,7 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Event::Outlier => EventType::OutlierFound,
         Event::Gap => EventType::CoverageGap,
         Event::Violation => EventType::PolicyViolated,
+        Event::DataLost => EventType::DataLost,
     });
     let request = api::AddWebhookRequest {
         name: args.name,

@@ -3,6 +3,8 @@
 //! The version matters because the Supervisor refuses unknown keys. For example, `reports_remote_config` is required up
 //! to 0.160, ignored in 0.161 and 0.162, and fatal from 0.163.
 
+mod adoption;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -14,18 +16,18 @@ use proto::telemetry::{
     AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE, READY_ATTRIBUTE,
 };
 
+pub use adoption::{ConfigArgs, printed};
+
 /// Last version that needs `reports_remote_config`.
 const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
 
 /// First version that supports `automatic_config_rollback`.
 const FIRST_WITH_ROLLBACK: (u64, u64) = (0, 157);
 
-#[derive(Args)]
-#[command(
-    after_help = "Examples:\n  muster supervisor-config --version 0.160 > supervisor.yaml\n  \
-    muster supervisor-config --version 0.165 --endpoint wss://muster.example:4320/v1/opamp \\\n      \
-    --ca-file /etc/muster/ca.pem --token-env MUSTER_AGENT_TOKEN"
-)]
+const EXECUTABLE: &str = "/usr/local/bin/otelcol-contrib";
+const STORAGE: &str = "/var/lib/otelcol/supervisor";
+
+#[derive(Args, Clone)]
 pub struct SupervisorArgs {
     /// Supervisor version, e.g. 0.160 or v0.165.0
     #[arg(long = "version", value_name = "V")]
@@ -41,14 +43,14 @@ pub struct SupervisorArgs {
     #[arg(
         long,
         value_name = "PATH",
-        default_value = "/usr/local/bin/otelcol-contrib"
+        default_value = EXECUTABLE
     )]
     pub executable: String,
     /// Directory for the Supervisor's identity and last config; never share or copy it between agents
     #[arg(
         long,
         value_name = "DIR",
-        default_value = "/var/lib/otelcol/supervisor"
+        default_value = STORAGE
     )]
     pub storage: String,
     /// Environment variable from which the Supervisor reads the agent token
@@ -66,6 +68,9 @@ pub struct SupervisorArgs {
     /// The secret that `muster enroll` writes into the config.
     #[arg(skip)]
     pub credential: Option<String>,
+    /// The collector's output goes to the Supervisor's, where it went before.
+    #[arg(skip)]
+    pub passes_logs: bool,
     /// Attribute that the agent reports, for selectors (repeatable)
     #[arg(long, value_name = "KEY=VALUE", value_parser = attribute)]
     pub attribute: Vec<(String, String)>,
@@ -192,6 +197,9 @@ fn agent(args: &SupervisorArgs) -> String {
             !args.no_automatic_rollback
         );
     }
+    if args.passes_logs {
+        text += "  passthrough_logs: true\n";
+    }
     if args.validate_config {
         text += "  validate_config: true\n";
     }
@@ -316,7 +324,7 @@ mod tests {
 
     use super::*;
 
-    fn args(release: &str) -> SupervisorArgs {
+    pub(super) fn args(release: &str) -> SupervisorArgs {
         SupervisorArgs {
             release: release.parse().unwrap(),
             endpoint: "wss://muster:4320/v1/opamp".into(),
@@ -327,6 +335,7 @@ mod tests {
             client_cert: None,
             client_key: None,
             credential: None,
+            passes_logs: false,
             attribute: vec![],
             config_file: vec![],
             collector_arg: vec![],

@@ -66,6 +66,10 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
     let health = response.health.as_ref().map(|health| tree(health, style));
     let recent = (!response.history.is_empty()).then(|| history(&response.history, style));
     let sections = [
+        (
+            "Logged",
+            super::logged::of_agents(&response.collector_errors, style),
+        ),
         ("Claims", lines(&response.claims)),
         (
             "Collectors",

@@ -78,6 +78,7 @@ pub fn list_note(response: &api::ListAgentsResponse) -> Option<String> {
 pub fn health(agent: &api::Agent) -> (Tone, String) {
     match (agent.healthy, agent.health_status.is_empty()) {
         _ if is_disconnected(agent) => (Tone::Quiet, "unknown".to_owned()),
+        _ if is_losing_data(agent) => (Tone::Bad, "losing data".to_owned()),
         (true, _) => (Tone::Good, "healthy".to_owned()),
         (false, true) => (Tone::Bad, "unhealthy".to_owned()),
         (false, false) => (
@@ -85,6 +86,11 @@ pub fn health(agent: &api::Agent) -> (Tone, String) {
             format!("unhealthy ({})", clean(&agent.health_status)),
         ),
     }
+}
+
+fn is_losing_data(agent: &api::Agent) -> bool {
+    let mut conditions = agent.condition_reasons.iter();
+    conditions.any(|it| it.kind() == api::ReasonKind::LosingData)
 }
 
 fn is_disconnected(agent: &api::Agent) -> bool {

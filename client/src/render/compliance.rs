@@ -130,6 +130,7 @@ fn cause(cause: GapCause) -> &'static str {
         GapCause::UnknownConfig => "unknown config",
         GapCause::Excluded => "excluded",
         GapCause::Leaking => "leaking",
+        GapCause::ReportOnly => "report only",
         GapCause::Unspecified => "other",
     }
 }

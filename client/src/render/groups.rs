@@ -41,7 +41,7 @@ pub fn counts(response: &api::GroupAgentsResponse, by: &str) -> String {
 
 /// Shows each distinct error once, with the number of affected agents and one example of its original text.
 pub fn errors(response: &api::ListErrorsResponse, style: &Style) -> String {
-    if response.groups.is_empty() {
+    if response.groups.is_empty() && response.collector_errors.is_empty() {
         return "no agent reports an error\n".to_owned();
     }
     let mut text = String::new();
@@ -56,13 +56,14 @@ pub fn errors(response: &api::ListErrorsResponse, style: &Style) -> String {
             text += &indent(&head(&clean_lines(&group.example_text), EXAMPLE_LINES), 4);
         }
     }
-    text
+    text + &super::logged::of_fleet(&response.collector_errors, style)
 }
 
 /// The UIDs of the example agents, whose names the caller looks up.
 pub fn examples(response: &api::ListErrorsResponse) -> impl Iterator<Item = &str> {
-    let groups = response.groups.iter();
-    groups.flat_map(|group| group.examples.iter().map(String::as_str))
+    let reported = response.groups.iter().flat_map(|it| &it.examples);
+    let logged = response.collector_errors.iter().flat_map(|it| &it.examples);
+    reported.chain(logged).map(String::as_str)
 }
 
 /// Whether agents matched but none has the key, which suggests a typo in `--by`.
@@ -115,6 +116,7 @@ total     1,203       1,203         2
         };
         let text = errors(
             &api::ListErrorsResponse {
+                collector_errors: vec![],
                 groups: vec![group],
                 unreadable: vec![],
             },
@@ -135,6 +137,7 @@ total     1,203       1,203         2
             example_text: "bad\n\nkey\n".into(),
         };
         let response = api::ListErrorsResponse {
+            collector_errors: vec![],
             groups: vec![group],
             unreadable: vec![],
         };

@@ -29,6 +29,7 @@ pub mod leak_tests;
 pub mod leaks;
 pub mod lint;
 pub mod listed;
+pub mod logged;
 pub mod markdown;
 pub mod names;
 pub mod notifications;

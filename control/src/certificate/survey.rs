@@ -119,7 +119,9 @@ impl Survey {
         let (kind, status) = match (cause(situation), &verdict) {
             _ if row.is_sdk() => (Kind::LeftOut, "sdk"),
             _ if runs_no_collector(row) => (Kind::LeftOut, "stopped"),
-            (Cause::Unassigned, _) if !is_in_scope => (Kind::LeftOut, Cause::Unassigned.name()),
+            (cause @ (Cause::Unassigned | Cause::ReportOnly), _) if !is_in_scope => {
+                (Kind::LeftOut, cause.name())
+            }
             _ if !is_in_scope => (Kind::LeftOut, "excluded"),
             _ if row.link != Link::Connected => {
                 match situation.has_applied && family_fault.is_none() {

@@ -144,7 +144,16 @@ fn is_evidence(row: &Row) -> bool {
 
 /// `None`: one of the configs cannot be read.
 fn on_host(cx: &Context, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
-    let delivered = match &row.delivery {
+    Some(fleet::host::check(
+        config,
+        &delivered(cx, row)?,
+        &effective?,
+    ))
+}
+
+/// The config that an agent was last sent, which is null if there is none. `None` if it cannot be read.
+pub(super) fn delivered(cx: &Context, row: &Row) -> Option<Value> {
+    Some(match &row.delivery {
         None => Value::Null,
         Some(d) => {
             let files = delivered_config(
@@ -157,13 +166,12 @@ fn on_host(cx: &Context, row: &Row, config: &Value, effective: Option<Value>) ->
             )?;
             merged_config(&files)?
         }
-    };
-    Some(fleet::host::check(config, &delivered, &effective?))
+    })
 }
 
 /// An agent's merged effective config, unless another server's remote config is part of it.
 #[derive(serde::Serialize, serde::Deserialize)]
-struct HostConfig(Uid);
+pub(super) struct HostConfig(pub Uid);
 
 partition::client::register!(HostConfig, "host_config");
 

@@ -265,9 +265,7 @@ impl Count {
             ..scoped.situation()
         };
         let text = match cause(situation) {
-            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
-                "it accepts no remote config"
-            }
+            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => fleet::gaps::REPORT_ONLY,
             Cause::Unassigned => "no active family manages it",
             Cause::Pinned => "it is pinned to a revision without the overlay",
             Cause::Skipped => "its family lacks this version of the overlay",

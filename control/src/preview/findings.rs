@@ -61,6 +61,7 @@ impl Inputs<'_> {
             family,
             &self.roles,
         ));
+        findings.extend(checks::closed_ports(self.cx, &self.roles, variables));
         findings.extend(escape(&self.documents, family, &self.roles));
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);

@@ -108,5 +108,6 @@ pub fn gap_cause(cause: Cause) -> GapCause {
         Cause::LocalPipeline => GapCause::LocalPipeline,
         Cause::UnknownConfig => GapCause::UnknownConfig,
         Cause::Leaking => GapCause::Leaking,
+        Cause::ReportOnly => GapCause::ReportOnly,
     }
 }

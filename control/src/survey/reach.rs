@@ -109,6 +109,7 @@ pub fn preview(
         overlay: overlay.clone(),
         targets: targets.collect(),
         active: active.map(|it| it.name.clone()).collect(),
+        knows_report_only: true,
     };
     let mut families: BTreeMap<String, FamilyReach> = revisions
         .keys()
@@ -218,6 +219,9 @@ struct Survey {
     targets: BTreeMap<String, Vec<Target>>,
     /// The families that manage agents.
     active: BTreeSet<String>,
+    /// Unset by an older node, which could not read a reply with [`Cause::ReportOnly`].
+    #[serde(default)]
+    knows_report_only: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -273,6 +277,9 @@ impl Query for Survey {
                         || !is_connected =>
                     {
                         None
+                    }
+                    None if self.knows_report_only && row.is_report_only() => {
+                        Some((Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned()))
                     }
                     None => Some((Cause::Unassigned, "no active family manages it".to_owned())),
                 };

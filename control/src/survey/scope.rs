@@ -33,6 +33,9 @@ pub(crate) struct Scope {
     pub checks: Vec<Check>,
     /// The families that have a stable revision or a rollout.
     families: BTreeMap<String, Family>,
+    /// Unset by an older node, which could not read a reply with [`Cause::ReportOnly`].
+    #[serde(default)]
+    knows_report_only: bool,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -109,7 +112,11 @@ impl Scope {
             }
         }
         drop(judge);
-        Scope { checks, families }
+        Scope {
+            knows_report_only: true,
+            checks,
+            families,
+        }
     }
 
     pub(crate) fn judge(&self) -> Judge<'_> {
@@ -388,6 +395,7 @@ impl Agent<'_> {
     pub(crate) fn situation(&self) -> Situation {
         let has_applied = self.runs.is_some_and(|it| it.stage != Stage::Pinned);
         Situation {
+            is_report_only: self.scope.knows_report_only && self.row.is_report_only(),
             is_assigned: self.family.is_some(),
             is_pinned: pin::of(
                 &self.snapshot.pins,

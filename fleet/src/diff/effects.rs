@@ -2,6 +2,7 @@
 //!
 //! Components are judged by the names of their settings, so this finds the usual cases and proves no change harmless.
 
+mod ports;
 mod settings;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use crate::search::destinations::{self, Destination, Purpose};
 use crate::search::ids;
 use crate::value::{Path, Value};
 use crate::variables::Mask;
+pub use ports::{bound_addresses, listens_on};
 use usage::{Component, in_use};
 
 /// Longer subjects are cut.
@@ -131,7 +133,10 @@ impl Known {
     /// Reduces the fact to what is new in it. False if nothing is.
     fn keep_new(&self, fact: &mut Fact) -> bool {
         let Some(signals) = self.0.get(&(fact.kind, fact.identity.clone())) else {
-            return true;
+            let is_same = |(kind, old): &(EffectKind, String)| {
+                *kind == EffectKind::NewListener && ports::may_resolve_to(&fact.identity, old)
+            };
+            return fact.kind != EffectKind::NewListener || !self.0.keys().any(is_same);
         };
         if fact.kind != EffectKind::NewDestination {
             return false;

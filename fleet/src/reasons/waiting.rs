@@ -72,7 +72,7 @@ pub enum Waiting {
     #[error("No agent can test the new config, because {} {}. Fix that, or restart the rollout to pick other agents", count_verb(agents, "is", "are"), status_text(*status))]
     Untestable { agents: u64, status: Bucket },
     #[error(
-        "{} shut down, and no other in this wave can test the new config. Connect a replacement, or restart the rollout to pick other agents",
+        "{} shut down, and no other in this wave can test the new config. The rollout goes on when a replacement connects",
         count(agents)
     )]
     Refill { agents: u64 },

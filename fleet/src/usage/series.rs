@@ -7,6 +7,9 @@ use super::counts::{Counts, Reading, Step};
 /// The latest intervals, which are never merged.
 pub const RECENT: usize = 8;
 
+/// An agent is losing data once an exporter has failed or stalled in this many intervals.
+pub const LOSING_INTERVALS: usize = 3;
+
 /// Older intervals are merged until they are this long.
 const COARSE_MS: u32 = 5 * 60_000;
 
@@ -246,12 +249,28 @@ impl Series {
 
     /// The latest interval, unless the agent has missed two exports since.
     pub fn current(&self, now_ms: u64) -> Option<Usage> {
+        self.latest()
+            .filter(|it| now_ms <= self.current_until_ms(it))
+    }
+
+    /// Until when it counts as losing data, unless another export says otherwise. `None` if it does not.
+    ///
+    /// Intervals without traffic show nothing, so they neither count nor end the run.
+    pub fn losing_until_ms(&self) -> Option<u64> {
         let latest = self.latest()?;
+        let loses = |it: &Usage| it.failed > 0.0 || it.stalled > 0;
+        let recent = self.history().rev().take(RECENT);
+        let of_process = recent.take_while(|it| it.started_ms == latest.started_ms);
+        let busy = of_process.filter(|it| loses(it) || it.sent > 0.0);
+        (busy.take_while(loses).count() >= LOSING_INTERVALS).then(|| self.current_until_ms(&latest))
+    }
+
+    fn current_until_ms(&self, latest: &Usage) -> u64 {
         // A first interval says nothing about the export interval, and a last one is cut short.
         let full = (self.history().rev().take(3)).filter(|usage| usage.from_ms != usage.started_ms);
         let interval_ms = full.map(|usage| usage.to_ms - usage.from_ms).max();
         let interval_ms = interval_ms.unwrap_or(DEFAULT_INTERVAL_MS);
-        (now_ms <= latest.to_ms + interval_ms * 5 / 2 + 5_000).then_some(latest)
+        latest.to_ms + interval_ms * 5 / 2 + 5_000
     }
 
     /// Each component's rates during the latest interval, and the number of components that are left out.

@@ -7,6 +7,9 @@ use crate::value::{Path, Segment, Value};
 /// What an import writes for a setting that the collector leaves out of its report.
 pub(crate) const NOT_REPORTED: &str = "<not reported>";
 
+/// Begins what an import writes for a value that belongs to one host. A description and `>` follow.
+pub(crate) const OF_ONE_HOST: &str = "<differs by host: ";
+
 pub(crate) fn check(config: &Value) -> Vec<Finding> {
     let finding = |(path, leaf): (Path, &Value)| {
         let text = leaf.as_str().unwrap_or_default();
@@ -15,6 +18,10 @@ pub(crate) fn check(config: &Value) -> Vec<Finding> {
         let has_marked_key = path.segments().iter().any(is_marked_key);
         let message = if text == NOT_REPORTED {
             format!("{path} could not be imported: copy it from the host's config")
+        } else if text.contains(OF_ONE_HOST) {
+            format!(
+                "{path} had a value that belongs to one host: put a reference such as ${{env:NAME}} in place of the mark"
+            )
         } else if !has_marked_key && !is_mark(&path, text) {
             return None;
         } else if is_cut_statement(&path, text) {

@@ -29,8 +29,41 @@ const REPORT_BYTES_MAX: usize = batch::BYTES_MAX - 1024;
 /// Agents in one message: 300 KiB.
 const PRESENCES: usize = 4096;
 
+/// Samples of logs in one message: at most 1.5 MiB.
+const LOG_SAMPLES: usize = 64;
+
 /// Samples in one message: typically 150 KiB.
 const SAMPLES: usize = 512;
+
+impl Cluster {
+    /// Offers each batch to the replicas of its agents. Returns the number of samples that reached none.
+    fn offer_to_replicas<'s, S: Clone + 's>(
+        &self,
+        batches: impl Iterator<Item = &'s [S]>,
+        uid: fn(&S) -> &[u8],
+        message: fn(Vec<S>) -> edge::Samples,
+    ) -> usize {
+        let (table, node_streams) = (self.table.load(), self.standing());
+        let mut undelivered = 0;
+        for batch in batches {
+            let group = |sample| Uid::from_wire(uid(sample)).map_or(0, |uid| table.group(&uid));
+            let groups: Vec<u32> = batch.iter().map(group).collect();
+            let mut delivered = vec![false; batch.len()];
+            for node_stream in &node_streams {
+                let Some(node) = node_stream.node() else {
+                    continue;
+                };
+                let kept = || (0..batch.len()).filter(|at| table.has(node, groups[*at]));
+                let samples: Vec<_> = kept().map(|at| batch[at].clone()).collect();
+                if !samples.is_empty() && node_stream.offer(message(samples)) {
+                    kept().for_each(|at| delivered[at] = true);
+                }
+            }
+            undelivered += delivered.iter().filter(|delivered| !**delivered).count();
+        }
+        undelivered
+    }
+}
 
 impl Link for Cluster {
     async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
@@ -115,28 +148,20 @@ impl Link for Cluster {
         }
     }
 
-    fn samples(&self, batch: Vec<edge::Sample>) -> usize {
-        let (table, node_streams) = (self.table.load(), self.standing());
-        let mut undelivered = 0;
-        for batch in batch.chunks(SAMPLES) {
-            let group = |sample: &edge::Sample| {
-                Uid::from_wire(&sample.instance_uid).map_or(0, |uid| table.group(&uid))
-            };
-            let groups: Vec<u32> = batch.iter().map(group).collect();
-            let mut delivered = vec![false; batch.len()];
-            for node_stream in &node_streams {
-                let Some(node) = node_stream.node() else {
-                    continue;
-                };
-                let kept = || (0..batch.len()).filter(|at| table.has(node, groups[*at]));
-                let samples: Vec<_> = kept().map(|at| batch[at].clone()).collect();
-                if !samples.is_empty() && node_stream.offer(edge::Samples { samples }) {
-                    kept().for_each(|at| delivered[at] = true);
-                }
-            }
-            undelivered += delivered.iter().filter(|delivered| !**delivered).count();
-        }
-        undelivered
+    fn samples(&self, batch: edge::Samples) -> usize {
+        let metrics = |samples| edge::Samples {
+            samples,
+            logs: vec![],
+        };
+        let logs = |logs| edge::Samples {
+            samples: vec![],
+            logs,
+        };
+        self.offer_to_replicas(
+            batch.samples.chunks(SAMPLES),
+            |it| &it.instance_uid,
+            metrics,
+        ) + self.offer_to_replicas(batch.logs.chunks(LOG_SAMPLES), |it| &it.instance_uid, logs)
     }
 
     async fn turned_away(&self) {

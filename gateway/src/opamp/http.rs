@@ -34,9 +34,11 @@ pub async fn respond<L: Link, A: Access>(
     mut request: Request<Incoming>,
 ) -> Answer {
     let _active = connection.watch.begin();
-    if request.uri().path() == otlp::PATH && edge.path != otlp::PATH {
+    if let Some(signal) = otlp::Signal::of(request.uri().path())
+        && request.uri().path() != edge.path
+    {
         // Boxed, so that an idle OpAMP connection does not pay for the size of this future.
-        return Box::pin(otlp::respond(&edge, &connection, &mut request)).await;
+        return Box::pin(otlp::respond(&edge, signal, &connection, &mut request)).await;
     }
     let mut answer = route(&edge, &connection, &mut request).await;
     // hyper closes an HTTP/1 connection with an unread body, which breaks the client's next request unless it is told.

@@ -1,7 +1,4 @@
 //! Reduces an OTLP metrics request to one [`Sample`] per collector.
-//!
-//! The scan borrows from the request and skips what it does not need. A generated decoder would allocate for each of an
-//! export's hundreds of strings, and many times the request's size for a hostile one.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +6,8 @@ use proto::counting::{self, Id};
 use proto::edge::{ComponentSample, CountSample, Sample};
 use proto::uid::Uid;
 
-use crate::opamp::wire::{Cursor, FIXED64, LEN, VARINT, WireError};
+use super::scan::{Decoded, Value, attribute, each, fields, uid};
+use crate::opamp::wire::WireError;
 
 /// Components that are tracked while one collector's metrics are read. Further ones count only in its totals.
 const TRACKED_MAX: usize = 512;
@@ -32,16 +30,8 @@ const DELTA: u64 = 1;
 /// `DATA_POINT_FLAGS_NO_RECORDED_VALUE_MASK`.
 const NO_VALUE: u64 = 1;
 
-/// What a request holds.
-#[derive(Debug, Default)]
-pub struct Decoded {
-    pub samples: Vec<Sample>,
-    /// Resources without a uid in `service.instance.id`, or without a collector's process metrics.
-    pub unidentified: u64,
-}
-
 /// Reads an `ExportMetricsServiceRequest`.
-pub fn decode(request: &[u8]) -> Result<Decoded, WireError> {
+pub fn decode(request: &[u8]) -> Result<Decoded<Sample>, WireError> {
     let mut decoded = Decoded::default();
     each(request, 1, |resource_metrics| {
         match sample(resource_metrics)? {
@@ -54,17 +44,7 @@ pub fn decode(request: &[u8]) -> Result<Decoded, WireError> {
 }
 
 fn sample(resource_metrics: &[u8]) -> Result<Option<Sample>, WireError> {
-    let mut uid = None;
-    each(resource_metrics, 1, |resource| {
-        each(resource, 1, |pair| {
-            if let (b"service.instance.id", value) = attribute(pair)? {
-                uid = str::from_utf8(value)
-                    .ok()
-                    .and_then(|text| text.parse::<Uid>().ok());
-            }
-            Ok(())
-        })
-    })?;
+    let uid = uid(resource_metrics)?;
     let mut totals = Totals::default();
     each(resource_metrics, 2, |scope_metrics| {
         each(scope_metrics, 2, |metric| totals.add_metric(metric))
@@ -303,58 +283,6 @@ impl<'a> Point<'a> {
         let valid = flags & NO_VALUE == 0 && point.value.is_finite() && point.value >= 0.0;
         Ok(valid.then_some(point))
     }
-}
-
-/// A `KeyValue`. A value that is no string is empty.
-fn attribute(pair: &[u8]) -> Result<(&[u8], &[u8]), WireError> {
-    let (mut key, mut text): (&[u8], &[u8]) = (&[], &[]);
-    fields(pair, |number, value| {
-        match (number, value) {
-            (1, Value::Bytes(bytes)) => key = bytes,
-            (2, Value::Bytes(any)) => each(any, 1, |bytes| {
-                text = bytes;
-                Ok(())
-            })?,
-            _ => {}
-        }
-        Ok(())
-    })?;
-    Ok((key, text))
-}
-
-#[derive(Clone, Copy)]
-enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
-}
-
-fn fields<'a>(
-    message: &'a [u8],
-    mut visit: impl FnMut(u32, Value<'a>) -> Result<(), WireError>,
-) -> Result<(), WireError> {
-    let mut cursor = Cursor(message);
-    while let Some((number, wire)) = cursor.tag()? {
-        match wire {
-            LEN => visit(number, Value::Bytes(cursor.chunk()?))?,
-            VARINT => visit(number, Value::Number(cursor.varint()?))?,
-            FIXED64 => visit(number, Value::Number(cursor.fixed64()?))?,
-            _ => cursor.skip(wire)?,
-        }
-    }
-    Ok(())
-}
-
-/// Visits each value of a field that holds messages or strings.
-fn each<'a>(
-    message: &'a [u8],
-    field: u32,
-    mut visit: impl FnMut(&'a [u8]) -> Result<(), WireError>,
-) -> Result<(), WireError> {
-    fields(message, |number, value| match value {
-        Value::Bytes(bytes) if number == field => visit(bytes),
-        Value::Number(_) if number == field => Err(WireError::Field),
-        _ => Ok(()),
-    })
 }
 
 #[cfg(test)]

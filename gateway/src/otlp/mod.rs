@@ -1,10 +1,12 @@
-//! Collectors' own metrics, received as OTLP/HTTP on the OpAMP listener.
+//! Collectors' own metrics and logs, received as OTLP/HTTP on the OpAMP listener.
 //!
 //! A collector exports once more when it stops. If that export hangs or is answered 429 or 503, the collector waits
 //! until it is killed, and the config that replaces it fails its apply timeout. So nothing here waits for a node, and an
 //! export that cannot be handled is answered 200, dropped and counted.
 
 pub mod decode;
+pub mod logs;
+mod scan;
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,7 +17,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use prometheus_client::metrics::counter::Counter;
 use prost::Message;
-use proto::edge::Sample;
+use proto::edge::{LogSample, Sample, Samples};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::MissedTickBehavior;
 use tonic::Code;
@@ -25,28 +27,48 @@ use crate::guard;
 use crate::limits::Limits;
 use crate::link::{Access, Link};
 use crate::listen::Connection;
+use crate::metrics::Exports;
 use crate::opamp::body::{self, BodyError};
 use crate::opamp::http::Answer;
+use crate::opamp::wire::WireError;
 use crate::opamp::{Edge, inflate, negotiate};
 
-/// The path that OTLP/HTTP specifies.
-pub const PATH: &str = "/v1/metrics";
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Signal {
+    Metrics,
+    Logs,
+}
+
+impl Signal {
+    /// OTLP/HTTP specifies the first two paths. Generated configs use the third, which they derive from the first.
+    pub fn of(path: &str) -> Option<Self> {
+        match path {
+            "/v1/metrics" => Some(Signal::Metrics),
+            "/v1/logs" | "/v1/metrics/logs" => Some(Signal::Logs),
+            _ => None,
+        }
+    }
+}
 
 const FLUSH_EVERY: Duration = Duration::from_millis(100);
 /// Samples that wait for the next flush.
 const QUEUED_MAX: usize = 8192;
+/// Those with logs, which can be ten times as large.
+const QUEUED_LOGS_MAX: usize = 1024;
 /// Requests that wait to be forwarded, and their size.
 const FORWARDS_MAX: usize = 8192;
 const FORWARD_BYTES_MAX: usize = 32 << 20;
 
-/// The state of metrics ingest. It shares no budget or queue with OpAMP.
+/// The state of OTLP ingest. It shares no budget or queue with OpAMP.
 pub struct Ingest {
     /// The gateway's limits, with the smaller body size of an export.
     limits: Arc<Limits>,
     budget: Budget,
-    rate: Mutex<Rate>,
+    /// By [`Signal`], so that a fleet that logs errors cannot crowd out the metrics that gates need.
+    rates: [Mutex<Rate>; 2],
     kept_connections: Arc<Semaphore>,
     queue: Mutex<Vec<(Instant, Sample)>>,
+    logs: Mutex<Vec<LogSample>>,
     forward: OnceLock<(mpsc::Sender<Forward>, Budget)>,
 }
 
@@ -84,12 +106,15 @@ impl Ingest {
                 ..limits.clone()
             }),
             budget: Budget::new(limits.metrics_in_flight_bytes, Default::default()),
-            rate: Mutex::new(Rate {
-                tokens: limits.metrics_per_second as f64,
-                at: Instant::now(),
+            rates: std::array::from_fn(|_| {
+                Mutex::new(Rate {
+                    tokens: limits.metrics_per_second as f64,
+                    at: Instant::now(),
+                })
             }),
             kept_connections: Arc::new(Semaphore::new(kept)),
             queue: Mutex::default(),
+            logs: Mutex::default(),
             forward: OnceLock::new(),
         }
     }
@@ -102,9 +127,11 @@ impl Ingest {
         receiver
     }
 
-    fn is_within_rate(&self) -> bool {
+    fn is_within_rate(&self, signal: Signal) -> bool {
         let per_second = self.limits.metrics_per_second as f64;
-        let mut rate = self.rate.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rate = self.rates[signal as usize]
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let now = Instant::now();
         let tokens = (rate.tokens + (now - rate.at).as_secs_f64() * per_second).min(per_second);
         let within = tokens >= 1.0;
@@ -114,6 +141,35 @@ impl Ingest {
 
     fn queue(&self) -> MutexGuard<'_, Vec<(Instant, Sample)>> {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn logs(&self) -> MutexGuard<'_, Vec<LogSample>> {
+        self.logs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Decodes a request and queues its samples. Returns the number of unidentified resources, or `None` if there is no room.
+    fn accept(
+        &self,
+        (signal, request): (Signal, &[u8]),
+        token: &str,
+        counts: &Exports,
+    ) -> Result<Option<u64>, WireError> {
+        if signal == Signal::Logs {
+            let mut decoded = logs::decode(request)?;
+            (decoded.samples.iter_mut()).for_each(|it| token.clone_into(&mut it.token));
+            let mut queue = self.logs();
+            let fits = queue.len() + decoded.samples.len() <= QUEUED_LOGS_MAX;
+            return Ok(fits.then(|| {
+                queue.append(&mut decoded.samples);
+                decoded.unidentified
+            }));
+        }
+        let decoded = decode::decode(request)?;
+        if !decoded.samples.is_empty() && !self.forward(request) {
+            counts.unforwarded.inc();
+        }
+        let fits = self.enqueue(decoded.samples, token);
+        Ok(fits.then_some(decoded.unidentified))
     }
 
     /// Returns whether all samples fit.
@@ -152,7 +208,8 @@ pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
     loop {
         ticks.tick().await;
         let queued = std::mem::take(&mut *edge.ingest.queue());
-        if queued.is_empty() {
+        let logs = std::mem::take(&mut *edge.ingest.logs());
+        if queued.is_empty() && logs.is_empty() {
             continue;
         }
         let aged = |(at, sample): (Instant, Sample)| Sample {
@@ -160,9 +217,8 @@ pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
             ..sample
         };
         let exchange = &edge.exchange;
-        let undelivered = exchange
-            .link
-            .samples(queued.into_iter().map(aged).collect());
+        let samples = queued.into_iter().map(aged).collect();
+        let undelivered = exchange.link.samples(Samples { samples, logs });
         exchange
             .metrics
             .exports
@@ -171,19 +227,22 @@ pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
     }
 }
 
-/// Answers one request to [`PATH`].
+/// Answers one export.
 pub async fn respond<L: Link, A: Access>(
     edge: &Edge<L, A>,
+    signal: Signal,
     connection: &Connection,
     request: &mut Request<Incoming>,
 ) -> Answer {
-    let (outcome, mut answer) = export(edge, connection, request).await;
+    let (outcome, mut answer) = export(edge, signal, connection, request).await;
     outcome.inc();
     // A client that is still sending would see a reset in place of the answer.
     let drained =
         answer.status() != StatusCode::REQUEST_TIMEOUT && body::drain(request.body_mut()).await;
     // Every collector opens a connection for its metrics alone. Kept open, they would double the gateway's connections.
-    if !drained || connection.refused || !connection.keep(&edge.ingest.kept_connections) {
+    // One for logs is mostly used once, after the collector's start.
+    let is_kept = || signal == Signal::Metrics && connection.keep(&edge.ingest.kept_connections);
+    if !drained || connection.refused || !is_kept() {
         if request.version() < Version::HTTP_2 {
             let close = HeaderValue::from_static("close");
             answer.headers_mut().insert(header::CONNECTION, close);
@@ -196,10 +255,15 @@ pub async fn respond<L: Link, A: Access>(
 
 async fn export<'a, L: Link, A: Access>(
     edge: &'a Edge<L, A>,
+    signal: Signal,
     connection: &Connection,
     request: &mut Request<Incoming>,
 ) -> (&'a Counter, Answer) {
-    let (ingest, counts) = (&edge.ingest, &edge.exchange.metrics.exports);
+    let (ingest, metrics) = (&edge.ingest, &edge.exchange.metrics);
+    let (counts, name, noun) = match signal {
+        Signal::Metrics => (&metrics.exports, "Metrics", "metrics"),
+        Signal::Logs => (&metrics.log_exports, "Logs", "logs"),
+    };
     let shed = || (&counts.shed, protobuf(StatusCode::OK, Vec::new()));
     let malformed = |status, message: &str| {
         (
@@ -235,7 +299,7 @@ async fn export<'a, L: Link, A: Access>(
         return malformed(StatusCode::UNSUPPORTED_MEDIA_TYPE, message);
     }
     let opamp_is_busy = edge.exchange.reports.available_permits() == 0;
-    if connection.refused || opamp_is_busy || !ingest.is_within_rate() {
+    if connection.refused || opamp_is_busy || !ingest.is_within_rate(signal) {
         return shed();
     }
     let encoding = negotiate::encoding(request.headers());
@@ -245,7 +309,7 @@ async fn export<'a, L: Link, A: Access>(
         Err(BodyError::Budget) => return shed(),
         Err(BodyError::TooLarge) => {
             let message = format!(
-                "the request exceeds {} bytes before or after decompression: lower the collector's metrics level, or raise --limit metrics_bytes",
+                "the request exceeds {} bytes before or after decompression: lower the collector's {noun} level, or raise --limit metrics_bytes",
                 ingest.limits.metrics_bytes
             );
             let answer = error(
@@ -272,39 +336,31 @@ async fn export<'a, L: Link, A: Access>(
             return malformed(StatusCode::UNSUPPORTED_MEDIA_TYPE, message);
         }
     };
-    let decoded = match decode::decode(&bytes) {
-        Ok(decoded) => decoded,
+    let unidentified = match ingest.accept((signal, &bytes), &token, counts) {
+        Ok(Some(0)) => return (&counts.accepted, protobuf(StatusCode::OK, Vec::new())),
+        Ok(Some(unidentified)) => unidentified,
+        Ok(None) => return shed(),
         Err(cause) => {
-            let message = format!("the body is not an ExportMetricsServiceRequest: {cause}");
+            let message = format!("the body is not an Export{name}ServiceRequest: {cause}");
             return malformed(StatusCode::BAD_REQUEST, &message);
         }
     };
-    if !decoded.samples.is_empty() && !ingest.forward(&bytes) {
-        counts.unforwarded.inc();
-    }
-    if !ingest.enqueue(decoded.samples, &token) {
-        return shed();
-    }
-    if decoded.unidentified == 0 {
-        return (&counts.accepted, protobuf(StatusCode::OK, Vec::new()));
-    }
     let warning = format!(
-        "{} resources were ignored: Muster accepts only a collector's own metrics, with the agent's uid in service.instance.id",
-        decoded.unidentified
+        "{unidentified} resources were ignored: Muster accepts only a collector's own {noun}, with the agent's uid in service.instance.id"
     );
     let partial_success = Some(PartialSuccess { warning });
     let response = ExportResponse { partial_success }.encode_to_vec();
     (&counts.unidentified, protobuf(StatusCode::OK, response))
 }
 
-/// `ExportMetricsServiceResponse`.
+/// `ExportMetricsServiceResponse` or `ExportLogsServiceResponse`.
 #[derive(Message)]
 struct ExportResponse {
     #[prost(message, optional, tag = "1")]
     partial_success: Option<PartialSuccess>,
 }
 
-/// `ExportMetricsPartialSuccess`. The collector logs the text.
+/// The partial success of either. The collector logs the text.
 #[derive(Clone, PartialEq, Message)]
 struct PartialSuccess {
     #[prost(string, tag = "2")]

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use super::idle::registered;
 use super::{Error, Outcome, Plan, Tally, measure};
 use crate::identity::Identity;
-use crate::telemetry::{Client, Condition, Meter, PATH, Pipelines, unix_time};
+use crate::telemetry::{Client, Condition, Meter, PATH, Pipelines, logs, unix_time};
 use crate::transport::{self, Endpoint};
 
 /// An agent, and the offset of its exports in the interval.
@@ -20,7 +20,7 @@ struct Exporting {
 
 /// Has every agent export once per `interval`, evenly spread, with [`Plan::connections`] exports in flight at most. If
 /// the server is slower than that, exports follow each other without a pause. With [`Plan::plain`] the agents are not
-/// registered first.
+/// registered first. With `errors` they export the log of a failing exporter instead of metrics.
 ///
 /// # Errors
 ///
@@ -29,6 +29,7 @@ pub async fn metrics(
     plan: Plan,
     interval: Duration,
     pipelines: Pipelines,
+    errors: bool,
 ) -> Result<Outcome, Error> {
     if plan.endpoint.tls {
         return Err(Error::Tls);
@@ -39,7 +40,7 @@ pub async fn metrics(
     }
     let tls = transport::tls(None).map_err(std::io::Error::other)?;
     let endpoint = Endpoint {
-        path: PATH.to_owned(),
+        path: if errors { logs::PATH } else { PATH }.to_owned(),
         ..plan.endpoint.clone()
     };
     let bearer = |token| ("authorization".to_owned(), format!("Bearer {token}"));
@@ -62,13 +63,14 @@ pub async fn metrics(
     };
     let lanes: Vec<Vec<Exporting>> = (0..plan.connections.min(plan.agents)).map(lane).collect();
     measure(&plan, lanes, |agents, end| {
-        export(agents, interval, end - plan.duration, end)
+        export(agents, errors, interval, end - plan.duration, end)
     })
     .await
 }
 
 async fn export(
     mut agents: Vec<Exporting>,
+    errors: bool,
     interval: Duration,
     mut round: Instant,
     end: Instant,
@@ -81,7 +83,10 @@ async fn export(
             if sent >= end {
                 return Ok(tally);
             }
-            let body = agent.meter.export(unix_time(), Condition::default());
+            let body = match errors {
+                true => logs::unauthorised(agent.meter.resource(), unix_time()),
+                false => agent.meter.export(unix_time(), Condition::default()),
+            };
             match agent
                 .client
                 .export(body)

@@ -210,6 +210,10 @@ impl Meter {
         }
     }
 
+    pub fn resource(&self) -> &Resource {
+        &self.resource
+    }
+
     /// With delta temporality, each export counts from the previous one.
     pub fn with_delta(self, delta: bool) -> Self {
         Meter { delta, ..self }

@@ -1,4 +1,4 @@
-//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations and leaks.
+//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations, leaks and lost data.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -88,6 +88,17 @@ impl Watcher {
             hold_ms: lost_after_ms,
             find: |node| Ok(violations(node)),
             batch: Some("new policy violation"),
+            audit: None,
+        }
+    }
+
+    pub(super) fn lost_data() -> Self {
+        Watcher {
+            kind: EventType::DataLost,
+            known: Known::new(usize::MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(super::lost_data::conditions(node)),
+            batch: Some("new data loss alert"),
             audit: None,
         }
     }

@@ -50,12 +50,16 @@ impl Query for Describe {
             let (reason, text) = match absence {
                 None => return (uid, detail),
                 Some(Absence::Known(reason, text)) => (reason, text.to_owned()),
-                Some(Absence::SeeConfig { config, since_ms }) => {
+                Some(Absence::SeeConfig {
+                    config,
+                    since_ms,
+                    is_report_only,
+                }) => {
                     let reader = readers
                         .entry(config)
                         .or_insert_with(|| reader(partition, uid));
                     let since_ms = since_ms.max(partition.usage_since_ms());
-                    reader.reason(now_ms.saturating_sub(since_ms))
+                    reader.reason(now_ms.saturating_sub(since_ms), is_report_only)
                 }
             };
             let usage = detail.usage.get_or_insert_default();
@@ -114,6 +118,7 @@ enum Absence {
         config: Arc<str>,
         /// When it connected or was last offered a config.
         since_ms: u64,
+        is_report_only: bool,
     },
 }
 
@@ -132,6 +137,7 @@ impl Absence {
             Absence::SeeConfig {
                 config: row.effective.clone(),
                 since_ms: offered_ms.max(row.link_since_ms),
+                is_report_only: row.is_report_only(),
             }
         }
     }
@@ -145,8 +151,17 @@ enum Reader {
 }
 
 impl Reader {
-    fn reason(&self, waited_ms: u64) -> (NoUsageReason, String) {
+    fn reason(&self, waited_ms: u64, is_report_only: bool) -> (NoUsageReason, String) {
+        let fix = "add what `muster supervisor-config --for extension` prints to its config";
         match *self {
+            Reader::Silent(Silence::NoReader | Silence::EndpointNotSet) if is_report_only => (
+                NoUsageReason::NotConfigured,
+                format!("its config has no reader for own metrics: {fix}"),
+            ),
+            Reader::Silent(Silence::OwnInstanceId) if is_report_only => (
+                NoUsageReason::OwnInstanceId,
+                format!("its metrics need its opamp extension's instance_uid as service.instance.id: {fix}"),
+            ),
             Reader::Unknown => (
                 NoUsageReason::ConfigUnknown,
                 "no metrics arrive, and the agent reports no effective config that would show why".to_owned(),

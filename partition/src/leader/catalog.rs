@@ -61,6 +61,7 @@ impl Partition {
     /// The catalog, with every change that this replica has applied. Call it with no other lock held.
     pub fn catalog(&self) -> MutexGuard<'_, Catalog> {
         let mut catalog = self.refreshed();
+        catalog.losing_data = self.usages().losing_data(now_ms()).collect();
         self.queried_ms
             .store(self.monotonic_ms(), Ordering::Relaxed);
         if catalog.needs_presence(self.monotonic_ms()) {

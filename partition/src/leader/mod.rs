@@ -15,6 +15,7 @@ mod evaluation;
 mod expiry;
 mod lead;
 mod liveness;
+mod logs;
 mod members;
 mod occupancy;
 mod region;

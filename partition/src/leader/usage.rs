@@ -1,4 +1,4 @@
-//! The collectors' own metrics of one partition. Every replica keeps them in memory; they are never replicated or stored.
+//! The collectors' own metrics and logs of one partition. Every replica keeps them in memory; they are never replicated or stored.
 
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
@@ -7,9 +7,11 @@ use fleet::sensitive::branch::Id;
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::Reading;
+use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
 use proto::edge::{ComponentSample, CountSample, Sample};
 use proto::uid::Uid;
+use state::inventory::Row;
 
 use super::Partition;
 use crate::ledger::now_ms;
@@ -24,8 +26,12 @@ pub struct Usages {
     series: BTreeMap<Uid, Box<Series>>,
     /// When an export for this uid last came with another token, unless a valid one has come since.
     wrong_token_ms: BTreeMap<Uid, u64>,
+    /// See [`Series::losing_until_ms`].
+    losing_until_ms: BTreeMap<Uid, u64>,
     layouts: Layouts,
     recorded: Recorded,
+    pub(super) logs: BTreeMap<Uid, Log>,
+    pub(super) messages: Messages,
 }
 
 /// Samples by outcome.
@@ -45,6 +51,22 @@ impl Usages {
     /// Whether the last export for this uid was refused for its token.
     pub fn has_wrong_token(&self, uid: Uid) -> bool {
         self.wrong_token_ms.contains_key(&uid)
+    }
+
+    /// Whether its latest exports show that it loses data. It may have disconnected since.
+    pub fn is_losing_data(&self, uid: Uid, now_ms: u64) -> bool {
+        (self.losing_until_ms.get(&uid)).is_some_and(|until_ms| now_ms <= *until_ms)
+    }
+
+    /// All such agents, in rising order.
+    pub fn losing_data(&self, now_ms: u64) -> impl Iterator<Item = Uid> {
+        let all = self.losing_until_ms.iter();
+        all.filter_map(move |(uid, until_ms)| (now_ms <= *until_ms).then_some(*uid))
+    }
+
+    /// The agents that have logged a warning or an error during the last hour.
+    pub fn logs(&self) -> &BTreeMap<Uid, Log> {
+        &self.logs
     }
 
     /// The number of agents with a series, and the samples so far.
@@ -72,7 +94,7 @@ impl Partition {
         now_ms().saturating_sub(self.monotonic_ms())
     }
 
-    fn usages_mut(&self) -> RwLockWriteGuard<'_, Usages> {
+    pub(super) fn usages_mut(&self) -> RwLockWriteGuard<'_, Usages> {
         self.usages.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -86,8 +108,7 @@ impl Partition {
                 usages.recorded.unknown_agent += 1;
                 continue;
             };
-            // The rule of OpAMP reports: an agent that enrolled without a token accepts any.
-            if !valid_token || !(row.token.is_empty() || *row.token == *sample.token) {
+            if !valid_token || !accepts_token(row, &sample.token) {
                 usages.recorded.wrong_token += 1;
                 usages.wrong_token_ms.insert(uid, now);
                 continue;
@@ -97,12 +118,17 @@ impl Partition {
             let export = export(sample, now, row.started_ms);
             let series = usages.series.entry(uid).or_default();
             series.record(export, &mut usages.layouts);
+            match series.losing_until_ms() {
+                Some(until_ms) => usages.losing_until_ms.insert(uid, until_ms),
+                None => usages.losing_until_ms.remove(&uid),
+            };
         }
     }
 
     /// Frees the series of agents that were forgotten or have stopped exporting.
     pub(super) fn sweep_usage(&self) {
-        let since_ms = now_ms().saturating_sub(KEPT_MS);
+        let now = now_ms();
+        let since_ms = now.saturating_sub(KEPT_MS);
         let columns = self.index.read();
         let is_kept =
             |uid: &Uid, last_ms: u64| last_ms >= since_ms && columns.rows.contains_key(uid);
@@ -114,8 +140,16 @@ impl Partition {
         usages
             .wrong_token_ms
             .retain(|uid, at_ms| is_kept(uid, *at_ms));
+        (usages.losing_until_ms).retain(|uid, until_ms| is_kept(uid, *until_ms));
+        (usages.logs).retain(|uid, log| log.expire(now) && columns.rows.contains_key(uid));
         usages.layouts.sweep();
+        usages.messages.sweep();
     }
+}
+
+/// The rule of OpAMP reports: an agent that enrolled without a token accepts any.
+pub(super) fn accepts_token(row: &Row, token: &str) -> bool {
+    row.token.is_empty() || *row.token == *token
 }
 
 fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {

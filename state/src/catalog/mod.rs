@@ -96,6 +96,8 @@ pub struct Catalog {
     basis: Option<Basis>,
     overdue: Vec<(Uid, bool)>,
     presence_ms: Option<u64>,
+    /// The agents whose own metrics show that they lose data, in rising order. The partition sets it before a query.
+    pub losing_data: Vec<Uid>,
 }
 
 impl Class {

@@ -276,6 +276,7 @@ fn telemetry_from_store(stored: &store::Telemetry) -> Telemetry {
         cert_file,
         key_file,
         may_drop,
+        errors,
     } = stored.clone();
     let given = |text: String| (!text.is_empty()).then_some(text);
     Telemetry {
@@ -286,6 +287,7 @@ fn telemetry_from_store(stored: &store::Telemetry) -> Telemetry {
         cert_file: given(cert_file),
         key_file: given(key_file),
         may_drop,
+        errors,
     }
 }
 
@@ -298,6 +300,7 @@ fn telemetry_to_store(telemetry: &Telemetry) -> store::Telemetry {
         cert_file,
         key_file,
         may_drop,
+        errors,
     } = telemetry.clone();
     store::Telemetry {
         interval_ms,
@@ -307,6 +310,7 @@ fn telemetry_to_store(telemetry: &Telemetry) -> store::Telemetry {
         cert_file: cert_file.unwrap_or_default(),
         key_file: key_file.unwrap_or_default(),
         may_drop,
+        errors,
     }
 }
 

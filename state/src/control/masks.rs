@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::desired_state::Snapshot;
+use fleet::sensitive::Finder;
 use fleet::value::Value;
 use fleet::variables::{Mask, Secrets};
 use proto::store;
@@ -103,7 +104,31 @@ pub fn known_to(
     revisions
 }
 
-fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store::Revision>> {
+/// The regexes of every stored version of every overlay.
+pub fn sensitive_patterns(documents: &Documents) -> BTreeSet<String> {
+    let versions = documents
+        .overlays
+        .keys()
+        .flat_map(|name| (documents.revisions).range((name.clone(), 0)..=(name.clone(), u64::MAX)));
+    let specs = versions.filter_map(|(_, it)| it.value.overlay.as_ref()?.sensitive.as_ref());
+    let regexes = specs.flat_map(|it| &it.patterns).map(|it| &it.regex);
+    regexes.filter(|it| !it.is_empty()).cloned().collect()
+}
+
+/// Compiles the regexes, unless they are those of the last call.
+pub fn finder(regexes: BTreeSet<String>) -> Arc<Finder> {
+    static LAST: Mutex<Option<(BTreeSet<String>, Arc<Finder>)>> = Mutex::new(None);
+    let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
+    last.take_if(|(known, _)| *known != regexes);
+    let (_, finder) = last.get_or_insert_with(|| {
+        let finder = Arc::new(Finder::new(&regexes));
+        (regexes, finder)
+    });
+    finder.clone()
+}
+
+/// Revision `number` of a family, its newest revisions, and those that its agents normally run.
+pub fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store::Revision>> {
     let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
     let head = documents.families.get(family).map(|head| &head.value);
     let mut older = BTreeSet::from([number]);

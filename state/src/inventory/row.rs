@@ -215,6 +215,11 @@ impl DerefMut for RowFields {
 }
 
 impl Row {
+    /// It was never sent a config and accepts none, like a collector with the `opamp` extension and no Supervisor.
+    pub fn is_report_only(&self) -> bool {
+        self.delivery.is_none() && !self.can(AgentCapabilities::AcceptsRemoteConfig)
+    }
+
     /// Connected and healthy. The last report of an absent agent says nothing about the present.
     pub fn counts_as_healthy(&self) -> bool {
         self.healthy && self.link == Link::Connected

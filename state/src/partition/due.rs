@@ -210,6 +210,7 @@ pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> &'static
     };
     let Some(delivery) = &row.delivery else {
         return match desired.reason {
+            _ if row.is_report_only() => "report only",
             Reason::Unassigned => "unassigned",
             // It came from another region, whose record of it has not been read.
             Reason::Stopped => "stopped",

@@ -2,7 +2,8 @@
 
 use fleet::selector::Selector;
 use formats::import::{
-    DEFAULT_NAME, family_name, imported, manifest, next_precedence, notes, own_selector,
+    DEFAULT_NAME, candidates, family_name, imported, manifest, next_precedence, notes,
+    own_selector, peers,
 };
 use proto::api;
 use serde_json::json;
@@ -15,6 +16,9 @@ use crate::render::text::clean;
 const HELP: &str = "\
 The manifest leaves out the Supervisor's own keys and has ${env:NAME} in place of secrets. Its
 first lines list the variables to set in the Supervisor's environment before a rollout.
+
+A value that belongs to one host, such as its address, becomes a reference, or a mark that `apply`
+refuses. With --selector, other agents that match are compared, to find more such values.
 
 Review it: a collector reports its defaults too, resolves references, and omits a few settings.
 
@@ -46,7 +50,15 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
     };
     let detail = client.call(&action, Agents::get_agent, &request).await?;
     let failure = |why: &str| Failure::new(Code::Conflict, format!("cannot {action}: {why}"));
-    let import = imported(&detail).map_err(failure)?;
+    let mut others = Vec::new();
+    if let Some(selector) = &args.selector {
+        let request = candidates(&selector.to_string());
+        let listed = client.call(&action, Agents::list_agents, &request).await?;
+        for request in peers(&detail, &listed.agents) {
+            others.push(client.call(&action, Agents::get_agent, &request).await?);
+        }
+    }
+    let import = imported(&detail, &others).map_err(failure)?;
     let selector = args
         .selector
         .map(|selector| selector.to_string())

@@ -104,7 +104,8 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::LacksOverlay => vec![roll_back],
         Kind::Outage => vec![("go on without them", accept.1)],
         Kind::TooManyUnreachable => vec![forget],
-        Kind::Refill | Kind::RegionSkipped => vec![restart],
+        Kind::Refill => vec![("if none will come, pick other agents", restart.1)],
+        Kind::RegionSkipped => vec![restart],
         Kind::Untestable => vec![fix, restart],
         Kind::RoleBehind => vec![fix],
         _ => vec![],
@@ -146,6 +147,9 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         }
         Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
+        Kind::LosingData => Some(format!(
+            "see the exporter in `muster agents usage {uid}`; `telemetry.errors` in its family shows the cause"
+        )),
         _ => None,
     }
 }

@@ -55,11 +55,18 @@ pub fn check(
     match examples.is_empty() {
         true => style.paint(tone, &text),
         false => format!(
-            "{}. Affected{}",
+            "{}. Affected{}{}",
             style.paint(tone, &text),
-            style.names.examples(&examples)
+            style.names.examples(&examples),
+            logged(evidence, style)
         ),
     }
+}
+
+/// The lines that follow the check's own.
+fn logged(evidence: &CheckEvidence, style: &Style) -> String {
+    let text = crate::render::logged::of_agents(&evidence.errors, style);
+    text.lines().map(|line| format!("\n    {line}")).collect()
 }
 
 /// For example `cost per agent (12 agents sampled): CPU 0.100 → 0.120 cores (+20%), …`.

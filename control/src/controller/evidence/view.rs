@@ -22,6 +22,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         _ => api::Outcome::Pass,
     };
     api::CheckEvidence {
+        errors: vec![],
         outcome: outcome.into(),
         summary,
         sampled: tally.sampled(),

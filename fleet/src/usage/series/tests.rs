@@ -184,3 +184,24 @@ fn the_largest_series_keeps_its_exporters_and_fits_in_2_kib() {
     let bytes = 2 * (16 + size_of::<Series>()) + intervals + series.components.heap_bytes();
     assert!(bytes <= 2048, "{bytes}");
 }
+
+#[test]
+fn three_failing_intervals_mean_lost_data_until_one_succeeds() {
+    // Each pair is the items sent and failed in one minute.
+    let is_losing = |minutes: &[(u64, u64)]| {
+        let mut totals = [0; 4];
+        let exports = (1..).zip(minutes).map(|(minute, (sent, failed))| {
+            let mut export = cumulative(START_MS, minute * 60);
+            totals = [0, 0, totals[2] + sent, totals[3] + failed];
+            export.totals.items = totals;
+            export
+        });
+        series(exports).losing_until_ms().is_some()
+    };
+    let (good, bad, partly, idle) = ((9, 0), (0, 9), (8, 1), (0, 0));
+    assert!(is_losing(&[good, bad, partly, bad]));
+    assert!(is_losing(&[bad, idle, bad, bad, idle]));
+    assert!(!is_losing(&[bad, bad, good, bad, bad]));
+    assert!(!is_losing(&[bad, bad, bad, good]));
+    assert!(!is_losing(&[idle, idle, idle]));
+}

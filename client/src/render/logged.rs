@@ -1,0 +1,78 @@
+//! What collectors have logged, for `agents errors`, `agents get` and a failed `flow` check.
+
+use proto::api::CollectorError;
+
+use crate::render::text::{clean, plural, timestamp};
+use crate::render::{Style, Tone};
+
+/// For example `exporter otlphttp, HTTP 401, since 2026-01-31T14:02:00Z`.
+fn summary(error: &CollectorError) -> String {
+    let parts = [
+        format!("{} {}", error.kind, error.component)
+            .trim()
+            .to_owned(),
+        error.cause.clone(),
+        match (error.rejected, error.warning) {
+            (0, true) => "warning".to_owned(),
+            (0, false) => String::new(),
+            (items, _) => format!("{} lost", plural(items, "item")),
+        },
+        format!("since {}", timestamp(error.first_ms)),
+    ];
+    let parts: Vec<String> = parts.into_iter().filter(|it| !it.is_empty()).collect();
+    clean(&parts.join(", "))
+}
+
+fn tone(error: &CollectorError) -> Tone {
+    if error.warning {
+        Tone::Quiet
+    } else {
+        Tone::Bad
+    }
+}
+
+fn message(error: &CollectorError) -> String {
+    match error.message.as_str() {
+        "" => String::new(),
+        message => format!("    {}\n", clean(message)),
+    }
+}
+
+/// Groups across the fleet, each with its agents.
+pub fn of_fleet(errors: &[CollectorError], style: &Style) -> String {
+    let group = |error: &CollectorError| {
+        let agents = style.paint(tone(error), &plural(error.agents, "agent"));
+        let examples = style.names.examples(&error.examples);
+        format!("{agents}: {}{examples}\n{}", summary(error), message(error))
+    };
+    errors.iter().map(group).collect()
+}
+
+/// Groups of agents that the reader already knows.
+pub fn of_agents(errors: &[CollectorError], style: &Style) -> String {
+    let group = |error: &CollectorError| {
+        let summary = style.paint(tone(error), &summary(error));
+        format!("{summary}\n{}", message(error))
+    };
+    errors.iter().map(group).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_names_the_component_the_cause_and_rejected_items() {
+        let error = CollectorError {
+            kind: "exporter".into(),
+            component: "otlp\u{1b}".into(),
+            cause: "partly rejected".into(),
+            rejected: 1_200,
+            first_ms: 1_000,
+            ..CollectorError::default()
+        };
+        let shown = summary(&error);
+        assert!(shown.starts_with("exporter otlp") && !shown.contains('\u{1b}'));
+        assert!(shown.contains(", partly rejected, 1,200 items lost, since 1970-"));
+    }
+}

@@ -1,0 +1,107 @@
+//! The ports and addresses on which a config listens.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+
+use super::settings::{is_listener, is_server, is_udp, may_serve};
+use super::usage::{Component, in_use};
+use crate::components::Kind;
+use crate::spelling::has_reference;
+use crate::value::{Path, Segment, Value};
+
+/// Whether other hosts may be able to connect to this TCP port. What a reference hides counts as a yes.
+pub fn listens_on(config: &Value, port: u16) -> bool {
+    let (wanted, suffix) = (format!("0.0.0.0:{port}"), format!(":{port}"));
+    let serves = |component: &Component<'_>| {
+        let is_it = |(path, value): &(Path, &Value)| {
+            let text = value.as_str().unwrap_or_default();
+            // A receiver that Muster does not know may be a server too.
+            let is_address = is_listener(component, path, text)
+                || is_key(path, "endpoint") && text.ends_with(&suffix);
+            is_address && !is_udp(component, path) && may_serve(text, &wanted)
+                || is_server(component) && text.starts_with("${file:") && text.ends_with('}')
+        };
+        (component.kind == Kind::Receiver || is_server(component))
+            && component.settings.leaves().iter().any(is_it)
+    };
+    let readers = config.at(&["service", "telemetry", "metrics", "readers"]);
+    let is_scraped = |reader: &Value| {
+        reader.at(&["pull", "exporter", "prometheus", "port"]) == Some(&Value::Int(port.into()))
+    };
+    let is_hidden = |key: &&str| config.at(&[key]).is_some_and(|it| it.as_str().is_some());
+    in_use(config).iter().any(serves)
+        || (readers.and_then(Value::as_list)).is_some_and(|all| all.iter().any(is_scraped))
+        || ["receivers", "extensions"].iter().any(is_hidden)
+}
+
+/// The addresses that a config binds to and that only one host can have.
+pub fn bound_addresses(config: &Value) -> BTreeSet<IpAddr> {
+    let mut found = BTreeSet::new();
+    for component in in_use(config) {
+        for (path, value) in component.settings.leaves() {
+            let listener = value
+                .as_str()
+                .filter(|it| is_listener(&component, &path, it));
+            found.extend(listener.and_then(own_address).map(|it| it.ip()));
+        }
+    }
+    found
+}
+
+/// Whether `new` leaves its host to a reference, and `old` is what a collector could have made of that.
+pub(super) fn may_resolve_to(new: &str, old: &str) -> bool {
+    let resolved = old.replace(crate::search::AGENT_SPECIFIC, "192.0.2.1");
+    let new = new.rsplit_once(':').filter(|(host, _)| has_reference(host));
+    (new.zip(own_address(&resolved))).is_some_and(|((_, port), old)| port.parse() == Ok(old.port()))
+}
+
+fn own_address(listener: &str) -> Option<SocketAddr> {
+    let address = listener.parse::<SocketAddr>().ok();
+    address.filter(|it| !it.ip().is_loopback() && !it.ip().is_unspecified())
+}
+
+fn is_key(path: &Path, wanted: &str) -> bool {
+    matches!(path.segments().last(), Some(Segment::Key(key)) if key == wanted)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::value::testing::flow;
+
+    fn with_receiver(id: &str, settings: &str) -> Value {
+        flow(&format!(
+            "{{receivers: {{{id}: {settings}}}, service: {{pipelines: {{logs: {{receivers: [{id}]}}}}}}}}"
+        ))
+    }
+
+    fn otlp(http: &str) -> Value {
+        with_receiver("otlp", &format!("{{protocols: {{http: {http}}}}}"))
+    }
+
+    #[test]
+    fn a_port_counts_only_if_other_hosts_can_reach_it() {
+        for (http, expected) in [
+            (r#"{endpoint: ":4318"}"#, true),
+            (r#"{endpoint: "${env:MY_POD_IP}:4318"}"#, true),
+            (r#"{endpoint: "${env:ADDRESS}"}"#, true),
+            (r#"{endpoint: ":4319"}"#, false),
+            (r#"{endpoint: "localhost:4318"}"#, false),
+            ("{}", false),
+        ] {
+            assert_eq!(listens_on(&otlp(http), 4318), expected, "{http}");
+        }
+        let endpoint = r#"{endpoint: "${env:IP}:4318"}"#;
+        assert!(listens_on(&with_receiver("vendor", endpoint), 4318));
+        assert!(!listens_on(&with_receiver("statsd", endpoint), 4318));
+    }
+
+    #[test]
+    fn a_reference_to_the_pods_address_is_no_new_listener() {
+        let at = |address: &str| otlp(&format!(r#"{{endpoint: "{address}"}}"#));
+        let effects = |old, new| super::super::effects(&at(old), &at(new)).len();
+        assert_eq!(effects("10.1.2.3:4318", "${env:MY_POD_IP}:4318"), 0);
+        assert_eq!(effects("127.0.0.1:4318", "${env:MY_POD_IP}:4318"), 1);
+        assert_eq!(effects("10.1.2.3:4317", "${env:MY_POD_IP}:4318"), 2);
+    }
+}
