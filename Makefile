@@ -54,10 +54,10 @@ dist: release ## write a tarball, a .deb and their checksums to dist/
 	@scripts/setup dist
 	@scripts/dist "$(CARGO_TARGET_DIR)/release"
 
-image: release ## build the container image as IMAGE (muster:VERSION) with docker, podman or buildah
+image: release ## build the container image as IMAGE (muster:VERSION), with the collector OTELCOL if given
 	@scripts/setup image
 	@muster="$(CARGO_TARGET_DIR)/release/muster"; \
-		deploy/images/build muster "$(or $(IMAGE),muster:$$("$$muster" --version | cut -d ' ' -f 2))" "$$muster"
+		deploy/images/build muster "$(or $(IMAGE),muster:$$("$$muster" --version | cut -d ' ' -f 2))" "$$muster" $(if $(OTELCOL),"$(OTELCOL)")
 
 docs: test-server ## regenerate the CLI and RPC references
 	@"$(TEST_SERVER)" manual >docs/reference/cli.md
@@ -98,7 +98,7 @@ examples: test-server ## run the API examples and check the manifest schema
 	@scripts/lint-examples
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/examples
 
-kubernetes: test-server ## test the images, the Compose file and the Helm charts; needs root
+kubernetes: test-server ## test the images, the Compose file and the Helm charts on real nodes; needs root
 	@scripts/setup kubernetes
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/kubernetes $(TESTS)
 

@@ -12,11 +12,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import authoring, changes, console, idle, million, queries, recovery, sensitive, wave
+from . import authoring, changes, console, fleet, idle, million, queries, recovery, sensitive, wave
 from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
-HEADLINE = [idle.idle, wave.wave, wave.logged, changes.changes, changes.scale_out, million.million]
+HEADLINE = [fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, changes.scale_out, million.million]
 OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),

@@ -18,8 +18,8 @@ from .programs import Programs, free_address, run, running, wait_for
 AGENTS = scaled(10_000, least=200)
 TURN_S = scaled(8, least=1)
 ETCD_PUTS = scaled(40_000, least=1000)
-# About the size of a simulated agent's record.
-ETCD_VALUE_BYTES = 600
+# About the size of a simulated pod's record.
+ETCD_VALUE_BYTES = 1800
 
 
 @dataclass(frozen=True)

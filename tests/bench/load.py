@@ -17,7 +17,6 @@ from .programs import running
 from .servers import Listener
 
 FAILED_CHECK = 3
-REGISTRATIONS_PER_S = 1700
 
 
 @dataclass(frozen=True)
@@ -30,6 +29,8 @@ class Fleet:
     # With few connections, the load generator's own queue would limit a wave.
     connections: int = 4096
     pods: str = "varied"
+    # At twice this rate, a server on two cores sheds some, and those agents wait for up to a minute.
+    registrations_per_s: int = 1700
 
     @property
     def interval(self) -> str:
@@ -38,16 +39,16 @@ class Fleet:
     @property
     def ramp_s(self) -> int:
         """A whole number of intervals, which spreads the polls evenly."""
-        return math.ceil(self.agents / REGISTRATIONS_PER_S / self.interval_s) * self.interval_s
+        return math.ceil(self.agents / self.registrations_per_s / self.interval_s) * self.interval_s
 
     def options(self) -> list[str]:
         timing = [f"--interval={self.interval}", f"--apply-timeout={self.apply_s}s", f"--ramp={self.ramp_s}s"]
         return [f"--agents={self.agents}", f"--pool={self.connections}", f"--pods={self.pods}", *timing]
 
 
-def bench(server: Listener, kind: str, *options: object, token: str = "") -> dict[str, Any]:
+def bench(server: Listener, kind: str, *options: object, token: str = "", nice: int = 0) -> dict[str, Any]:
     """The outcome of a `bench-*` command. `token` is for a server that has none of its own."""
-    command = [server.programs.loadtest, kind, f"--server={server.opamp_urls[0]}", *options]
+    command = ["nice", f"-{nice}", server.programs.loadtest, kind, f"--server={server.opamp_urls[0]}", *options]
     env = {**os.environ, **token_variable(token or server.agent_token)}
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, env=env)
     if done.returncode:

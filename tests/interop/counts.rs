@@ -131,7 +131,7 @@ fn metrics(pairs: usize) -> Value {
     json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [{"name": "up", "gauge": {"dataPoints": points}}]}]}]})
 }
 
-fn contains(directory: &Path, value: &str) -> bool {
+pub fn contains(directory: &Path, value: &str) -> bool {
     directory
         .read_dir()
         .unwrap()

@@ -173,6 +173,12 @@ impl Drop for Site {
 
 /// An OTLP backend that gives every request the same status. It ends with the test's process.
 pub fn backend(status: u16) -> SocketAddr {
+    backend_with_body(status, vec![])
+}
+
+/// As [`backend`], with a protobuf message in each response.
+pub fn backend_with_body(status: u16, body: Vec<u8>) -> SocketAddr {
+    let body: &[u8] = body.leak();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
     let answer = move |stream: TcpStream| -> std::io::Result<()> {
@@ -188,8 +194,10 @@ pub fn backend(status: u16) -> SocketAddr {
         reader.read_exact(&mut vec![0; length])?;
         write!(
             &stream,
-            "HTTP/1.1 {status} Status\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
-        )
+            "HTTP/1.1 {status} Status\r\nContent-Type: application/x-protobuf\r\nContent-Length: {}\r\nConnection: close\r\n\r\n",
+            body.len()
+        )?;
+        (&stream).write_all(body)
     };
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {

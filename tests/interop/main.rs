@@ -16,6 +16,7 @@ mod age;
 mod counts;
 mod dashboards;
 mod enrolment;
+mod errors;
 mod fallback;
 mod flow;
 mod forms;

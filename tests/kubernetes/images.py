@@ -1,41 +1,46 @@
-"""Builds both images with buildah, in a store of their own."""
+"""Builds the images with buildah, in a store of their own, and writes them as archives for the nodes."""
 
-import json
 import os
-from dataclasses import dataclass
+import shutil
 from pathlib import Path
 
 from common import DEPLOY, MUSTER, run
 
 
-@dataclass(frozen=True)
-class Image:
-    root: Path
-    entrypoint: list[str]
-    command: list[str]
-    env: dict[str, str]
-    user: tuple[int, int]
-
-
-def build(directory: Path) -> dict[str, Image]:
-    """Returns the images by the tags that the charts and the Compose file expect."""
-    storage = directory / "storage.conf"
+def build(directory: Path) -> Path:
+    """Returns the directory of the archives. Their tags are those that the charts and the Compose file expect."""
+    storage, archives = directory / "storage.conf", directory / "images"
+    archives.mkdir()
     storage.write_text(f'[storage]\ndriver = "vfs"\ngraphroot = "{directory}/store"\nrunroot = "{directory}/run"\n')
     env = {"BUILDER": "buildah", "BUILDAH_ISOLATION": "chroot", "CONTAINERS_STORAGE_CONF": str(storage)}
-    interop = Path(os.environ["INTEROP"])
+
+    def save(image: str, tag: str) -> None:
+        run("buildah", "push", f"localhost/{image}", f"docker-archive:{archives / image}.tar:{tag}", env=env)
+
+    supervisor = Path(os.environ["INTEROP"], "opampsupervisor")
+    collector = Path(os.environ["OTELCOL"])
     version = run(MUSTER, "--version").split()[1]
-    recipes: list[tuple[str, str, list[str | Path]]] = [
-        ("muster", f"muster:{version}", [MUSTER]),
-        ("collector", "muster-collector:0.158.0", [interop / "opampsupervisor", interop / "otelcol-test"]),
-    ]
-    images = {}
-    for recipe, tag, binaries in recipes:
-        run(DEPLOY / "images/build", recipe, tag, *binaries, env=env)
-        config = json.loads(run("buildah", "inspect", "--type=image", tag, env=env))["OCIv1"]["config"]
-        container = run("buildah", "from", "--pull-never", tag, env=env).strip()
-        root = Path(run("buildah", "mount", container, env=env).strip())
-        uid, gid = map(int, config["User"].split(":"))
-        assert uid != 0 and gid != 0, config
-        variables = dict(variable.split("=", 1) for variable in config["Env"])
-        images[tag] = Image(root, config["Entrypoint"], config["Cmd"], variables, (uid, gid))
-    return images
+    run(DEPLOY / "images/build", "muster", "localhost/muster", MUSTER, collector, env=env)
+    save("muster", f"muster:{version}")
+    run(DEPLOY / "images/build", "collector", "localhost/collector", supervisor, collector, env=env)
+    save("collector", "muster-collector:0.158.0")
+
+    # The last two stand in for upstream's images, whose paths and users they have.
+    busybox = Path(str(shutil.which("busybox")))
+    for tag, files, entrypoint in [
+        ("localhost/pause:1", {"/bin/sleep": busybox}, '["/bin/sleep", "86400"]'),
+        ("otel/opentelemetry-collector-contrib:0.158.0", {"/otelcol-contrib": collector}, '["/otelcol-contrib"]'),
+        (
+            "otel/opentelemetry-collector-opampsupervisor:0.158.0",
+            {"/usr/local/bin/opampsupervisor": supervisor, "/bin/cp": busybox},
+            '["opampsupervisor"]',
+        ),
+    ]:
+        container = run("buildah", "from", "scratch", env=env).strip()
+        for path, source in files.items():
+            run("buildah", "copy", "--chmod=755", container, source, path, env=env)
+        run("buildah", "config", "--user=10001:10001", f"--entrypoint={entrypoint}", container, env=env)
+        run("buildah", "commit", container, f"localhost/{container}", env=env)
+        save(container, tag)
+    shutil.rmtree(directory / "store")
+    return archives

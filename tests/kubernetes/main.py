@@ -1,9 +1,8 @@
-"""Builds the images, starts the control plane and runs the tests side by side. scripts/kubernetes starts this."""
+"""Builds the images, starts the cluster and runs the tests side by side. scripts/kubernetes starts this."""
 
 import os
-import shutil
+import subprocess
 import sys
-import tempfile
 import threading
 import time
 import traceback
@@ -11,17 +10,21 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import control_plane
 import images
+import network
+import nodes
+import test_adoption
 import test_bridge
 import test_collectors
 import test_compose
 import test_images
 import test_muster
 import test_rendering
-from containers import Network
-from control_plane import Api
-from kubelet import Kubelet
+from pods import Pods
 from world import World
+
+TESTS_AT_ONCE = 3 * (os.cpu_count() or 1)
 
 
 def passes(test: Callable[[World], None], world: World) -> bool:
@@ -36,36 +39,38 @@ def passes(test: Callable[[World], None], world: World) -> bool:
 
 
 def abort(failure: threading.ExceptHookArgs) -> None:
-    """Without its kubelet, every test would only time out."""
+    """Without the watch of pods, every test would only time out."""
     traceback.print_exception(failure.exc_value)
     os._exit(1)
 
 
-def main(filters: list[str]) -> int:
-    tests = [
-        test
-        for module in (test_collectors, test_muster, test_bridge, test_compose, test_images, test_rendering)
-        for name, test in vars(module).items()
-        if name.startswith("test_") and any(part in name for part in filters or [""])
-    ]
-    assert tests, f"no test matches {filters}"
+def start() -> World:
     threading.excepthook = abort
     os.umask(0o022)
-    directory = Path(tempfile.mkdtemp(prefix="muster-kubernetes-"))
-    print(f"Logs are in {directory}, which is kept after a failure")
-    os.environ["HOME"] = str(directory)
-    with ThreadPoolExecutor(len(tests) + 1) as pool:
-        network = Network(directory)
+    directory = Path.home()
+    network.start(directory)
+    with ThreadPoolExecutor() as pool:
         building = pool.submit(images.build, directory)
-        api = Api(directory)
-        built = building.result()
-        world = World(directory, built, network, Kubelet(api, network, built, directory))
-        if not all(list(pool.map(lambda test: passes(test, world), tests))):
-            return 1
-    # The kubelet still runs, and fails once its files are gone.
-    threading.excepthook = lambda _: None
-    shutil.rmtree(directory, ignore_errors=True)
-    return 0
+        control_plane.start(directory)
+        nodes.start(directory, building.result())
+    return World(directory, Pods())
+
+
+def main(arguments: list[str]) -> int:
+    if arguments[:1] == ["--run"]:
+        start()
+        return subprocess.call(arguments[1:])
+    modules = (test_adoption, test_collectors, test_muster, test_bridge, test_compose, test_images, test_rendering)
+    tests = [
+        test
+        for module in modules
+        for name, test in vars(module).items()
+        if name.startswith("test_") and any(part in name for part in arguments or [""])
+    ]
+    assert tests, f"no test matches {arguments}"
+    world = start()
+    with ThreadPoolExecutor(TESTS_AT_ONCE) as pool:
+        return 0 if all(list(pool.map(lambda test: passes(test, world), tests))) else 1
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 
 from common import eventually, run
-from containers import BRIDGE, request
+from network import HOST, request
 
 PORT = 8333
 
@@ -19,7 +19,7 @@ class Storage:
     """Ends with the tests' PID namespace."""
 
     def __init__(self, directory: Path) -> None:
-        self.endpoint = f"https://{BRIDGE}:{PORT}"
+        self.endpoint = f"https://{HOST}:{PORT}"
         self.authority = directory / "s3.crt"
         self.credentials = {"AWS_ACCESS_KEY_ID": secrets.token_hex(10), "AWS_SECRET_ACCESS_KEY": secrets.token_hex(20)}
         keys = dict(zip(("accessKey", "secretKey"), self.credentials.values(), strict=True))
@@ -35,11 +35,11 @@ class Storage:
             subprocess.Popen(["weed", "server", *options.split()], cwd=directory, stdout=log, stderr=log)
 
         key = directory / "s3.key"
-        subject = f"-subj /CN=s3 -addext subjectAltName=IP:{BRIDGE} -addext basicConstraints=CA:FALSE"
+        subject = f"-subj /CN=s3 -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:FALSE"
         run("openssl", "req", "-x509", "-nodes", *subject.split(), "-keyout", key, "-out", self.authority)
         tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         tls.load_cert_chain(self.authority, key)
-        listener = socket.create_server((str(BRIDGE), PORT))
+        listener = socket.create_server((HOST, PORT))
         threading.Thread(target=asyncio.run, args=(proxy(listener, tls),), daemon=True).start()
         eventually("SeaweedFS", lambda: request("127.0.0.1", PORT, "/healthz")[0] == 200)
 

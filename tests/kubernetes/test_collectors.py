@@ -1,14 +1,15 @@
 """Both charts together, with real Supervisors and collectors."""
 
 import shutil
+import subprocess
 import time
 from pathlib import Path
 
 import yaml
 
-from common import DEPLOY, attempt, eventually
-from containers import send_log
-from world import Namespace, World
+from common import DEPLOY, assert_refused, attempt, eventually
+from network import Sender, offer_log
+from world import Cli, Namespace, World
 
 ROLES = ("agent", "gateway", "cluster")
 
@@ -23,12 +24,12 @@ spec:
 
 
 def copy_starter(directory: Path) -> Path:
-    """The test collector lacks memory_limiter, k8sattributes and k8s_cluster. The rest of the family is unchanged."""
+    """The test collector lacks memory_limiter, k8s_attributes and k8s_cluster. The rest of the family is unchanged."""
     shutil.copytree(DEPLOY / "helm/muster-collectors/starter", directory)
     for role in ROLES:
         path = directory / f"{role}.yaml"
         config = yaml.safe_load(path.read_text())
-        lacking = {"memory_limiter", "k8sattributes"}
+        lacking = {"memory_limiter", "k8s_attributes"}
         config["processors"] = {name: value for name, value in config["processors"].items() if name not in lacking}
         for pipeline in config["service"]["pipelines"].values():
             pipeline["processors"] = [name for name in pipeline["processors"] if name not in lacking]
@@ -54,7 +55,7 @@ def test_agents_run_only_on_hosts_of_their_architecture_and_an_upgrade_keeps_it(
     namespace.install("muster-collectors", {"clusterName": "test", "muster": muster})
     runs_on("a", "b", "c")
     namespace.upgrade("muster-collectors", "image.architecture=any")
-    runs_on("a", "b", "c", "d")
+    runs_on("a", "arm", "b", "c")
     namespace.upgrade("muster-collectors", "image.architecture=")
     pod = namespace.get("daemonset", "muster-collectors-agent")["spec"]["template"]["spec"]
     assert pod["nodeSelector"] == {"kubernetes.io/os": "linux"}
@@ -64,16 +65,7 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     namespace = Namespace(world, "fleet")
     namespace.install("muster", {"mode": "cluster"}, "--wait")
     admin = namespace.admin()
-    token = admin.run("tokens", "create", "kubernetes").strip()
-    namespace.kubectl("create", "secret", "generic", "agent-token", f"--from-literal=token={token}")
-    muster = {
-        "endpoint": "wss://muster.fleet.svc:4320/v1/opamp",
-        "tokenSecret": "agent-token",
-        "caSecret": "muster-tls",
-    }
-    namespace.install(
-        "muster-collectors", {"clusterName": "test", "muster": muster, "supervisor": {"applyTimeout": "6s"}}
-    )
+    namespace.install("muster-collectors", namespace.connect(admin))
     eventually("six collectors", lambda: len(admin.agents("k8s.cluster.name = test")) == 6)
     assert "readyReplicas" not in namespace.get("deployment", "muster-collectors-gateway")["status"]
     for role, verb, answer in [("cluster", "list", "yes"), ("cluster", "delete", "no"), ("gateway", "list", "no")]:
@@ -105,9 +97,9 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     )
     assert [(agent["state"], agent["revision"]) for agent in admin.agents("*")] == [("converged", 2)] * 6
     namespace.assert_no_crashes("muster", "server", "gateway")
-    send_log(namespace.pods("muster-collectors", "agent")[0].host.ip, "sent through both roles")
+    assert offer_log("muster-collectors-agent.fleet.svc", "sent through both roles")
     gateways = namespace.pods("muster-collectors", "gateway")
-    eventually("the record", lambda: any("sent through both roles" in pod.log.read_text() for pod in gateways))
+    eventually("the record", lambda: any("sent through both roles" in pod.log() for pod in gateways))
 
     # New pods become ready on the stable revision, and each inherits from the pod that it replaces.
     for selector in ("role = agent, k8s.node.name = node-b", "role = cluster"):
@@ -118,3 +110,77 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     eventually("the successors' labels", lambda: len(admin.agents("env = prod, inherited = yes")) == 2)
     assert len(admin.agents("env = prod, inherited = yes, role = agent, k8s.node.name = node-b")) == 1
     namespace.assert_no_crashes("muster-collectors", *ROLES)
+
+
+def start_agents(namespace: Namespace) -> tuple[Cli, Path]:
+    """A single server, and only the agent role. Its family logs what it receives, as does its fallback config."""
+    namespace.install("muster", {"server": {"otelcol": True, "keepAbsent": "20s"}}, "--wait")
+    admin = namespace.admin()
+    family = copy_starter(namespace.directory / "starter")
+    config = Path(shutil.copy(family / "gateway.yaml", family / "agent.yaml"))
+    agent = {"fallbackConfig": config.read_text(), "resources": {"limits": {"memory": "200Mi"}}}
+    others = {role: {"enabled": False} for role in ("gateway", "cluster")}
+    namespace.install("muster-collectors", {**namespace.connect(admin), "agent": agent, **others})
+    eventually("three agents", lambda: len(admin.agents("role = agent")) == 3)
+    admin.run("apply", "-f", family)
+    admin.run("rollout", "start", "kubernetes", "--plan=first-install", "--yes", "--wait", "--timeout=2m")
+    namespace.kubectl("rollout", "status", "daemonset/muster-collectors-agent", "--timeout=2m")
+    return admin, config
+
+
+def test_agents_accept_data_through_a_restart_and_while_muster_is_down(world: World) -> None:
+    namespace = Namespace(world, "restarts")
+    admin, _ = start_agents(namespace)
+    address = namespace.address("muster-collectors-agent")
+    eventually("the Service", lambda: offer_log(address, "first"))
+
+    def restart() -> None:
+        namespace.kubectl("rollout", "restart", "daemonset/muster-collectors-agent")
+        namespace.kubectl("rollout", "status", "daemonset/muster-collectors-agent", "--timeout=4m")
+        eventually(
+            "the old pods to go",
+            lambda: len(namespace.get("pods", "-l", "app.kubernetes.io/component=agent")["items"]) == 3,
+        )
+
+    with Sender(address, "during a restart", "restart") as sender:
+        restart()
+        eventually("the old records to expire", lambda: len(admin.json("agents", "list")["agents"]) == 3, 180)
+        sender.step = "restart while Muster is down"
+        namespace.kubectl("scale", "statefulset/muster", "--replicas=0")
+        namespace.kubectl("wait", "--for=delete", "--timeout=2m", "pod/muster-1")
+        restart()
+    print(f"Refused by our DaemonSet: {sender}")
+    assert not sender.refused.total()
+
+    namespace.kubectl("scale", "statefulset/muster", "--replicas=1")
+    admin.wait_until_healthy()
+    eventually(
+        "the family's config", lambda: [it["state"] for it in admin.agents("role = agent")] == ["converged"] * 3, 180
+    )
+
+
+def test_a_config_that_closes_a_port_or_exhausts_memory_is_stopped(world: World) -> None:
+    namespace = Namespace(world, "faults")
+    admin, config = start_agents(namespace)
+    good = config.read_text()
+
+    def start_with(section: str, name: str, settings: object, plan: str) -> subprocess.CompletedProcess[str]:
+        changed = yaml.safe_load(good)
+        changed[section][name] = settings
+        config.write_text(yaml.safe_dump(changed))
+        admin.run("apply", "-f", config.parent)
+        return admin.attempt("rollout", "start", "kubernetes", f"--plan={plan}", "--yes")
+
+    for protocols in ('{grpc: {endpoint: ":4317"}}', "{grpc: {}, http: {}}"):
+        refused = start_with("receivers", "otlp", {"protocols": yaml.safe_load(protocols)}, "first-install")
+        assert_refused(refused, "does not listen on port 4318")
+
+    (config.parent / "slow.yaml").write_text(SLOW_PLAN.replace("15s", "5m"))
+    hoarding = {"timeout": "1h", "send_batch_size": 1_000_000}
+    assert start_with("processors", "batch", hoarding, "slow").returncode == 0
+    (canary,) = eventually("the canary", lambda: [it for it in admin.agents("*") if it["state"] == "soaking"])
+    (pod,) = [it for it in namespace.pods("muster-collectors", "agent") if it.name == canary["name"]]
+    assert not all(offer_log(pod.ip, "x" * 4_000_000, timeout=30) for _ in range(100)), "the canary survived 400 MB"
+    assert admin.attempt("rollout", "watch", "kubernetes", "--timeout=2m").returncode == 7
+    rollout = admin.json("rollout", "get", "kubernetes")
+    assert rollout["state"] == "rolled back" and "crashed" in rollout["cause"], rollout

@@ -1,43 +1,51 @@
-"""The Compose file's services, started from the images."""
+"""The Compose file's services, each as a pod behind a Service of its name."""
 
 import json
 import shutil
 from pathlib import Path
 
-from common import DEPLOY, eventually, run
-from containers import Container, Mount, request, send_log
-from world import World
+from common import DEPLOY, Json, attempt, eventually, run
+from network import offer_log
+from world import Namespace, World
+
+
+def objects(name: str, service: Json, directory: Path) -> list[Json]:
+    volumes, mounts = [], []
+    for number, volume in enumerate(service["volumes"]):
+        source: Json = {"emptyDir": {}}
+        if volume["type"] == "bind":
+            copy = shutil.copyfile(volume["source"], directory / Path(volume["source"]).name)
+            source = {"hostPath": {"path": str(copy)}}
+        volumes.append({"name": f"volume-{number}", **source})
+        mounts.append({"name": f"volume-{number}", "mountPath": volume["target"]})
+    container = {
+        "name": name,
+        "image": service["image"],
+        "args": service.get("command"),
+        "volumeMounts": mounts,
+        "securityContext": {"readOnlyRootFilesystem": service["read_only"], "runAsNonRoot": True},
+    }
+    head = {"apiVersion": "v1", "metadata": {"name": name, "labels": {"app.kubernetes.io/name": name}}}
+    pod = {"containers": [container], "volumes": volumes, "enableServiceLinks": False}
+    headless = {"clusterIP": "None", "selector": {"app.kubernetes.io/name": name}}
+    return [{**head, "kind": "Pod", "spec": pod}, {**head, "kind": "Service", "spec": headless}]
 
 
 def test_the_compose_services_complete_a_rollout(world: World) -> None:
-    directory = world.directory / "compose"
-    directory.mkdir()
+    namespace = Namespace(world, "compose")
+    namespace.kubectl("label", "namespace", namespace.name, "pod-security.kubernetes.io/enforce-")
     project = json.loads(run("docker-compose", "-f", DEPLOY / "compose/compose.yaml", "config", "--format=json"))
-    hosts = {name: world.network.add_host() for name in project["services"]}
-    world.network.publish("compose", [f"{host.ip} {name}" for name, host in hosts.items()])
-    containers = {}
     for name, service in project["services"].items():
         assert all(port["host_ip"] == "127.0.0.1" for port in service["ports"]), service
-        image = world.images[service["image"]]
-        mounts = []
-        for volume in service["volumes"]:
-            source = Path(volume["source"])
-            if volume["type"] == "volume":
-                # Docker fills a new volume from the image, with its owner.
-                source = directory / source
-                run("cp", "-a", f"{image.root}{volume['target']}", source)
-            else:
-                source = Path(shutil.copyfile(source, directory / source.name))
-            mounts.append(Mount(source, volume["target"], volume.get("read_only", False)))
-        command = image.entrypoint + (service.get("command") or image.command)
-        log = directory / f"{name}.log"
-        containers[name] = Container(world.network, hosts[name], image, command, {}, mounts, image.user, log)
+        for item in objects(name, service, namespace.directory):
+            run("kubectl", "-n", namespace.name, "create", "-f", "-", stdin=json.dumps(item))
 
-    server = containers["muster"]
-    eventually("the server", lambda: request(hosts["muster"].ip, 4321, "/readyz")[0] == 200)
-    eventually("the collector", lambda: "unassigned" in server.execute("muster", "agents", "list"))
+    listing = ("kubectl", "-n", namespace.name, "exec", "muster", "--", "muster", "agents", "list")
+    eventually("the collector", lambda: "unassigned" in attempt(*listing).stdout)
+    collector, server = sorted(world.pods.of(namespace.name), key=lambda pod: pod.name)
     server.execute("muster", "apply", "-f", "/etc/muster/family.yaml")
     server.execute("muster", "rollout", "start", "logs", "--plan", "quick", "--yes", "--wait", "--timeout=90s")
-    send_log(hosts["collector"].ip, "sent through Compose")
-    eventually("the record", lambda: "sent through Compose" in (directory / "collector.log").read_text())
-    assert [container.stop(10) for container in containers.values()] == [0, 0]
+    assert offer_log(collector.ip, "sent through Compose")
+    eventually("the record", lambda: "sent through Compose" in collector.log())
+    namespace.kubectl("delete", "pods", "--all")
+    eventually("both to exit cleanly", lambda: server.exit_codes + collector.exit_codes == [0, 0], 5)

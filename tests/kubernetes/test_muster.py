@@ -7,8 +7,8 @@ import time
 from pathlib import Path
 
 from common import DEPLOY, MUSTER, Json, assert_refused, attempt, eventually, run
-from containers import request
-from kubelet import ARM_TAINT
+from network import request
+from nodes import SPARE_TAINT
 from storage import Storage
 from world import Namespace, World
 
@@ -20,7 +20,7 @@ def voters(status: Json) -> list[list[int]]:
 def upgrade_and_rebalance(namespace: Namespace, settings: str) -> None:
     namespace.upgrade("muster", settings, "--wait")
     job = ("job", "--selector=app.kubernetes.io/component=rebalance")
-    namespace.kubectl("wait", "--for=condition=complete", "--timeout=90s", *job)
+    namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", *job)
 
 
 def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: World) -> None:
@@ -31,8 +31,7 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     namespace.install("muster", {"backup": backup}, "--wait")
     admin = namespace.admin()
     (pod,) = namespace.pods("muster", "server")
-    assert pod.container
-    pod.container.execute("muster", "tokens", "create", "made-before-the-upgrade")
+    pod.execute("muster", "tokens", "create", "made-before-the-upgrade")
 
     namespace.upgrade("muster", "certificates.extraNames={muster.example.com},logFormat=text", "--wait")
     admin.wait_until_healthy()
@@ -45,18 +44,27 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     made = []
     for job in ("first", "second", "third"):
         namespace.kubectl("create", "job", job, "--from=cronjob/muster-backup")
-        namespace.kubectl("wait", "--for=condition=complete", "--timeout=60s", f"job/{job}")
-        made.append(max(os.listdir(namespace.claim("muster-backups"))))
+        namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", f"job/{job}")
+        made.append(max(namespace.claim("muster-backups").glob("muster-*")).name)
         # File names have a resolution of one second.
         time.sleep(1)
-    assert sorted(os.listdir(namespace.claim("muster-backups"))) == made[1:]
+    assert sorted(os.listdir(namespace.claim("muster-backups"))) == ["lost+found", *made[1:]]
+    # The documented way to copy a backup off its volume.
+    finished = namespace.pods("muster", "backup")[-1].name
+    namespace.kubectl(
+        "debug", finished, "--copy-to=backups", "--profile=restricted", "-c", "backup", "--", "sleep", "600"
+    )
+    namespace.kubectl("wait", "--for=condition=ready", "--timeout=2m", "pod/backups")
+    namespace.kubectl("cp", f"backups:/backups/{made[-1]}", str(namespace.directory / "copy"))
+    namespace.kubectl("delete", "pod", "backups", "--now")
+    assert (namespace.directory / "copy").read_bytes() == (namespace.claim("muster-backups") / made[-1]).read_bytes()
     namespace.assert_no_crashes("muster", "server")
 
     run("helm", "-n", namespace.name, "uninstall", "muster")
-    namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=60s")
+    namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=2m")
     values = {"mode": "cluster", "cluster": {"initialMembers": 1}, "backup": backup, "restore": {"file": made[-1]}}
     namespace.install("muster", values)
-    namespace.kubectl("wait", "--for=condition=complete", "--timeout=60s", "job/muster-restore")
+    namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", "job/muster-restore")
     upgrade_and_rebalance(namespace, "restore.file=")
     status = admin.wait_until_healthy()
     assert {tuple(group) for group in voters(status)} == {(1, 2, 3)}, status
@@ -79,8 +87,8 @@ def test_a_server_is_backed_up_to_s3_and_restored_from_it(world: World) -> None:
     made = []
     for job in ("first", "second"):
         namespace.kubectl("create", "job", job, "--from=cronjob/muster-backup")
-        namespace.kubectl("wait", "--for=condition=complete", "--timeout=90s", f"job/{job}")
-        log = namespace.pods("muster", "backup")[-1].log.read_text()
+        namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", f"job/{job}")
+        log = namespace.pods("muster", "backup")[-1].log()
         made.append(log.split("stored as s3://backups/prod/")[1].split()[0])
         time.sleep(1)
     env = {**storage.credentials, "AWS_ENDPOINT_URL": storage.endpoint, "AWS_CA_BUNDLE": str(storage.authority)}
@@ -88,9 +96,9 @@ def test_a_server_is_backed_up_to_s3_and_restored_from_it(world: World) -> None:
     assert [claim["metadata"]["name"] for claim in namespace.get("pvc")["items"]] == ["data-muster-1"]
 
     run("helm", "-n", namespace.name, "uninstall", "muster")
-    namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=60s")
+    namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=2m")
     namespace.install("muster", {"backup": backup, "restore": {"file": made[1]}})
-    namespace.kubectl("wait", "--for=condition=complete", "--timeout=60s", "job/muster-restore")
+    namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", "job/muster-restore")
     namespace.upgrade("muster", "restore.file=", "--wait")
     admin.wait_until_healthy()
     assert "made-before-the-backup" in admin.run("tokens", "list")
@@ -130,27 +138,29 @@ def test_the_api_server_accepts_the_monitoring_objects(world: World) -> None:
 
 def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: World) -> None:
     namespace = Namespace(world, "growth")
+
+    def log(pod: str) -> str:
+        return attempt("kubectl", "-n", namespace.name, "logs", pod).stdout
+
     namespace.kubectl("create", "secret", "generic", "own", f"--from-literal=token={secrets.token_hex(32)}")
     values = {"mode": "cluster", "adminToken": {"existingSecret": "own"}, "gateway": {"replicas": 1}}
     # The fourth node needs the fourth host.
-    namespace.install("muster", {**values, "server": {"tolerations": [ARM_TAINT]}}, "--wait")
+    namespace.install("muster", {**values, "server": {"tolerations": [SPARE_TAINT]}}, "--wait")
     admin = namespace.admin("own")
     admin.run("tokens", "create", "made-on-three-nodes")
     first = namespace.pods("muster", "server", "gateway")
-    assert len({pod.manifest["spec"]["nodeName"] for pod in first if pod.component == "server"}) == 3
+    assert len({pod.node for pod in first if pod.label("component") == "server"}) == 3
     for pod in first:
-        code, metrics = request(pod.host.ip, 4323, "/metrics")
+        code, metrics = request(pod.ip, 4323, "/metrics")
         assert code == 200 and "muster_" in metrics, metrics
     for pod in namespace.pods("muster", "server"):
-        assert pod.container
-        keys = pod.container.execute("busybox", "find", "/etc/muster", "-name", "*.key").split()
+        keys = pod.execute("busybox", "find", "/etc/muster", "-name", "*.key").split()
         assert keys == ["/etc/muster/peer/tls.key"], keys
-        assert pod.container.execute("cat", *keys) == namespace.secret(f"{pod.name}-tls", "tls.key")
+        assert pod.execute("cat", *keys) == namespace.secret(f"{pod.name}-tls", "tls.key")
     eventually("the budget", lambda: namespace.get("pdb", "muster-server")["status"]["disruptionsAllowed"] == 1)
 
-    namespace.kubectl("delete", "pvc/data-muster-2", "pod/muster-2", "--timeout=60s")
-    log = namespace.directory / "muster-2.log"
-    eventually("the empty node's refusal", lambda: "has had another data directory" in log.read_text())
+    namespace.kubectl("delete", "pvc/data-muster-2", "pod/muster-2", "--timeout=2m")
+    eventually("the empty node's refusal", lambda: "has had another data directory" in log("muster-2"))
     upgrade_and_rebalance(namespace, "cluster.replacements.2=1")
     status = admin.wait_until_healthy()
     assert {tuple(group) for group in voters(status)} == {(1, 3, 102)}, status
@@ -159,15 +169,14 @@ def test_a_cluster_replaces_a_lost_volume_and_grows_without_restarts(world: Worl
     upgrade_and_rebalance(namespace, "cluster.nodes=4")
     status = admin.wait_until_healthy()
     assert {node for group in voters(status) for node in group} == {1, 3, 4, 102}, status
-    assert [pod.name for pod in first if pod.deleted or pod.exits] == ["muster-2"]
+    assert [pod.name for pod in first if pod.deleted or pod.restarts] == ["muster-2"]
 
     namespace.kubectl("delete", "secret", "muster-3-tls")
     namespace.upgrade("muster", "cluster.nodes=4")
-    log = namespace.directory / "muster-3.log"
-    eventually("the renewed certificate", lambda: "certificate replaced" in log.read_text())
+    eventually("the renewed certificate", lambda: "certificate replaced" in log("muster-3"))
 
     # An initial member still lists node 2 at the address of node 102.
-    namespace.kubectl("delete", "pod", "muster-1", "--timeout=60s")
+    namespace.kubectl("delete", "pod", "muster-1", "--timeout=2m")
     admin.wait_until_healthy()
     assert "made-on-three-nodes" in admin.run("tokens", "list")
 

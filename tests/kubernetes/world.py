@@ -7,20 +7,28 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from common import DEPLOY, MUSTER, Json, attempt, eventually, run
-from containers import Network
-from images import Image
-from kubelet import Kubelet
-from pods import Pod
+from pods import Pod, Pods
 
-IMAGES = {"muster": "muster", "muster-collectors": "muster-collector"}
+# Every node offers the machine's cores, so the charts' own requests would not fit side by side.
+SMALL = {"resources": {"requests": {"cpu": "10m", "memory": "64Mi"}}}
+VALUES: dict[str, Json] = {
+    "muster": {"image": {"repository": "muster"}, "server": SMALL, "gateway": SMALL, "cluster": {"minReadySeconds": 5}},
+    "muster-collectors": {
+        "image": {"repository": "muster-collector"},
+        **dict.fromkeys(("agent", "gateway", "cluster"), SMALL),
+    },
+}
+
+
+def merged(base: Json, top: Json) -> Json:
+    both = {key for key in base.keys() & top.keys() if isinstance(base[key], dict) and isinstance(top[key], dict)}
+    return {**base, **top, **{key: merged(base[key], top[key]) for key in both}}
 
 
 @dataclass(frozen=True)
 class World:
     directory: Path
-    images: dict[str, Image]
-    network: Network
-    kubelet: Kubelet
+    pods: Pods
 
 
 class Namespace:
@@ -29,7 +37,7 @@ class Namespace:
     def __init__(self, world: World, name: str) -> None:
         self.name = name
         self.directory = world.directory / name
-        self._kubelet = world.kubelet
+        self._pods = world.pods
         self.directory.mkdir()
         self.kubectl("create", "namespace", name)
         self.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
@@ -50,7 +58,7 @@ class Namespace:
         return base64.b64decode(self.get("secret", name)["data"][key]).decode()
 
     def install(self, chart: str, values: Json, *options: str) -> None:
-        values = {"image": {"repository": IMAGES[chart]}, **values}
+        values = merged(VALUES[chart], values)
         run(*self._helm("install", chart), "--values=-", *options, stdin=json.dumps(values))
 
     def upgrade(self, chart: str, settings: str, *options: str) -> None:
@@ -60,24 +68,36 @@ class Namespace:
         return attempt(*self._helm("upgrade", chart), "--reuse-values", "--set", settings)
 
     def _helm(self, verb: str, chart: str) -> list[str | Path]:
-        return ["helm", "-n", self.name, verb, chart, DEPLOY / "helm" / chart, "--timeout=2m"]
+        return ["helm", "-n", self.name, verb, chart, DEPLOY / "helm" / chart, "--timeout=5m"]
 
     def pods(self, chart: str, *components: str) -> list[Pod]:
         """Includes deleted pods."""
         return [
-            pod
-            for pod in self._kubelet.pods(self.name)
-            if pod.manifest["metadata"]["labels"]["app.kubernetes.io/name"] == chart and pod.component in components
+            it for it in self._pods.of(self.name) if it.label("name") == chart and it.label("component") in components
         ]
 
     def claim(self, name: str) -> Path:
-        return self._kubelet.objects.claims[self.name, name]
+        return Path(self.get("pv", self.get("pvc", name)["spec"]["volumeName"])["spec"]["local"]["path"])
+
+    def address(self, service: str) -> str:
+        return str(self.get("service", service)["spec"]["clusterIP"])
 
     def assert_no_crashes(self, chart: str, *components: str) -> None:
         """No container has restarted, and the deleted ones exited cleanly within their grace period."""
         for pod in self.pods(chart, *components):
-            assert pod.exits == [] or (pod.deleted and pod.exits == [0]), f"{pod.log}: exit codes {pod.exits}"
-            assert not any(pod.sidecar_exits), f"{pod.log}: exit codes of sidecars {pod.sidecar_exits}"
+            assert not pod.restarts and not any(pod.exit_codes), f"{pod.name}: {pod.manifest['status']}"
+
+    def connect(self, admin: "Cli") -> Json:
+        """Creates the Secret that collectors need. Returns the values that point our chart for them at it."""
+        token = admin.run("tokens", "create", "kubernetes").strip()
+        files = (f"--from-file={self.directory / 'ca.crt'}", f"--from-literal=token={token}")
+        self.kubectl("create", "secret", "generic", "muster", *files)
+        muster = {
+            "endpoint": f"wss://muster.{self.name}.svc:4320/v1/opamp",
+            "tokenSecret": "muster",
+            "caSecret": "muster",
+        }
+        return {"clusterName": "test", "muster": muster, "supervisor": {"applyTimeout": "12s"}}
 
     def admin(self, token_secret: str = "muster-admin") -> "Cli":
         """Keeps the current token and CA, so later calls also show that an upgrade preserved both."""
@@ -96,6 +116,9 @@ class Cli:
 
     def run(self, *arguments: str | Path) -> str:
         return run(MUSTER, *arguments, env=self.env)
+
+    def attempt(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+        return attempt(MUSTER, *arguments, env=self.env)
 
     def json(self, *arguments: str) -> Json:
         found: Json = json.loads(self.run(*arguments, "-o", "json"))

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use muster_loadtest::identity::Identity;
-use muster_loadtest::telemetry::{Condition, Meter, PATH, Pipelines, unix_time};
+use muster_loadtest::telemetry::{Condition, Meter, PATH, Pipelines, logs, unix_time};
 use muster_loadtest::transport::Endpoint;
 use muster_loadtest::{Behaviour, bench};
 use prost::Message;
@@ -473,4 +473,31 @@ async fn usage_survives_the_loss_of_the_control_leader() {
     during.expect("an export is answered without a leader");
     assert_eq!(after[0].accepted, before[0].accepted);
     assert_eq!(after[1].started_ms, after[0].started_ms);
+}
+
+#[tokio::test]
+async fn errors_are_grouped_across_agents_and_bad_exports_are_refused() {
+    let server = Server::start(&[]);
+    let mut http = Http::connect(server.opamp).await;
+    let mut agents = vec![Script::new("never enrolled")];
+    for number in 0..20 {
+        agents.push(enrol(&mut http, &format!("web-{number}")).await);
+    }
+    // The gateway closes the connection after each export.
+    let post = async |body: &[u8]| Http::connect(server.opamp).await.post_to(logs::PATH, body).await.status;
+    for agent in &agents {
+        let body = logs::unauthorised(collector(agent, seconds(0)).resource(), unix_time());
+        assert_eq!(post(&body).await, 200);
+        assert_eq!(post(&body[..body.len() - 1]).await, 400);
+    }
+    assert_eq!(post(&vec![0; (1 << 20) + 1]).await, 413);
+    let cli = server.cli();
+    eventually(SOON, "one group", async || {
+        let shown = cli.ok(&["agents", "errors"]);
+        let is_one = shown.starts_with("20 agents: exporter otlphttp, HTTP 401, since ") && shown.lines().count() == 2;
+        holds(is_one, shown)
+    })
+    .await;
+    let one = cli.json(&["agents", "errors", "-l", "host.name = web-3"])["collector_errors"][0].take();
+    assert!(one["agents"] == 1 && one["records"] == 30, "{one}");
 }

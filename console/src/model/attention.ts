@@ -23,6 +23,7 @@ const ADVICE = new Map([
   ['duplicate uid', 'Several hosts share a uid and receive no configs.'],
   ['lacks components', 'The collector build cannot run the config.'],
   ['left behind', 'On an old config until the next rollout.'],
+  ['losing data', 'An exporter keeps failing or is stalled, whatever the health says.'],
   ['restart loop', 'The collector keeps restarting.'],
 ])
 
@@ -99,7 +100,7 @@ export function attentionItems(
     const detail = ADVICE.get(filter)
     if (detail && agents > 0n)
       items.push({
-        tone: 'warn',
+        tone: filter === 'losing data' ? 'bad' : 'warn',
         title: `${plural(agents, 'agent')}: ${filter}`,
         detail,
         to: paths.agents({ state: filter }),

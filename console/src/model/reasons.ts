@@ -66,7 +66,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `${are(r.agents)} unreachable, and the plan allows ${count(r.limit)}. Wait, or forget agents that are gone for good`,
   [Kind.UNTESTABLE]: (r, status) => `No agent can test the new config, because ${are(r.agents)} ${status}`,
   [Kind.REFILL]: (r) =>
-    `${agents(r.agents)} shut down, and no other in this wave can test the new config. Connect a replacement, or pick other agents`,
+    `${agents(r.agents)} shut down, and no other in this wave can test the new config. The rollout goes on when a replacement connects`,
   [Kind.LEFT_UNTESTED]: (r) =>
     `${agents(r.agents)} shut down soon after the update. Connect a replacement, or halt and resume to accept the loss`,
   [Kind.NO_AGENTS]: () =>
@@ -157,6 +157,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.UNVALIDATED_VERSION]: (r) => `Its collector version was not validated with ${revision(r.revision)}`,
   [Kind.UPGRADING]: (r) => `The package of collector ${r.name} is ${r.detail}`,
   [Kind.NOT_UPGRADED]: (r) => `Its role names collector ${r.name}, but ${r.detail}`,
+  [Kind.LOSING_DATA]: (r) => `An exporter has failed or stalled for ${count(r.limit)} intervals or more`,
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */

@@ -6,6 +6,7 @@ import {
   AgentState,
   Connection,
   Outcome,
+  ReasonKind,
   RevisionState,
   RoleState,
   RolloutState,
@@ -59,9 +60,19 @@ const triedStatus = statusOf<Readiness>(Readiness, {
 export const readinessStatus = (readiness: Readiness): Status =>
   readiness === Readiness.UNSPECIFIED ? { label: 'not tried', tone: 'muted' } : triedStatus(readiness)
 
-export function healthStatus(agent: { connection: Connection; healthy: boolean }): Status {
+interface HasHealth {
+  connection: Connection
+  healthy: boolean
+  conditionReasons?: { kind: ReasonKind }[]
+}
+
+export const isLosingData = (agent: HasHealth) =>
+  agent.conditionReasons?.some(({ kind }) => kind === ReasonKind.LOSING_DATA) ?? false
+
+export function healthStatus(agent: HasHealth): Status {
   if (agent.connection !== Connection.CONNECTED)
     return { label: enumLabel(Connection, agent.connection), tone: 'muted' }
+  if (isLosingData(agent)) return { label: 'losing data', tone: 'bad' }
   return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
 }
 

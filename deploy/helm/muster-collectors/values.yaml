@@ -28,6 +28,8 @@ supervisor:
   version: ""
   # Covers stopping the old collector (up to 10s) and starting the new one.
   applyTimeout: 30s
+  # Merged over the generated Supervisor config, such as {agent: {args: [--feature-gates=NAME]}}.
+  extraConfig: {}
 
 # More attributes for selectors, such as {env: prod}.
 attributes: {}
@@ -35,11 +37,15 @@ attributes: {}
 # One pod on each node. Its Service routes to the pod on the sender's node.
 agent:
   enabled: true
-  # A pod is ready once it accepts TCP connections on the first port.
+  # Default: start the new pod before stopping the old one, so that the node's senders are never refused.
+  updateStrategy: {}
+  # A whole collector config for a pod that starts while Muster is down. It has no overlays. Default: the pod waits.
+  fallbackConfig: ""
+  # A pod is ready once it accepts TCP connections on the first port. Muster refuses a config that closes a TCP port of this list.
   ports:
     - {name: otlp-http, port: 4318}
     - {name: otlp-grpc, port: 4317}
-  # Read access to the Kubernetes API, here for the k8sattributes processor.
+  # Read access to the Kubernetes API, here for the k8s_attributes processor.
   rules:
     - {apiGroups: [""], resources: [pods, namespaces, nodes], verbs: [get, list, watch]}
     - {apiGroups: [apps], resources: [replicasets], verbs: [get, list, watch]}
@@ -47,9 +53,13 @@ agent:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 512Mi}
   extraEnv: []
+  extraEnvFrom: []
   extraVolumes: []
   extraVolumeMounts: []
   podAnnotations: {}
+  podLabels: {}
+  serviceAccountAnnotations: {}
+  podSecurityContext: {}
   nodeSelector: {}
   tolerations: [{operator: Exists, effect: NoSchedule}]
   affinity: {}
@@ -59,6 +69,7 @@ agent:
 gateway:
   enabled: true
   replicas: 2
+  fallbackConfig: ""
   ports:
     - {name: otlp-http, port: 4318}
     - {name: otlp-grpc, port: 4317}
@@ -67,9 +78,13 @@ gateway:
     requests: {cpu: 250m, memory: 512Mi}
     limits: {memory: 1Gi}
   extraEnv: []
+  extraEnvFrom: []
   extraVolumes: []
   extraVolumeMounts: []
   podAnnotations: {}
+  podLabels: {}
+  serviceAccountAnnotations: {}
+  podSecurityContext: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
@@ -78,6 +93,7 @@ gateway:
 # A single pod for cluster-wide receivers, which would report twice if there were two.
 cluster:
   enabled: true
+  fallbackConfig: ""
   ports: []
   # For the k8s_cluster receiver.
   rules:
@@ -92,15 +108,19 @@ cluster:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 512Mi}
   extraEnv: []
+  extraEnvFrom: []
   extraVolumes: []
   extraVolumeMounts: []
   podAnnotations: {}
+  podLabels: {}
+  serviceAccountAnnotations: {}
+  podSecurityContext: {}
   nodeSelector: {}
   tolerations: []
   affinity: {}
   priorityClassName: ""
 
-# For every pod. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
+# For every pod, unless its role has one of its own. On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 65532

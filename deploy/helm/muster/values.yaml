@@ -43,6 +43,10 @@ server:
     size: 10Gi
     # Required if the cluster has no default StorageClass, like a new one on EKS.
     className: ""
+  # Removes the records of pods this long after they have gone, such as 24h. Default: keep them.
+  keepAbsent: ""
+  # Validate configs and run leak tests with the collector that `make image OTELCOL=FILE` adds to the image.
+  otelcol: false
   resources:
     requests: {cpu: 500m, memory: 1Gi}
   # For the sidecar that gives a node its key. Default: requests and limits of 50m and 32Mi.
@@ -75,6 +79,8 @@ cluster:
   replacements: {}
   # After nodes join, run a Job that moves replicas to them and removes the nodes that they replace.
   rebalance: true
+  # How long a node must be ready before the next one restarts. Keep it above the time for which DNS answers are cached.
+  minReadySeconds: 35
   # Confirms that the nodes above `nodes` were removed with `muster cluster remove` and `apply`.
   allowShrink: false
   # DoNotSchedule leaves a pod Pending rather than break the rule. ScheduleAnyway only prefers it.

@@ -10,8 +10,8 @@ const LOGS: [&str; 3] = ["service", "telemetry", "logs"];
 const LOGS_SUFFIX: &str = "/logs";
 
 /// A collector exports its log once more when it stops. Without both of its timeouts, a server that hangs would hold it for
-/// 25 s.
-const TIMEOUT_MS: i64 = 2_000;
+/// 25 s. With the last export of metrics, this one stays under 5 s.
+const TIMEOUT_MS: i64 = 1_500;
 
 /// An error reaches Muster within this time. A shorter one would multiply the requests when a whole fleet fails.
 const DELAY_MS_MAX: u64 = 30_000;

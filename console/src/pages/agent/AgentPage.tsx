@@ -1,18 +1,19 @@
-import { useNavigate, useParams } from 'react-router'
+import { Link, useNavigate, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { AgentActions } from '../../components/AgentActions'
+import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
-import { DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
+import { AgentState, DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
 import { capitalize } from '../../model/format'
-import { agentStatus, enumLabel, healthStatus } from '../../model/status'
+import { agentStatus, enumLabel, healthStatus, isLosingData } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { LinkButton } from '../../ui/Button'
 import { Loaded } from '../../ui/Loaded'
 import { Notice } from '../../ui/Notice'
-import { Page } from '../../ui/Page'
+import { Card, Page } from '../../ui/Page'
 import { Tabs, useTab } from '../../ui/Tabs'
 import { AgentConfig } from './AgentConfig'
 import { AgentSummary } from './AgentSummary'
@@ -77,6 +78,21 @@ export default function AgentPage() {
                 <Notice tone="bad" title="The collector reports an error">
                   <code>{agent.error}</code>
                 </Notice>
+              )}
+              {agent.agentState === AgentState.REPORT_ONLY && (
+                <Notice tone="info" title="This collector only reports">
+                  No family or overlay can change it until a Supervisor runs it. <Link to="/connect">Connect</Link> has the commands.
+                </Notice>
+              )}
+              {isLosingData(agent) && !detail.collectorErrors.some(({ warning }) => !warning) && (
+                <Notice tone="bad" title="This collector is losing data">
+                  The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in its family.
+                </Notice>
+              )}
+              {detail.collectorErrors.length > 0 && (
+                <Card title="From the collector's log">
+                  <CollectorErrors errors={detail.collectorErrors} />
+                </Card>
               )}
               {detail.drift.map(({ driftKind, text, differences, answer }) => (
                 <Notice key={driftKind} tone="warn" title={`${capitalize(enumLabel(DriftKind, driftKind))} drift`}>

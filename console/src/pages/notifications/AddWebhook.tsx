@@ -14,6 +14,7 @@ export const EVENTS = [
   EventType.OUTLIER_FOUND,
   EventType.COVERAGE_GAP,
   EventType.POLICY_VIOLATED,
+  EventType.DATA_LOST,
 ]
 
 export interface IssuedSecret {

@@ -2,6 +2,7 @@ import { Link, Navigate } from 'react-router'
 import { useAttributeKeysQuery } from '../../api/attributeKeys'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
+import { CollectorErrors } from '../../components/CollectorErrors'
 import { FleetMap } from '../../components/FleetMap'
 import { RolloutTable } from '../../components/RolloutTable'
 import { Unreadable } from '../../components/Unreadable'
@@ -93,26 +94,29 @@ function Errors() {
   return (
     <Card title="Most frequent errors" flush>
       <Loaded query={errors}>
-        {({ groups }) =>
-          groups.length === 0 ? (
-            <Empty title="No agent reports an error" />
-          ) : (
-            <ul className="list">
-              {groups.map(({ error, exampleText, agents }) => (
-                <li key={error}>
-                  <Link to={paths.agents({ error })}>
-                    <code className="grow clamp" title={exampleText}>
-                      {exampleText}
-                    </code>
-                    <span className="badge" data-tone="bad">
-                      {plural(agents, 'agent')}
-                    </span>
-                  </Link>
-                </li>
-              ))}
-            </ul>
+        {({ groups, collectorErrors }) => {
+          const logged = collectorErrors.filter(({ warning }) => !warning)
+          if (groups.length + logged.length === 0) return <Empty title="No agent reports an error" />
+          return (
+            <>
+              <ul className="list">
+                {groups.map(({ error, exampleText, agents }) => (
+                  <li key={error}>
+                    <Link to={paths.agents({ error })}>
+                      <code className="grow clamp" title={exampleText}>
+                        {exampleText}
+                      </code>
+                      <span className="badge" data-tone="bad">
+                        {plural(agents, 'agent')}
+                      </span>
+                    </Link>
+                  </li>
+                ))}
+              </ul>
+              {logged.length > 0 && <CollectorErrors errors={logged} ofFleet />}
+            </>
           )
-        }
+        }}
       </Loaded>
     </Card>
   )

@@ -1,4 +1,5 @@
 import { AgentLink } from '../../components/AgentLinks'
+import { CollectorErrors } from '../../components/CollectorErrors'
 import type { AgentEvidence, CheckEvidence } from '../../gen/muster/v1/rollouts_pb'
 import { describeSymptom, sampleSegments } from '../../model/evidence'
 import { count, plural } from '../../model/format'
@@ -6,7 +7,7 @@ import { Legend } from '../../ui/Meter'
 
 /** What the collectors' own metrics show for one check of one wave. */
 export function Evidence({ evidence }: { evidence: CheckEvidence }) {
-  const { sampled, control, controlAffected, examples, accepted } = evidence
+  const { sampled, control, controlAffected, examples, errors, accepted } = evidence
   return (
     <div className="evidence">
       <div className="row">
@@ -21,6 +22,7 @@ export function Evidence({ evidence }: { evidence: CheckEvidence }) {
       {examples.map((example) => (
         <Example key={example.uid} example={example} />
       ))}
+      {errors.length > 0 && <CollectorErrors errors={errors} />}
       {accepted && <p className="muted">An operator resumed the rollout despite this failure.</p>}
     </div>
   )

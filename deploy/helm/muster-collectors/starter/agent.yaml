@@ -6,13 +6,13 @@ receivers:
       http: {endpoint: ":4318"}
 processors:
   memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
-  k8sattributes:
+  k8s_attributes:
     filter: {node_from_env_var: K8S_NODE_NAME}
   batch: {}
 exporters:
-  otlphttp: {endpoint: "http://${env:GATEWAY_HOST}:4318"}
+  otlp_http: {endpoint: "http://${env:GATEWAY_HOST}:4318"}
 service:
   pipelines:
-    logs: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}
-    metrics: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}
-    traces: {receivers: [otlp], processors: [memory_limiter, k8sattributes, batch], exporters: [otlphttp]}
+    logs: {receivers: [otlp], processors: [memory_limiter, k8s_attributes, batch], exporters: [otlp_http]}
+    metrics: {receivers: [otlp], processors: [memory_limiter, k8s_attributes, batch], exporters: [otlp_http]}
+    traces: {receivers: [otlp], processors: [memory_limiter, k8s_attributes, batch], exporters: [otlp_http]}

@@ -5,7 +5,7 @@ processors:
   memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
   batch: {}
 exporters:
-  otlphttp: {endpoint: "http://${env:GATEWAY_HOST}:4318"}
+  otlp_http: {endpoint: "http://${env:GATEWAY_HOST}:4318"}
 service:
   pipelines:
-    metrics: {receivers: [k8s_cluster], processors: [memory_limiter, batch], exporters: [otlphttp]}
+    metrics: {receivers: [k8s_cluster], processors: [memory_limiter, batch], exporters: [otlp_http]}

@@ -13,6 +13,15 @@
 {{- $workload := printf "%s/%s/%s" $values.clusterName $root.Release.Namespace $name }}
 {{- $attributes := dict "role" $role "muster.own_metrics" "true" "workload.id" $workload "k8s.cluster.name" $values.clusterName }}
 {{- $attributes = merge $attributes (dict "k8s.namespace.name" $root.Release.Namespace "k8s.node.name" "${env:K8S_NODE_NAME}" "k8s.pod.name" "${env:K8S_POD_NAME}") }}
+{{- $_ := set $attributes "k8s.pod.ip" "${env:K8S_POD_IP}" }}
+{{- $_ := set $attributes "muster.references" "k8s.node.name=K8S_NODE_NAME,k8s.pod.ip=K8S_POD_IP,k8s.pod.name=K8S_POD_NAME" }}
+{{- $ports := list }}
+{{- range (get $values $role).ports }}
+{{- if eq (.protocol | default "TCP") "TCP" }}{{ $ports = append $ports (int .port) }}{{ end }}
+{{- end }}
+{{- with $ports }}
+{{- $_ := set $attributes "muster.ports" (join "," .) }}
+{{- end }}
 {{- if eq $role "agent" }}
 {{- $_ := set $attributes "k8s.daemonset.name" $name }}
 {{- $_ := set $attributes "workload.id" (printf "%s/${env:K8S_NODE_NAME}" $workload) }}
@@ -20,7 +29,8 @@
 {{- $_ := set $attributes "k8s.deployment.name" $name }}
 {{- end }}
 {{- range $key, $value := $values.attributes }}
-{{- if hasKey $attributes $key }}
+{{- /* Values may have set k8s.pod.ip before the chart did. */}}
+{{- if and (hasKey $attributes $key) (ne $key "k8s.pod.ip") }}
 {{- fail (printf "attributes.%s is set by the chart: choose another key" $key) }}
 {{- end }}
 {{- /* The Supervisor expands $. */}}
@@ -40,6 +50,9 @@ agent:
   config_apply_timeout: {{ $values.supervisor.applyTimeout }}
   bootstrap_timeout: 30s
   passthrough_logs: true
+  {{- if (get $values $role).fallbackConfig }}
+  startup_fallback_configs: [/etc/otelcol/fallback.yaml]
+  {{- end }}
   {{- if semverCompare ">=0.157.0" $version }}
   automatic_config_rollback: true
   collector_crash_log_snippet_kib: 4

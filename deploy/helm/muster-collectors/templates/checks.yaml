@@ -14,6 +14,14 @@
 {{- if and .Values.muster.caSecret (regexMatch "^(ws|http)://" .Values.muster.endpoint) }}
 {{- fail "muster.caSecret has no effect on an endpoint without TLS: use wss:// or https:// in muster.endpoint" }}
 {{- end }}
+{{- if .Values.cluster.updateStrategy }}
+{{- fail "cluster.updateStrategy has no effect: that role always stops its one pod first" }}
+{{- end }}
+{{- range $role, $values := include "collectors.roles" . | fromJson }}
+{{- if and $values.fallbackConfig (semverCompare "<0.158.0" (include "collectors.version" $)) }}
+{{- fail (printf "%s.fallbackConfig needs Supervisor 0.158 or newer" $role) }}
+{{- end }}
+{{- end }}
 {{- $name := include "collectors.name" (list . "gateway") }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,62}$" $name) }}
 {{- fail (printf "the name %q is not a DNS label: set fullnameOverride" $name) }}

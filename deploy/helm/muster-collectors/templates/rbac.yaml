@@ -5,6 +5,9 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{- include "collectors.metadata" $this | nindent 2 }}
+  {{- with $values.serviceAccountAnnotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 {{- with $values.rules }}
 {{- $clusterWide := printf "muster-collectors:%s:%s" $.Release.Namespace $name }}
 ---

@@ -2,6 +2,9 @@
 {{- $this := list $ $role }}
 {{- $name := include "collectors.name" $this }}
 {{- $config := include "collectors.supervisor" $this }}
+{{- with $.Values.supervisor.extraConfig }}
+{{- $config = mergeOverwrite (fromYaml $config) . | toYaml }}
+{{- end }}
 {{- $kind := eq $role "agent" | ternary "DaemonSet" "Deployment" }}
 {{- /* An upgrade must not move a release that runs on Arm hosts to amd64. */}}
 {{- $architecture := "amd64" }}
@@ -19,6 +22,9 @@ kind: ConfigMap
 metadata: {{- include "collectors.metadata" $this | nindent 2 }}
 data:
   supervisor.yaml: | {{- $config | nindent 4 }}
+  {{- with $values.fallbackConfig }}
+  fallback.yaml: {{ toJson . }}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: {{ $kind }}
@@ -31,18 +37,20 @@ spec:
   {{- else if eq $role "cluster" }}
   replicas: 1
   strategy: {type: Recreate}
+  {{- else }}
+  updateStrategy: {{- $values.updateStrategy | default (dict "type" "RollingUpdate" "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0)) | toYaml | nindent 4 }}
   {{- end }}
   selector:
     matchLabels: {{- include "collectors.selector" $this | nindent 6 }}
   template:
     metadata:
-      labels: {{- include "collectors.labels" $this | nindent 8 }}
+      labels: {{- merge (include "collectors.labels" $this | fromYaml) ($values.podLabels | default dict) | toYaml | nindent 8 }}
       annotations: {{- merge (dict "checksum/supervisor" (sha256sum $config)) $values.podAnnotations | toYaml | nindent 8 }}
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: {{ not (empty $values.rules) }}
       enableServiceLinks: false
-      securityContext: {{- toYaml $.Values.podSecurityContext | nindent 8 }}
+      securityContext: {{- $values.podSecurityContext | default $.Values.podSecurityContext | toYaml | nindent 8 }}
       {{- with $.Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -88,6 +96,9 @@ spec:
             {{- with $values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
+          {{- with $values.extraEnvFrom }}
+          envFrom: {{- toYaml . | nindent 12 }}
+          {{- end }}
           ports:
             - {name: supervisor, containerPort: 13134}
             {{- range $values.ports }}
@@ -107,6 +118,10 @@ spec:
           readinessProbe:
             tcpSocket: {port: {{ (first .).name }}}
             periodSeconds: 2
+            {{- if $values.fallbackConfig }}
+            # The Supervisor starts the fallback config first, and stops it when Muster answers.
+            initialDelaySeconds: 10
+            {{- end }}
           lifecycle:
             preStop:
               sleep: {seconds: 5}

@@ -13,8 +13,8 @@ spec:
   # No initial member is ready until all of them run.
   podManagementPolicy: Parallel
   {{- if $isCluster }}
-  # A node is ready once it knows the leaders. This lets it catch up before the next one restarts.
-  minReadySeconds: 10
+  # A node is ready once it knows the leaders. The others may still have its old address, and it may be catching up.
+  minReadySeconds: {{ $cluster.minReadySeconds | default 35 }}
   {{- end }}
   selector:
     matchLabels: {{- include "muster.selector" (list . "server") | nindent 6 }}
@@ -55,6 +55,12 @@ spec:
             - --data-dir=/var/lib/muster/data
             - --admin-token-file=/etc/muster/client/token
             {{- include "muster.commonArgs" . | nindent 12 }}
+            {{- with $server.keepAbsent }}
+            - --keep-absent={{ . }}
+            {{- end }}
+            {{- if $server.otelcol }}
+            - --otelcol=/usr/local/bin/otelcol
+            {{- end }}
             {{- range $server.extraArgs }}
             - {{ quote . }}
             {{- end }}
