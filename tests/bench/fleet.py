@@ -26,7 +26,7 @@ def fleet(programs: Programs) -> Iterator[Figure]:
         probes = {"cpu": readings.cpu(pid), "kib": lambda: readings.resident_kib(pid)}
         with (
             readings.Recording(probes, period_s=0.5) as recording,
-            load.scenario(server, "steady", FLEET, 3600, "--seed=1") as scenario,
+            load.scenario(server, "steady", FLEET, 590, "--seed=1") as scenario,
         ):
             began = time.time()
             scenario.wait_for_warm_up()

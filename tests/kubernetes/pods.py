@@ -62,9 +62,12 @@ class Pods:
         return [pod for pod in list(self._by_uid.values()) if pod.manifest["metadata"]["namespace"] == namespace]
 
     def _watch(self) -> None:
-        command = ["kubectl", "get", "--raw", "/api/v1/pods?watch=true&timeoutSeconds=86400"]
-        with subprocess.Popen(command, stdout=subprocess.PIPE) as watch:
-            for line in watch.stdout or []:
-                manifest = json.loads(line)["object"]
-                self._by_uid.setdefault(manifest["metadata"]["uid"], Pod(manifest)).manifest = manifest
-        raise RuntimeError("the watch of pods has ended")
+        """The API server can end a watch at any time. The next one begins with every pod that exists."""
+        command = ["kubectl", "get", "--raw", "/api/v1/pods?watch=true"]
+        while True:
+            with subprocess.Popen(command, stdout=subprocess.PIPE) as watch:
+                for line in watch.stdout or []:
+                    manifest = json.loads(line)["object"]
+                    if manifest["kind"] == "Pod":
+                        self._by_uid.setdefault(manifest["metadata"]["uid"], Pod(manifest)).manifest = manifest
+            time.sleep(1)
