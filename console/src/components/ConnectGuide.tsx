@@ -1,17 +1,22 @@
-import { useState } from 'react'
+import { useState, type ReactNode } from 'react'
 import { Link } from 'react-router'
+import { useDenial } from '../api/caller'
 import { opampListener, rpc } from '../api/client'
 import { fleetPoll, namedQuery, POLL, useApi, usePolled } from '../api/query'
 import { session } from '../api/session'
+import { Permission } from '../gen/muster/v1/types_pb'
+import { connectSteps, PLATFORMS } from '../model/connect'
 import { plural } from '../model/format'
-import { shellQuote } from '../model/shell'
 import { paths } from '../paths'
+import { Badge } from '../ui/Badge'
 import { LinkButton } from '../ui/Button'
 import { TextField } from '../ui/fields'
 import { useDraft } from '../ui/hooks'
 import { Skeleton } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Snippet } from '../ui/Snippet'
+import { Tabs, useTab } from '../ui/Tabs'
+import { NewToken, type Issued } from './NewToken'
 
 const DEFAULT_LISTENER = { port: 4320, path: '/v1/opamp', tls: false }
 
@@ -34,62 +39,24 @@ export function ConnectGuide() {
 }
 
 function Steps({ serverEndpoint }: { serverEndpoint: string }) {
-  const [endpoint, setEndpoint] = useDraft(serverEndpoint)
-  const [version, setVersion] = useState('0.158')
-  const [executable, setExecutable] = useState('/usr/local/bin/otelcol-contrib')
-  const summary = useApi(
-    rpc.getFleetSummary,
-    {},
-    { poll: (fleet) => (fleet?.agents ? fleetPoll(fleet.agents) : POLL.live) },
+  const agents = useApi(
+    rpc.listAgents,
+    { state: 'connected', pageSize: 1 },
+    { poll: (page) => (page?.total ? fleetPoll(page.total) : POLL.live) },
   )
-  const connected = summary.data?.connected ?? 0n
+  const connected = agents.data?.total ?? 0n
+  const families = useApi(rpc.listFamilies, { pageSize: 20 }).data?.families ?? []
+  const [first] = families
   const needsToken = session.token() !== null
-  const command = [
-    `muster supervisor-config --version ${shellQuote(version)}`,
-    `--endpoint ${shellQuote(endpoint)}`,
-    `--executable ${shellQuote(executable)}`,
-    ...(needsToken ? ['--token-env MUSTER_AGENT_TOKEN'] : []),
-    '--storage ./supervisor --attribute role=agent > supervisor.yaml',
-  ].join(' \\\n    ')
-
   return (
     <ol className="steps">
-      <li>
-        <h2>Install the collector and its Supervisor</h2>
-        <p className="muted">
-          Muster manages a collector through the OpAMP Supervisor, <code>opampsupervisor</code>. The collector build
-          must include the <code>opamp</code> extension.
-        </p>
-      </li>
       {needsToken && (
-        <li>
-          <h2>Create an agent token</h2>
-          <p className="muted">
-            Create one under <Link to="/tokens">Tokens</Link>, and set <code>MUSTER_AGENT_TOKEN</code> to its secret on
-            the collector's host.
-          </p>
-        </li>
+        <Step title="Create an agent token" done={connected > 0n}>
+          <AgentToken />
+        </Step>
       )}
-      <li>
-        <h2>Generate the Supervisor's config</h2>
-        <div className="filters">
-          <TextField
-            label="OpAMP endpoint, as the host reaches it"
-            value={endpoint}
-            onChange={(event) => setEndpoint(event.target.value)}
-          />
-          <TextField label="Supervisor version" value={version} onChange={(event) => setVersion(event.target.value)} />
-          <TextField
-            label="Collector binary"
-            value={executable}
-            onChange={(event) => setExecutable(event.target.value)}
-          />
-        </div>
-        <Snippet label="config command" text={command} />
-      </li>
-      <li>
-        <h2>Start the Supervisor</h2>
-        <Snippet label="start command" text="opampsupervisor --config supervisor.yaml" />
+      <Step title="Connect a collector" done={connected > 0n}>
+        <Commands serverEndpoint={serverEndpoint} needsToken={needsToken} />
         {connected > 0n ? (
           <Notice
             tone="ok"
@@ -101,14 +68,80 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
             This page updates when it connects.
           </Notice>
         )}
-      </li>
-      <li>
-        <h2>Give it a config</h2>
+      </Step>
+      <Step title="Write its config" done={first !== undefined}>
         <p className="muted">
-          An agent stays unassigned until a family claims it. <Link to={paths.newFamily()}>Create a family</Link>,
+          A family says which agents get which config. <Link to={paths.newFamily()}>Create a family</Link>, or{' '}
+          <Link to={paths.agents()}>open an agent</Link> and import the config that it runs.
+        </p>
+      </Step>
+      <Step title="Roll it out" done={families.some(({ stable }) => stable > 0n)}>
+        <p className="muted">
+          Saving delivers nothing. Open {first ? <Link to={paths.family(first.name)}>the family</Link> : 'the family'},
           preview it and start a rollout.
         </p>
-      </li>
+      </Step>
     </ol>
+  )
+}
+
+function Step({ title, done, children }: { title: string; done: boolean; children: ReactNode }) {
+  return (
+    <li>
+      <div className="row">
+        <h2>{title}</h2>
+        {done && <Badge tone="ok" label="done" />}
+      </div>
+      {children}
+    </li>
+  )
+}
+
+function AgentToken() {
+  const [issued, setIssued] = useState<Issued>()
+  if (useDenial(Permission.MANAGE_TOKENS)) {
+    return (
+      <p className="muted">
+        Ask an admin for an agent token, and set <code>MUSTER_AGENT_TOKEN</code> to it in your shell.
+      </p>
+    )
+  }
+  return issued ? (
+    <>
+      <p className="muted">Set it in your shell now. It is shown only once.</p>
+      <Snippet label="secret" text={`export MUSTER_AGENT_TOKEN=${issued.secret}`} />
+    </>
+  ) : (
+    <div>
+      <NewToken onSecret={setIssued} />
+    </div>
+  )
+}
+
+function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; needsToken: boolean }) {
+  const platform = useTab('on', PLATFORMS)
+  const [endpoint, setEndpoint] = useDraft(serverEndpoint)
+  const [version, setVersion] = useState('0.158')
+  return (
+    <>
+      <Tabs label="Where the collector runs" param="on" options={PLATFORMS} />
+      <div className="filters">
+        <TextField
+          label="OpAMP endpoint, as the host reaches it"
+          value={endpoint}
+          onChange={(event) => setEndpoint(event.target.value)}
+        />
+        <TextField label="Collector version" value={version} onChange={(event) => setVersion(event.target.value)} />
+      </div>
+      <p className="muted">
+        <code>muster</code> is the program that runs this server. It writes these files offline, on any machine.
+      </p>
+      {connectSteps(platform, { endpoint, version, needsToken }).map(({ text, label, command }) => (
+        <div key={label} className="stack">
+          <p>{text}</p>
+          <Snippet label={label} text={command} />
+        </div>
+      ))}
+    </>
   )
 }

@@ -3,29 +3,24 @@ import { useDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
 import { LabelChips } from '../components/Chips'
+import { NewToken, SecretNotice, type Issued } from '../components/NewToken'
 import type { Token } from '../gen/muster/v1/admin_pb'
 import { OperatorRole, Permission } from '../gen/muster/v1/types_pb'
-import { parseLabels } from '../model/labels'
 import { enumLabel, type Status } from '../model/status'
 import { Action } from '../ui/Action'
 import { Badge } from '../ui/Badge'
-import { Button } from '../ui/Button'
 import { DataTable, type Column } from '../ui/DataTable'
-import { Select, TextArea, TextField } from '../ui/fields'
+import { Select } from '../ui/fields'
 import { useNow, useUrlState } from '../ui/hooks'
 import { Loaded } from '../ui/Loaded'
-import { Empty, Notice } from '../ui/Notice'
+import { Empty } from '../ui/Notice'
 import { Page } from '../ui/Page'
 import { PAGE_SIZE, Pager } from '../ui/Pager'
-import { Snippet } from '../ui/Snippet'
 import { Time } from '../ui/Time'
 import { toast } from '../ui/toast'
 
 const HOUR_S = 3600
 const DAY_S = 24 * HOUR_S
-const LIFETIMES = [30, 90, 365].map((days): [string, string] => [String(days * DAY_S), `In ${days} days`])
-
-type OnSecret = (issued: { name: string; secret: string }) => void
 
 function tokenStatus({ revokedMs, expiresMs, overlapUntilMs }: Token, now: number): Status {
   if (revokedMs > 0n) return { label: 'revoked', tone: 'muted' }
@@ -40,7 +35,7 @@ export default function TokensPage() {
     { pageSize: PAGE_SIZE, pageToken: useUrlState().get('page') },
     { poll: POLL.slow, enabled: !denial },
   )
-  const [issued, setIssued] = useState<Parameters<OnSecret>[0]>()
+  const [issued, setIssued] = useState<Issued>()
   const now = useNow(POLL.normal)
   const columns: Column<Token>[] = [
     { header: 'Token', cell: ({ name }) => <strong>{name}</strong> },
@@ -64,18 +59,10 @@ export default function TokensPage() {
   return (
     <Page
       title="Tokens"
-      description="Agent tokens enrol collectors. Operator tokens identify people and pipelines."
+      description="Agent and enrolment tokens connect collectors. Operator tokens identify people and pipelines."
       actions={<NewToken onSecret={setIssued} />}
     >
-      {issued && (
-        <Notice
-          tone="ok"
-          title={`Copy the secret of ${issued.name} now. It is shown only once.`}
-          action={<Button onClick={() => setIssued(undefined)}>Done</Button>}
-        >
-          <Snippet label="secret" text={issued.secret} />
-        </Notice>
-      )}
+      {issued && <SecretNotice issued={issued} onDone={() => setIssued(undefined)} />}
       <div className="card">
         {denial ? (
           <Empty title="You cannot view tokens">{denial}</Empty>
@@ -103,51 +90,7 @@ export default function TokensPage() {
   )
 }
 
-function NewToken({ onSecret }: { onSecret: OnSecret }) {
-  const [kind, setKind] = useState('agent')
-  return (
-    <Action
-      label="Create token"
-      variant="primary"
-      title="Create a token"
-      permission={Permission.MANAGE_TOKENS}
-      run={async ({ value, idempotencyKey }) => {
-        const name = value('name')
-        const { secret } = await call(rpc.createToken, {
-          name,
-          kind,
-          role: value('role'),
-          labels: parseLabels(value('labels')),
-          expiresInS: BigInt(value('expires')),
-          idempotencyKey,
-        })
-        onSecret({ name, secret })
-        return undefined
-      }}
-    >
-      <TextField label="Name" name="name" required autoFocus />
-      <Select
-        label="Kind"
-        name="kind"
-        options={['agent', 'operator']}
-        value={kind}
-        onChange={(event) => setKind(event.target.value)}
-      />
-      {kind === 'agent' ? (
-        <TextArea
-          label="Labels"
-          name="labels"
-          hint="One key=value per line. Every agent that enrols with the token gets them."
-        />
-      ) : (
-        <Select label="Role" name="role" options={['viewer', 'editor', 'approver', 'admin']} />
-      )}
-      <Select label="Expires" name="expires" options={[['0', 'Never'], ...LIFETIMES]} />
-    </Action>
-  )
-}
-
-function TokenActions({ token: { name, revokedMs }, onSecret }: { token: Token; onSecret: OnSecret }) {
+function TokenActions({ token: { name, revokedMs }, onSecret }: { token: Token; onSecret: (issued: Issued) => void }) {
   const disabledReason = revokedMs > 0n ? 'The token is revoked.' : undefined
   return (
     <div className="row end nowrap">

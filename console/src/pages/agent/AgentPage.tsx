@@ -81,12 +81,14 @@ export default function AgentPage() {
               )}
               {agent.agentState === AgentState.REPORT_ONLY && (
                 <Notice tone="info" title="This collector only reports">
-                  No family or overlay can change it until a Supervisor runs it. <Link to="/connect">Connect</Link> has the commands.
+                  No family or overlay can change it until a Supervisor runs it. <Link to="/connect">Connect</Link> has
+                  the commands.
                 </Notice>
               )}
               {isLosingData(agent) && !detail.collectorErrors.some(({ warning }) => !warning) && (
                 <Notice tone="bad" title="This collector is losing data">
-                  The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in its family.
+                  The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in
+                  its family.
                 </Notice>
               )}
               {detail.collectorErrors.length > 0 && (

@@ -1,0 +1,93 @@
+import { shellQuote } from './shell'
+
+export const PLATFORMS = { host: 'Try on one host', kubernetes: 'Kubernetes', linux: 'Linux package' }
+export type Platform = keyof typeof PLATFORMS
+
+export interface Connection {
+  endpoint: string
+  version: string
+  needsToken: boolean
+}
+
+export interface Step {
+  text: string
+  label: string
+  command: string
+}
+
+const RELEASES = 'https://github.com/open-telemetry/opentelemetry-collector-releases/releases/download'
+
+function generate({ endpoint, version, needsToken }: Connection, options: string[], file: string): string {
+  return [
+    `muster supervisor-config --version ${shellQuote(version)}`,
+    `--endpoint ${shellQuote(endpoint)}`,
+    ...(needsToken ? ['--token-env MUSTER_AGENT_TOKEN'] : []),
+    ...options,
+    `--attribute role=agent > ${file}`,
+  ].join(' \\\n    ')
+}
+
+function onOneHost(connection: Connection): Step[] {
+  const release = connection.version.replace(/^v/, '').replace(/^\d+\.\d+$/, '$&.0')
+  const download = [
+    `V=${shellQuote(release)} R=${RELEASES}`,
+    'curl -fL "$R/v$V/otelcol-contrib_${V}_linux_amd64.tar.gz" | tar xz otelcol-contrib',
+    'curl -fLo opampsupervisor "$R/cmd%2Fopampsupervisor%2Fv$V/opampsupervisor_${V}_linux_amd64"',
+    'chmod +x opampsupervisor',
+  ]
+  const options = ['--executable "$PWD/otelcol-contrib" --storage "$PWD/supervisor"']
+  return [
+    {
+      text: 'Download the collector, and the Supervisor that runs it with the configs that Muster sends.',
+      label: 'download commands',
+      command: download.join('\n'),
+    },
+    {
+      text: "Write the Supervisor's config.",
+      label: 'config command',
+      command: generate(connection, options, 'supervisor.yaml'),
+    },
+    { text: 'Start it.', label: 'start command', command: './opampsupervisor --config supervisor.yaml' },
+  ]
+}
+
+function inKubernetes(connection: Connection): Step[] {
+  const tls = /^(wss|https):/.test(connection.endpoint)
+  const entries = [
+    ...(tls ? ['--from-file=ca.crt'] : []),
+    ...(connection.needsToken ? ['--from-literal=token="$MUSTER_AGENT_TOKEN"'] : []),
+  ]
+  const secret = {
+    text: `Create a Secret in the namespace of your collectors.${tls ? " ca.crt is the CA of Muster's certificate." : ''}`,
+    label: 'Secret command',
+    command: `kubectl -n otel create secret generic muster ${entries.join(' ')}`,
+  }
+  return [
+    ...(entries.length > 0 ? [secret] : []),
+    {
+      text: "Write values for upstream's chart. With --report-only, Muster only watches the collectors.",
+      label: 'config command',
+      command: generate(connection, ['--for helm', ...(tls ? ['--ca-file /etc/muster/ca.crt'] : [])], 'muster.yaml'),
+    },
+    {
+      text: 'Add them to your release of otelcol-contrib. The pods restart, and keep their config.',
+      label: 'Helm command',
+      command: 'helm upgrade otel open-telemetry/opentelemetry-collector -n otel -f values.yaml -f muster.yaml --wait',
+    },
+  ]
+}
+
+function fromPackage(connection: Connection): Step[] {
+  const token = connection.needsToken ? 'MUSTER_AGENT_TOKEN="$MUSTER_AGENT_TOKEN" ' : ''
+  return [
+    {
+      text: "Install upstream's opampsupervisor package beside otelcol-contrib, and write the script that switches to it.",
+      label: 'config command',
+      command: generate(connection, ['--for systemd'], 'adopt.sh'),
+    },
+    { text: 'Run it. The collector keeps its config.', label: 'start command', command: `sudo ${token}sh adopt.sh` },
+  ]
+}
+
+export const connectSteps = (platform: Platform, connection: Connection): Step[] =>
+  ({ host: onOneHost, kubernetes: inKubernetes, linux: fromPackage })[platform](connection)
