@@ -32,7 +32,9 @@ class Storage:
             f"-s3.port={PORT} -s3.port.iceberg=0 -s3.localSocket=s3.sock"
         )
         with (directory / "weed.log").open("wb") as log:
-            subprocess.Popen(["weed", "server", *options.split()], cwd=directory, stdout=log, stderr=log)
+            # It always creates sockets in /tmp, which is read-only here.
+            script = f"mount --bind . /tmp && cd /tmp && HOME=/tmp TMPDIR=/tmp exec weed server {options}"
+            subprocess.Popen(["unshare", "--mount", "sh", "-c", script], cwd=directory, stdout=log, stderr=log)
 
         key = directory / "s3.key"
         subject = f"-subj /CN=s3 -addext subjectAltName=IP:{HOST} -addext basicConstraints=CA:FALSE"
