@@ -24,7 +24,7 @@ import test_rendering
 from pods import Pods
 from world import World
 
-TESTS_AT_ONCE = 3 * (os.cpu_count() or 1)
+TESTS_AT_ONCE = 2 * (os.cpu_count() or 1)
 
 
 def passes(test: Callable[[World], None], world: World) -> bool:

@@ -178,7 +178,8 @@ def test_a_config_that_closes_a_port_or_exhausts_memory_is_stopped(world: World)
     (config.parent / "slow.yaml").write_text(SLOW_PLAN.replace("15s", "5m"))
     hoarding = {"timeout": "1h", "send_batch_size": 1_000_000}
     assert start_with("processors", "batch", hoarding, "slow").returncode == 0
-    (canary,) = eventually("the canary", lambda: [it for it in admin.agents("*") if it["state"] == "soaking"])
+    converged = ("agents", "list", "--rollout", admin.json("rollout", "get", "kubernetes")["id"], "--bucket=converged")
+    (canary,) = eventually("the canary", lambda: admin.json(*converged)["agents"])
     (pod,) = [it for it in namespace.pods("muster-collectors", "agent") if it.name == canary["name"]]
     assert not all(offer_log(pod.ip, "x" * 4_000_000, timeout=30) for _ in range(100)), "the canary survived 400 MB"
     assert admin.attempt("rollout", "watch", "kubernetes", "--timeout=2m").returncode == 7

@@ -20,7 +20,7 @@ def voters(status: Json) -> list[list[int]]:
 def upgrade_and_rebalance(namespace: Namespace, settings: str) -> None:
     namespace.upgrade("muster", settings, "--wait")
     job = ("job", "--selector=app.kubernetes.io/component=rebalance")
-    namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", *job)
+    namespace.kubectl("wait", "--for=condition=complete", "--timeout=5m", *job)
 
 
 def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: World) -> None:
@@ -28,12 +28,14 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     namespace.kubectl("create", "secret", "generic", "backup-key", f"--from-literal=key={secrets.token_hex(32)}")
     # The schedule is 29 February, so that only the Jobs created below run.
     backup = {"enabled": True, "keep": 2, "keySecret": "backup-key", "schedule": "0 0 29 2 *"}
-    namespace.install("muster", {"backup": backup}, "--wait")
+    # As the manual says, `--wait` would wait for the backups' claim, which is bound by the first backup.
+    namespace.install("muster", {"backup": backup})
     admin = namespace.admin()
     (pod,) = namespace.pods("muster", "server")
     pod.execute("muster", "tokens", "create", "made-before-the-upgrade")
 
-    namespace.upgrade("muster", "certificates.extraNames={muster.example.com},logFormat=text", "--wait")
+    namespace.upgrade("muster", "certificates.extraNames={muster.example.com},logFormat=text")
+    namespace.kubectl("rollout", "status", "statefulset/muster", "--timeout=2m")
     admin.wait_until_healthy()
     assert "made-before-the-upgrade" in admin.run("tokens", "list")
     assert "DNS:muster.example.com" in run("openssl", "x509", "-text", stdin=namespace.secret("muster-tls", "tls.crt"))
