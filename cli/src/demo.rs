@@ -1,4 +1,4 @@
-//! `muster demo`: a server, a simulated fleet, one team's rollouts and one change across every team, in one terminal.
+//! `muster demo`: a server and a simulated fleet, in which personal data is counted, masked and proved gone.
 //!
 //! Each step runs this binary with the arguments that it prints, so the demo shows only commands that work.
 
@@ -12,12 +12,8 @@ use fleet::DemoFleet;
 use sandbox::Sandbox;
 use tokio_util::sync::CancellationToken;
 
-const MANIFESTS: [(&str, &str); 5] = [
+const MANIFESTS: [(&str, &str); 4] = [
     ("plan.yaml", include_str!("../../deploy/demo/plan.yaml")),
-    (
-        "plain.yaml",
-        include_str!("../../deploy/demo/plain/pii-redaction.yaml"),
-    ),
     (
         "redacted.yaml",
         include_str!("../../deploy/demo/redacted/pii-redaction.yaml"),
@@ -43,14 +39,14 @@ const MASK: &str = include_str!("../../deploy/overlays/personal-data.yaml");
 /// The families in `teams.yaml`.
 const TEAM_FAMILIES: [&str; 3] = ["builds", "checkout", "databases"];
 
-const START: &str = "--plan demo --yes --wait --timeout 3m";
+const START: &str = "--plan quick --yes --wait --timeout 3m";
 
 /// Printed at the end, and run by `--exit`.
-const SUGGESTIONS: [&str; 4] = [
-    "families get checkout",
-    "families diff pii-redaction --from 2 --to 3",
-    "rollout back pii-redaction 1 --plan demo --yes --wait",
-    "audit list --object rollout/",
+const SUGGESTIONS: [(&str, Code); 4] = [
+    ("agents outliers", Code::Ok),
+    ("coverage --only missing", Code::NotCovered),
+    ("families list", Code::Ok),
+    ("audit list --object rollout/ --limit 5", Code::Ok),
 ];
 
 const UNHEALTHY: &str = "--state unhealthy";
@@ -87,25 +83,22 @@ pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
 
 async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     let agents = usize::from(args.agents);
-    heading(&format!(
-        "1. A server and {agents} simulated agents in four Kubernetes clusters and on VMs"
+    notice(format!(
+        "Starting a server and {agents} simulated agents of four teams. No real collector runs, so the counts are\n\
+         simulated too, and leak tests do not run."
     ));
     sandbox.ready().await?;
     let console = format!("Console: {}", sandbox.console_url());
     notice(&console);
     let mut fleet = DemoFleet::start(sandbox.opamp_url(), agents).await?;
-    sandbox.run("agents count --by role", Code::Ok).await?;
-
-    first_revisions(sandbox, &fleet).await?;
-    change_one_family(sandbox).await?;
-    inspect_the_fleet(sandbox).await?;
-    change_every_family(sandbox).await?;
+    prepare(sandbox, &fleet).await?;
+    tell_the_story(sandbox).await?;
 
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
         heading("More commands to try");
-        for command in SUGGESTIONS {
-            sandbox.run(command, Code::Ok).await?;
+        for (command, code) in SUGGESTIONS {
+            sandbox.run(command, code).await?;
         }
     }
     let unhealthy = fleet.inject_faults().await;
@@ -123,7 +116,11 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     heading(
         "The fleet stays up until Ctrl-C, with a few unhealthy collectors. Try these in another terminal:",
     );
-    for command in SUGGESTIONS.into_iter().chain([&*list_unhealthy]) {
+    for command in SUGGESTIONS
+        .map(|it| it.0)
+        .into_iter()
+        .chain([&*list_unhealthy])
+    {
         notice(format!("  {} {command}", sandbox.invocation()));
     }
     notice(format!("\n{console}"));
@@ -133,86 +130,51 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     }
 }
 
-async fn first_revisions(sandbox: &Sandbox, fleet: &DemoFleet) -> anyhow::Result<()> {
-    heading(
-        "2. The pipelines as they are today: three teams sync their families from Git, and one applies its own",
-    );
+/// The pipelines before the audit: three teams sync their families from Git, and one applies its own.
+async fn prepare(sandbox: &Sandbox, fleet: &DemoFleet) -> anyhow::Result<()> {
     let pods = fleet.pods();
     for command in [
-        "apply -f plan.yaml -f plain.yaml",
+        "coverage set nodes --hosts nodes.csv",
+        "apply -f plan.yaml -f redacted.yaml",
         "sources set teams --plan demo",
         "apply -f teams.yaml --source teams --activate",
         &format!("rollout start pii-redaction {START} --reach {pods}"),
     ] {
-        sandbox.run(command, Code::Ok).await?;
+        sandbox.run_quietly(command).await?;
     }
     for family in TEAM_FAMILIES {
-        sandbox.until_completed(family).await?;
+        let watch = format!("rollout watch {family} --timeout 3m");
+        sandbox.run_quietly(&watch).await?;
     }
     Ok(())
 }
 
-async fn change_one_family(sandbox: &Sandbox) -> anyhow::Result<()> {
-    let start = format!("rollout start pii-redaction {START}");
+async fn tell_the_story(sandbox: &Sandbox) -> anyhow::Result<()> {
+    let start_overlay = format!("rollout start overlay/personal-data {START}");
     heading(
-        "3. Revision 2 of one family adds the redaction processor: preview, canary, then waves",
+        "1. An audit finds personal data. Security has rolled out an overlay that counts it in every pipeline",
     );
-    sandbox.run("apply -f redacted.yaml", Code::Ok).await?;
-    sandbox.run(&start, Code::Ok).await?;
-
-    heading("4. Revision 3 has a typo: it stops at the canary, which is rolled back");
-    sandbox.run("apply -f broken.yaml", Code::Ok).await?;
-    sandbox.run(&start, Code::NotCompleted).await?;
-    sandbox
-        .run("rollout rollback pii-redaction --reason typo", Code::Ok)
-        .await?;
-    sandbox
-        .run("rollout watch pii-redaction", Code::NotCompleted)
-        .await?;
-    sandbox.run("families list", Code::Ok).await
-}
-
-async fn inspect_the_fleet(sandbox: &Sandbox) -> anyhow::Result<()> {
-    heading("5. One collector is a noisy neighbour, and one node has no collector");
-    sandbox
-        .run("agents top --by memory --limit 5", Code::Ok)
-        .await?;
-    sandbox.run("agents outliers", Code::Ok).await?;
-    sandbox
-        .run("coverage set nodes --hosts nodes.csv", Code::Ok)
-        .await?;
-    sandbox
-        .run("coverage --only missing", Code::NotCovered)
-        .await
-}
-
-async fn change_every_family(sandbox: &Sandbox) -> anyhow::Result<()> {
-    let start = "rollout start overlay/personal-data --plan quick --yes --wait --timeout 3m";
-    heading(
-        "6. An audit finds personal data in telemetry. One overlay counts it in every family, and changes no data",
-    );
-    notice(
-        "The demo has no real collector, so its counts are simulated, and leak tests are reported as not tested.\n\
-         To run those: muster test -f mask.yaml --otelcol BINARY",
-    );
-    for command in ["apply -f count.yaml", start, "leaks --limit 5"] {
-        sandbox.run(command, Code::Ok).await?;
+    for command in ["apply -f count.yaml", &start_overlay] {
+        sandbox.run_quietly(command).await?;
     }
+    sandbox.run("leaks --limit 2", Code::Ok).await?;
 
-    heading("7. The next version changes one word, from count to mask");
-    for command in ["apply -f mask.yaml", start] {
-        sandbox.run(command, Code::Ok).await?;
-    }
+    heading("2. One word changes, from count to mask. No team edits its config");
+    sandbox.run("apply -f mask.yaml", Code::Ok).await?;
+    sandbox.run(&start_overlay, Code::Ok).await?;
 
     heading(
-        "8. The proof: no examined record matches, every collector has the overlay, and a certificate says so",
+        "3. A team has applied a config with a typo. It stops at the canary, and rolls itself back",
     );
-    let certificate =
-        "rollout certificate overlay/personal-data --json certificate.json --html certificate.html";
-    for command in ["leaks", "compliance", certificate] {
-        sandbox.run(command, Code::Ok).await?;
-    }
-    Ok(())
+    sandbox.run_quietly("apply -f broken.yaml").await?;
+    let start_typo = format!("rollout start pii-redaction {START}");
+    sandbox.run(&start_typo, Code::NotCompleted).await?;
+
+    heading(
+        "4. The signed proof. Its exceptions are bastion hosts, which have no family and export nothing",
+    );
+    let certificate = "rollout certificate overlay/personal-data --html certificate.html";
+    sandbox.run(certificate, Code::Ok).await
 }
 
 fn heading(text: &str) {

@@ -3,6 +3,7 @@
 mod args;
 #[cfg(feature = "server")]
 mod demo;
+mod help;
 mod manual;
 #[cfg(feature = "server")]
 mod observe;
@@ -31,7 +32,8 @@ const READ_DATA_DIR: Option<ReadDataDir> = cfg_select! {
 const VERSION: &str = env!("MUSTER_BUILD_VERSION");
 
 fn main() -> ExitCode {
-    let matches = ignore_empty_env(Cli::command().version(VERSION)).get_matches();
+    let root = help::grouped(Cli::command().version(VERSION));
+    let matches = ignore_empty_env(root).get_matches();
     let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // reqwest needs a process-wide TLS crypto provider. An error only means that one is already installed.
     let _installed = rustls::crypto::ring::default_provider().install_default();

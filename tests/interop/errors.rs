@@ -20,10 +20,17 @@ const FAMILY: &str = "web";
 fn family(exporters: &[(&str, String)], statement: &str) -> Value {
     let settings = |(name, url): &(&str, String)| {
         let retry = json!({"initial_interval": "1s", "max_interval": "1s"});
-        (format!("otlphttp/{name}"), json!({"logs_endpoint": url, "retry_on_failure": retry}))
+        (
+            format!("otlphttp/{name}"),
+            json!({"logs_endpoint": url, "retry_on_failure": retry}),
+        )
     };
     let exporters: serde_json::Map<_, _> = exporters.iter().map(settings).collect();
-    let ids: Vec<&str> = exporters.keys().map(String::as_str).chain(["file"]).collect();
+    let ids: Vec<&str> = exporters
+        .keys()
+        .map(String::as_str)
+        .chain(["file"])
+        .collect();
     let config = json!({
         "processors": {"transform": {"error_mode": "ignore", "log_statements": [statement]}},
         "exporters": exporters,
@@ -42,13 +49,27 @@ fn url(status: u16) -> String {
 
 /// A protobuf field that holds a short string or message.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
-    [&[number << 3 | 2, u8::try_from(content.len()).unwrap()], content].concat()
+    [
+        &[number << 3 | 2, u8::try_from(content.len()).unwrap()],
+        content,
+    ]
+    .concat()
 }
 
 /// Each error as `component: cause`, without the warnings.
 fn causes(errors: &Value) -> Vec<String> {
-    let errors = errors.as_array().unwrap().iter().filter(|it| it["warning"] == false);
-    let text = |it: &Value| format!("{}: {}", it["component"].as_str().unwrap(), it["cause"].as_str().unwrap());
+    let errors = errors
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|it| it["warning"] == false);
+    let text = |it: &Value| {
+        format!(
+            "{}: {}",
+            it["component"].as_str().unwrap(),
+            it["cause"].as_str().unwrap()
+        )
+    };
     let mut causes: Vec<String> = errors.map(text).collect();
     causes.sort();
     causes.dedup();
@@ -69,7 +90,13 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let certificate = site.file("backend.pem", &made.cert.pem());
     let key = site.file("backend.key", &made.signing_key.serialize_pem());
-    let untrusted = Server::start(&["--require-tokens", "--tls-cert", &certificate, "--tls-key", &key]);
+    let untrusted = Server::start(&[
+        "--require-tokens",
+        "--tls-cert",
+        &certificate,
+        "--tls-key",
+        &key,
+    ]);
     let [host] = Host::start(&site, [("web-1", None)]);
     let working = ["key", "port", "tls"].map(|name| (name, url(200)));
     deliver(&site, &[(FAMILY, family(&working, HARMLESS))]);
@@ -90,28 +117,46 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
     site.cli.ok(&["apply", "-f", &site.file("hold.yaml", plan)]);
     site.store(FAMILY, &family(&broken, HARMLESS));
     let began = Instant::now();
-    site.cli.ok(&["rollout", "start", FAMILY, "--plan", "hold", "--yes"]);
+    site.cli
+        .ok(&["rollout", "start", FAMILY, "--plan", "hold", "--yes"]);
     until_listed(&site, &expected);
-    println!("listed {:?} after the start of the rollout", began.elapsed());
+    println!(
+        "listed {:?} after the start of the rollout",
+        began.elapsed()
+    );
     assert_eq!(causes(&site.agent("web-1")["collector_errors"]), expected);
-    assert_eq!(ended(&site.cli, &["rollout", "watch", FAMILY]).rollout["state"], "halted");
+    assert_eq!(
+        ended(&site.cli, &["rollout", "watch", FAMILY]).rollout["state"],
+        "halted"
+    );
     eventually_blocking(SOON, "the agent to lose data", || {
         let list = site.cli.ok(&["agents", "list", "--state", "losing data"]);
         holds(list.contains("web-1") && list.contains("losing data"), list)
     });
     println!("{}", site.cli.ok(&["agents", "errors"]));
 
-    site.cli.ok(&["rollout", "rollback", FAMILY, "--reason", "test"]);
+    site.cli
+        .ok(&["rollout", "rollback", FAMILY, "--reason", "test"]);
     eventually_blocking(ROLLOUT, "the repair", || {
         let detail = site.agent("web-1");
-        let is_well = causes(&detail["collector_errors"]).is_empty() && detail["agent"]["conditions"] == json!([]);
-        holds(is_well && detail["agent"]["state"] == "converged", &detail["agent"])
+        let is_well = causes(&detail["collector_errors"]).is_empty()
+            && detail["agent"]["conditions"] == json!([]);
+        holds(
+            is_well && detail["agent"]["state"] == "converged",
+            &detail["agent"],
+        )
     });
     until_listed(&site, &[]);
     let rollout = site.cli.json(&["rollout", "get", FAMILY]);
-    assert_eq!(causes(&rollout["roles"][0]["waves"][0]["evidence"]["flow"]["errors"]), expected);
+    assert_eq!(
+        causes(&rollout["roles"][0]["waves"][0]["evidence"]["flow"]["errors"]),
+        expected
+    );
     let shown = site.cli.ok(&["rollout", "get", FAMILY]);
-    assert!(shown.contains("exporter otlphttp/key, HTTP 401, since "), "{shown}");
+    assert!(
+        shown.contains("exporter otlphttp/key, HTTP 401, since "),
+        "{shown}"
+    );
 }
 
 #[test]
@@ -123,19 +168,43 @@ fn data_and_secrets_that_a_log_quotes_leave_no_trace() {
     let [host] = Host::start(&site, [("web-1", None)]);
     let overlay = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: staff}\n\
         spec: {sensitive: {action: count, patterns: [{name: employee, regex: 'EMP-[A-Z]{6}', examples: [EMP-ABCDEF]}]}}";
-    site.cli.ok(&["apply", "-f", &site.file("overlay.yaml", overlay)]);
-    ended(&site.cli, &["rollout", "start", "overlay/staff", "--plan", "canary", "--yes", "--wait"]).completed();
+    site.cli
+        .ok(&["apply", "-f", &site.file("overlay.yaml", overlay)]);
+    ended(
+        &site.cli,
+        &[
+            "rollout",
+            "start",
+            "overlay/staff",
+            "--plan",
+            "canary",
+            "--yes",
+            "--wait",
+        ],
+    )
+    .completed();
 
     let echo = field(2, format!("bad record: {EMAIL} is {EMPLOYEE}").as_bytes());
     let partly = field(1, &[&[0x08, 3], &echo[..]].concat());
     let exporters = [
-        ("echo", format!("http://{}/v1/logs", backend_with_body(400, echo))),
-        ("partly", format!("http://{}/v1/logs", backend_with_body(200, partly))),
-        ("url", format!("http://{}/v1/logs?api_key={secret}", free_address())),
+        (
+            "echo",
+            format!("http://{}/v1/logs", backend_with_body(400, echo)),
+        ),
+        (
+            "partly",
+            format!("http://{}/v1/logs", backend_with_body(200, partly)),
+        ),
+        (
+            "url",
+            format!("http://{}/v1/logs?api_key={secret}", free_address()),
+        ),
     ];
     let statement = r#"set(log.time, Time(log.body, "%Y-%m-%d"))"#;
     deliver(&site, &[(FAMILY, family(&exporters, statement))]);
-    host.exports(vec![json!({"body": text(&format!("{EMAIL} is {EMPLOYEE}"))})]);
+    host.exports(vec![
+        json!({"body": text(&format!("{EMAIL} is {EMPLOYEE}"))}),
+    ]);
     let expected = [
         "otlphttp/echo: HTTP 400",
         "otlphttp/partly: partly rejected",
@@ -143,15 +212,32 @@ fn data_and_secrets_that_a_log_quotes_leave_no_trace() {
         "transform: ",
     ];
     let errors = until_listed(&site, &expected);
-    let partly = errors.as_array().unwrap().iter().find(|it| it["cause"] == "partly rejected");
+    let partly = errors
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["cause"] == "partly rejected");
     assert_eq!(partly.unwrap()["rejected"], 3);
-    assert!(errors.to_string().contains("bad record: **** is ****"), "{errors:#}");
+    assert!(
+        errors.to_string().contains("bad record: **** is ****"),
+        "{errors:#}"
+    );
 
     // The authored config has the URL's secret, and an admin may read that.
     let mut agent = site.agent("web-1");
     agent["delivered"].take();
-    let commands = ["agents errors", "agents list", "audit list", "rollout get web", "leaks --all"];
-    let run = |command: &str| site.cli.run(&Vec::from_iter(command.split(' ').chain(["-o", "json"]))).stdout;
+    let commands = [
+        "agents errors",
+        "agents list",
+        "audit list",
+        "rollout get web",
+        "leaks --all",
+    ];
+    let run = |command: &str| {
+        site.cli
+            .run(&Vec::from_iter(command.split(' ').chain(["-o", "json"])))
+            .stdout
+    };
     let (_, metrics) = get(site.server.api, "/metrics").unwrap();
     let shown = commands.map(run).concat() + &agent.to_string() + &metrics + &site.server.log();
     for value in [EMAIL, EMPLOYEE, &secret] {
@@ -169,14 +255,19 @@ fn a_muster_that_hangs_delays_neither_data_nor_a_stop() {
     let [mut host] = Host::start(&site, [("web-1", None)]);
     let mut spec = family(&[("key", url(401))], HARMLESS);
     // With the default interval nothing is in flight, so the last exports of both signals take their whole time.
-    spec["telemetry"] = json!({"errors": true, "endpoint": format!("http://{}", hanging.local_addr().unwrap())});
+    spec["telemetry"] =
+        json!({"errors": true, "endpoint": format!("http://{}", hanging.local_addr().unwrap())});
     site.store(FAMILY, &spec);
     site.roll_out(FAMILY);
     eventually_blocking(ROLLOUT, "the config", || {
         let delivery = site.agent("web-1")["delivery"].take();
         holds(delivery["state"] == "applied", delivery)
     });
-    assert_eq!(host.exports(vec![json!({"body": text("passes")}); 100]).len(), 100);
+    assert_eq!(
+        host.exports(vec![json!({"body": text("passes")}); 100])
+            .len(),
+        100
+    );
     let began = Instant::now();
     host.supervisor.stop();
     println!("stopped in {:?}", began.elapsed());

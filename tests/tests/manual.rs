@@ -31,15 +31,14 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
     let printed = String::from_utf8([demo.stdout, demo.stderr].concat()).unwrap();
     assert!(demo.status.success(), "{printed}");
     for expected in [
-        "is halted",
-        "1 rejected",
+        "simulated agents",
+        "1 agent is on the previous config again",
         "× the memory of",
         "ip-10-30-0-118 ",
         "has invalid keys: blocked_valuse",
         "family checkout done",
         "email in logs",
         "\n0 of ",
-        "0 violating",
         "verified: the signature and ",
         "Console: http://127.0.0.1:",
         "checkout.log: permission denied",

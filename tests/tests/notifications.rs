@@ -392,13 +392,23 @@ async fn a_role_that_loses_data_is_counted_listed_and_announced_once() {
     scene.apply(&[edge, plan("quick", &["size: 1", "size: 100%"], "")].join("---\n"));
     scene.complete("edge").await;
     receiver.add(&scene.cli, "losses", &["--events", "data.lost"]);
-    scene.fleet.agent(1).follow(Script::new([Behaviour::DeadExporter])).await;
+    scene
+        .fleet
+        .agent(1)
+        .follow(Script::new([Behaviour::DeadExporter]))
+        .await;
 
     let events = receiver.until("losses", 200, 1).await;
-    let expected = json!([{"family": "edge", "role": "agent", "agents": 1, "examples": ["agent-000001"]}]);
+    let expected =
+        json!([{"family": "edge", "role": "agent", "agents": 1, "examples": ["agent-000001"]}]);
     assert_eq!(events[0].json()["data"]["items"], expected);
-    let losing = scene.cli.json(&["agents", "list", "--state", "losing data"]);
-    assert_eq!((&losing["total"], &losing["agents"][0]["healthy"]), (&json!(1), &json!(true)));
+    let losing = scene
+        .cli
+        .json(&["agents", "list", "--state", "losing data"]);
+    assert_eq!(
+        (&losing["total"], &losing["agents"][0]["healthy"]),
+        (&json!(1), &json!(true))
+    );
 }
 
 /// Slow because a gap must last as long as an agent takes to be lost.

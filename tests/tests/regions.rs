@@ -62,7 +62,7 @@ fn an_agent_that_is_known_in_two_regions_is_not_taken_for_its_other_record() {
         register(&mut eu, &mut agent("second")).await;
         register(&mut ap, &mut agent("last")).await;
         store(&regions, "first", "1s").await;
-        let preview = cli.ok(&["preview", "edge", "--plan", "by-region"]);
+        let preview = cli.ok(&["preview", "edge", "--plan", "by-region", "-o", "wide"]);
         assert!(
             preview.contains("wave 3: 1 agent (100% where `label:muster.region = us`), e.g. mover"),
             "{preview}"

@@ -484,7 +484,13 @@ async fn errors_are_grouped_across_agents_and_bad_exports_are_refused() {
         agents.push(enrol(&mut http, &format!("web-{number}")).await);
     }
     // The gateway closes the connection after each export.
-    let post = async |body: &[u8]| Http::connect(server.opamp).await.post_to(logs::PATH, body).await.status;
+    let post = async |body: &[u8]| {
+        Http::connect(server.opamp)
+            .await
+            .post_to(logs::PATH, body)
+            .await
+            .status
+    };
     for agent in &agents {
         let body = logs::unauthorised(collector(agent, seconds(0)).resource(), unix_time());
         assert_eq!(post(&body).await, 200);
@@ -494,10 +500,12 @@ async fn errors_are_grouped_across_agents_and_bad_exports_are_refused() {
     let cli = server.cli();
     eventually(SOON, "one group", async || {
         let shown = cli.ok(&["agents", "errors"]);
-        let is_one = shown.starts_with("20 agents: exporter otlphttp, HTTP 401, since ") && shown.lines().count() == 2;
+        let is_one = shown.starts_with("20 agents: exporter otlphttp, HTTP 401, since ")
+            && shown.lines().count() == 2;
         holds(is_one, shown)
     })
     .await;
-    let one = cli.json(&["agents", "errors", "-l", "host.name = web-3"])["collector_errors"][0].take();
+    let one =
+        cli.json(&["agents", "errors", "-l", "host.name = web-3"])["collector_errors"][0].take();
     assert!(one["agents"] == 1 && one["records"] == 30, "{one}");
 }

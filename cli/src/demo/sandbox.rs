@@ -110,10 +110,9 @@ impl Sandbox {
         Ok(())
     }
 
-    /// Waits until the family's rollout has completed. Prints nothing.
-    pub async fn until_completed(&self, family: &str) -> anyhow::Result<()> {
-        let arguments = format!("rollout watch {family} --timeout 3m");
-        let output = self.client(&arguments).output().await?;
+    /// Runs `muster <arguments>`, which must succeed. Prints nothing.
+    pub async fn run_quietly(&self, arguments: &str) -> anyhow::Result<()> {
+        let output = self.client(arguments).output().await?;
         let errors = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),

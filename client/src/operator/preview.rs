@@ -44,7 +44,7 @@ pub struct PreviewArgs {
         hide_possible_values = true
     )]
     pub supersede: Option<Supersede>,
-    /// Show long diffs and lists in full
+    /// Show everything that -o wide does, and long diffs and lists in full
     #[arg(long)]
     pub full: bool,
 }

@@ -25,6 +25,8 @@ use crate::render::{Style, beside, frame, progress, rollout as render};
 const GONE_MAX: Duration = Duration::from_secs(60);
 /// Pause before the stream is opened again.
 const REOPEN: Duration = Duration::from_secs(1);
+/// How often piped output reports the waves that have not ended.
+const REPORT_EVERY: Duration = Duration::from_secs(30);
 
 /// Follows `watched` until it ends, as `until` understands it.
 pub async fn run(
@@ -113,7 +115,7 @@ async fn follow(
                     };
                     retries.received();
                     // A new stream starts with the current state, and a quiet one repeats it.
-                    if next != now {
+                    if next != now || screen.report_is_due() {
                         screen.update(&next, client).await?;
                         now = next;
                     }
@@ -207,6 +209,7 @@ enum Screen {
         out: Output,
         style: Style,
         before: Box<Option<Rollout>>,
+        printed: Instant,
     },
     /// One object for each update, on stdout.
     Items(Output),
@@ -224,6 +227,7 @@ impl Screen {
                 out,
                 style: out.style(),
                 before: Box::new(None),
+                printed: Instant::now(),
             };
         }
         let bar = ProgressBar::new_spinner();
@@ -244,9 +248,19 @@ impl Screen {
                 bar.set_message(frame::frame(now, style));
                 Ok(())
             }
-            Screen::Lines { out, style, before } => {
+            Screen::Lines {
+                out,
+                style,
+                before,
+                printed,
+            } => {
                 let stamp = timestamp(now_ms());
-                for line in progress::lines(before.as_ref().as_ref(), now, style) {
+                let mut lines = progress::lines(before.as_ref().as_ref(), now, style);
+                if lines.is_empty() && printed.elapsed() >= REPORT_EVERY {
+                    lines = progress::in_progress(now);
+                }
+                for line in lines {
+                    *printed = Instant::now();
                     out.text(&format!("{stamp} {line}"))?;
                 }
                 **before = Some(now.clone());
@@ -254,6 +268,10 @@ impl Screen {
             }
             Screen::Items(out) => out.item(now),
         }
+    }
+
+    fn report_is_due(&self) -> bool {
+        matches!(self, Screen::Lines { printed, .. } if printed.elapsed() >= REPORT_EVERY)
     }
 
     fn note(&self, note: &str) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proto::api;
 
 use crate::compat::is_error;
-use crate::render::text::{clean, cut, indent, plural, prefixed};
+use crate::render::text::{clean, cut, grouped, indent, plural, prefixed, roles};
 use crate::render::{Style, Tone};
 
 pub fn applied(response: &api::ApplyResponse, style: &Style) -> String {
@@ -81,23 +81,27 @@ pub fn keep_config(agents: u64) -> String {
     }
 }
 
-/// One line for each validation error or warning.
+/// One line for each validation error or warning, with all the roles that have it.
 pub fn findings(findings: &[api::Finding], style: &Style) -> String {
-    let line = |finding: &api::Finding| {
+    let same = |a: &api::Finding, b: &api::Finding| {
+        (&a.severity, &a.path, &a.message) == (&b.severity, &b.path, &b.message)
+    };
+    let line = |group: Vec<&api::Finding>| {
+        let finding = group[0];
         let tone = if is_error(finding) {
             Tone::Bad
         } else {
             Tone::InProgress
         };
-        let role = prefixed(" role ", &finding.role);
+        let roles = prefixed(" ", &roles(group.iter().map(|it| it.role.as_str())));
         let path = prefixed(" ", &finding.path);
         format!(
-            "{}{role}{path}: {}\n",
+            "{}{roles}{path}: {}\n",
             style.paint(tone, &clean(&finding.severity)),
             clean(&finding.message)
         )
     };
-    findings.iter().map(line).collect()
+    grouped(findings, same).into_iter().map(line).collect()
 }
 
 #[cfg(test)]

@@ -46,7 +46,10 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
         ("Families", of_overlay(summary.families.to_string())),
         (
             "Leak tests",
-            of_overlay(format!("{} passed", summary.tests_passed)),
+            of_overlay(match summary.tests_passed {
+                0 => "none".to_owned(),
+                passed => format!("{passed} passed"),
+            }),
         ),
         (
             "Live traffic",

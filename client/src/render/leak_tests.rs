@@ -19,6 +19,16 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
     if results.is_empty() {
         return String::new();
     }
+    let not_run = |it: &LeakTestResult| {
+        it.outcome() == TestOutcome::NotTested && it.detail == results[0].detail
+    };
+    if !style.wide && results.iter().all(not_run) {
+        return format!(
+            "{} not tested: {}\n",
+            results.len(),
+            clean(&results[0].detail)
+        );
+    }
     let mut sorted: Vec<_> = results.iter().collect();
     sorted.sort_by_key(|it| outcome(it.outcome()).0);
     let (shown, hidden) = sorted.split_at(sorted.len().min(limit(ROWS_MAX, style)));

@@ -7,7 +7,8 @@ use proto::api;
 use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
 use crate::render::text::{
-    agents_match, clean, head, indent, lines, plural, prefixed, shell_quote, short, thousands,
+    agents_match, clean, grouped, head, indent, lines, plural, prefixed, roles, shell_quote, short,
+    thousands,
 };
 use crate::render::{Style, Tone, effects, family, leak_tests, overlays};
 
@@ -16,45 +17,51 @@ const DIFF_LINES: usize = 40;
 const LIST_LINES: usize = 10;
 const EFFECTS_PER_KIND: usize = 5;
 
-/// `rollout start` also prints this before it asks for confirmation.
+/// The change first, then whatever needs a decision, and the reach last. `-o wide` and `--full` add the selectors,
+/// gates and example agents. `rollout start` also prints this before it asks for confirmation.
 pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> String {
+    let detailed = full || style.wide;
     let limit = |lines: usize| if full { usize::MAX } else { lines };
     let list = |items: &[String]| head(&lines(items), limit(LIST_LINES));
     let compared = format!("Settings, compared with r{}", preview.compared_revision);
-    let changes = preview.groups.iter();
-    let changes = changes.map(|group| diff_group(group, limit(DIFF_LINES), style));
+    let setting_changes = settings(&preview.setting_changes, style);
+    let change = [
+        (
+            "Changes",
+            changes(preview, detailed, limit(DIFF_LINES), style),
+        ),
+        (compared.as_str(), head(&setting_changes, limit(DIFF_LINES))),
+    ];
     let overlay = preview.overlay.iter();
     let overlay = overlay.flat_map(|it| overlays::preview::sections(it, full, style));
-    let obstacles = [
-        (
-            "Effects",
-            effects::list(
-                &effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND)),
-                style,
-            ),
-        ),
+    let effects = effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND));
+    let decisions = [
+        ("Effects", effects::list(&effects, style)),
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),
-    ];
-    let sections = [
-        ("Overlays", family::overlay_versions(&preview.overlays)),
-        (
-            compared.as_str(),
-            head(
-                &settings(&preview.setting_changes, style),
-                limit(DIFF_LINES),
-            ),
-        ),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
-        ("Order", order(preview, style)),
-        ("Schedule", lines(&preview.schedule)),
-        ("Changes", changes.collect()),
         ("Left out", left_out(preview, style)),
         ("Leak tests", leak_tests::results(&preview.tests, style)),
     ];
-    let sections = obstacles.into_iter().chain(overlay).chain(sections);
-    title(preview, style) + &style.sections(sections)
+    let details = [
+        ("Overlays", family::overlay_versions(&preview.overlays)),
+        ("Collector versions", clean(&preview.versions)),
+        ("Order", order(preview, style)),
+        ("Schedule", lines(&preview.schedule)),
+    ];
+    let sections = change.into_iter().chain(overlay).chain(decisions);
+    let sections = style.sections(sections.chain(details.into_iter().filter(|_| detailed)));
+    let waves = if detailed {
+        String::new()
+    } else {
+        waves(preview)
+    };
+    format!(
+        "{}{sections}\n{waves}{}",
+        title(preview, style),
+        reach(preview, style)
+    )
 }
 
 /// The UIDs of the example agents, whose names the caller looks up.
@@ -104,17 +111,29 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
 
 fn title(preview: &api::PreviewResponse, style: &Style) -> String {
     let what = format!("{} r{}", clean(&preview.family), preview.revision);
-    let versions = match preview.versions.as_str() {
-        "" => String::new(),
-        versions => format!("Collector versions: {}\n", clean(versions)),
+    let what = style.paint(Tone::Title, &what);
+    let hash = short(&preview.revision_hash);
+    format!("Preview {} of {what} ({hash})\n", clean(&preview.id))
+}
+
+/// For example `Waves: gateway 1 + 1; agent 1 + 3 + 33`.
+fn waves(preview: &api::PreviewResponse) -> String {
+    let size = |wave: &api::WavePreview| {
+        thousands(wave.agents) + &counted(wave.groups, "group", &wave.group_examples)
     };
-    format!(
-        "Preview {} of {} ({})\n{}{versions}",
-        clean(&preview.id),
-        style.paint(Tone::Title, &what),
-        short(&preview.revision_hash),
-        reach(preview, style),
-    )
+    let role = |role: &api::RolePreview| {
+        let sizes: Vec<String> = role.waves.iter().map(size).collect();
+        match (role.matched, sizes.is_empty()) {
+            (0, _) => Some(format!("{} matches no agent", clean(&role.role))),
+            (_, true) => None,
+            (_, false) => Some(format!("{} {}", clean(&role.role), sizes.join(" + "))),
+        }
+    };
+    let roles: Vec<String> = preview.roles.iter().filter_map(role).collect();
+    match roles.is_empty() {
+        true => String::new(),
+        false => format!("Waves: {} (-o wide has the gates)\n", roles.join("; ")),
+    }
 }
 
 /// One line that compares the number of members with the reach limit.
@@ -186,19 +205,56 @@ fn role(number: usize, role: &api::RolePreview, style: &Style) -> String {
     text
 }
 
-fn diff_group(group: &api::DiffGroup, lines: usize, style: &Style) -> String {
-    let diff = match group.unchanged {
-        true => String::new(),
-        false => indent(&unified(&head(&group.diff, lines), style), 4),
+/// Without `detailed`, roles that get the same diff share it.
+fn changes(preview: &api::PreviewResponse, detailed: bool, lines: usize, style: &Style) -> String {
+    let against = |it: &api::DiffGroup| match detailed {
+        true => it.against.clone(),
+        false => it.against.replace(&format!("/{} ", it.role), " "),
     };
-    group_heading(group, style) + &diff
+    let same = |a: &api::DiffGroup, b: &api::DiffGroup| {
+        let rows = (a.rows, &a.row_examples) == (b.rows, &b.row_examples);
+        !detailed
+            && rows
+            && (a.unchanged, &a.diff, against(a)) == (b.unchanged, &b.diff, against(b))
+    };
+    let change = |groups: Vec<&api::DiffGroup>| {
+        let first = groups[0];
+        let all = api::DiffGroup {
+            agents: groups.iter().map(|it| it.agents).sum(),
+            against: against(first),
+            examples: first
+                .examples
+                .iter()
+                .filter(|_| detailed)
+                .cloned()
+                .collect(),
+            ..first.clone()
+        };
+        let heading = heading(
+            &all,
+            &roles(groups.iter().map(|it| it.role.as_str())),
+            style,
+        );
+        match all.unchanged {
+            true => heading,
+            false => heading + &indent(&unified(&head(&all.diff, lines), style), 4),
+        }
+    };
+    grouped(&preview.groups, same)
+        .into_iter()
+        .map(change)
+        .collect()
 }
 
 /// The line above a group's diff.
 pub fn group_heading(group: &api::DiffGroup, style: &Style) -> String {
+    heading(group, &prefixed("role ", &group.role), style)
+}
+
+fn heading(group: &api::DiffGroup, roles: &str, style: &Style) -> String {
     let agents = plural(group.agents, "agent");
     let rows = counted(group.rows, "row", &group.row_examples);
-    let agents = format!("{agents} of role {}{rows}", clean(&group.role));
+    let agents = format!("{agents} of {roles}{rows}");
     let examples = style.names.examples(&group.examples);
     let (have, get) = match group.agents {
         1 => ("has", "gets"),
@@ -280,20 +336,57 @@ mod tests {
     }
 
     #[test]
-    fn preview_shows_waves_changes_and_excluded_agents() {
+    fn one_setting_in_three_roles_is_said_once() {
+        let names = ["gateway", "cluster", "agent"];
+        let typo = api::PreviewResponse {
+            roles: Vec::from(names.map(|role| api::RolePreview {
+                role: role.into(),
+                ..example().roles.remove(0)
+            })),
+            groups: Vec::from(names.map(|role| api::DiffGroup {
+                role: role.into(),
+                against: format!("pii/{role} r3"),
+                ..example().groups.remove(0)
+            })),
+            findings: Vec::from(names.map(|role| api::Finding {
+                severity: "warning".into(),
+                role: role.into(),
+                path: "a".into(),
+                message: "did you mean `b`?".into(),
+                ..Default::default()
+            })),
+            left_out: Vec::new(),
+            ..example()
+        };
         assert_eq!(
-            preview(&example(), false, &Style::default()),
+            preview(&typo, false, &Style::default()),
             "\
 Preview p1 of pii r4 (0123456789ab)
-9,447 members, 9,443 changed; the family owns 9,400 now; reach limit 18,800: within the limit
-Collector versions: 9,440 × 0.151.0, 7 × 0.149.0
 
-Order
-  1. agent: 9,447 agents match `role = agent`
-     web-1 matches because role is agent
-     wave 1: 1 agent
-     wave 2: 94 agents (1 %)
-     wave 3: 9,352 agents (rest)
+Changes
+  28,236 agents of roles agent, cluster, gateway get this diff against pii r3
+      -a: 1
+      +a: 2
+
+Findings
+  warning roles agent, cluster, gateway a: did you mean `b`?
+
+Waves: gateway 1 + 94 + 9,352; cluster 1 + 94 + 9,352; agent 1 + 94 + 9,352 (-o wide has the gates)
+9,447 members, 9,443 changed; the family owns 9,400 now; reach limit 18,800: within the limit
+"
+        );
+    }
+
+    #[test]
+    fn the_detailed_preview_has_selectors_examples_and_the_schedule() {
+        let scheduled = api::PreviewResponse {
+            schedule: vec!["1. agent wave 1/1: 1 agent".into()],
+            ..example()
+        };
+        assert_eq!(
+            preview(&scheduled, true, &Style::default()),
+            "\
+Preview p1 of pii r4 (0123456789ab)
 
 Changes
   9,412 agents of role agent get this diff against r3, e.g. web-1
@@ -303,61 +396,57 @@ Changes
 
 Left out
   3 agents: lack `redactionprocessor`, e.g. db-1
+
+Collector versions
+  9,440 × 0.151.0, 7 × 0.149.0
+
+Order
+  1. agent: 9,447 agents match `role = agent`
+     web-1 matches because role is agent
+     wave 1: 1 agent
+     wave 2: 94 agents (1 %)
+     wave 3: 9,352 agents (rest)
+
+Schedule
+  1. agent wave 1/1: 1 agent
+
+9,447 members, 9,443 changed; the family owns 9,400 now; reach limit 18,800: within the limit
 "
         );
     }
 
     #[test]
-    fn what_stops_a_rollout_comes_before_its_order() {
-        let conflict = api::PreviewResponse {
+    fn effects_obstacles_rows_and_groups_are_never_left_out() {
+        let mut sites = api::PreviewResponse {
             conflicts: vec!["u1: gateway, agent".into()],
             takeovers: vec!["12 agents from family web".into()],
             needs: vec!["1 more approval".into()],
+            effects: vec![api::Effect {
+                message: "3 agents would send logs to a new destination".into(),
+                ..Default::default()
+            }],
             ..example()
         };
-        let text = preview(&conflict, false, &Style::default());
-        let at = |what: &str| text.find(what).unwrap();
-        assert!(at("match two roles\n  u1") < at("Order"));
-        assert!(at("other families\n  12 agents from family web") < at("Order"));
-        assert!(at("Needs\n  1 more approval") < at("match two roles"));
-        assert!(text.contains("needs --reach 9447"));
-    }
-
-    #[test]
-    fn effects_come_first_and_rows_and_groups_are_named() {
-        let mut sites = example();
-        sites.needs = vec!["1 more approval".into()];
-        sites.effects = vec![api::Effect {
-            message: "3 agents would send logs to a new destination".into(),
-            ..Default::default()
-        }];
         sites.groups[0].rows = 40;
         sites.groups[0].row_examples = vec!["eu".into(), "us".into()];
         let wave = &mut sites.roles[0].waves[0];
         (wave.agents, wave.groups, wave.group_examples) = (12, 1, vec!["eu".into()]);
+        sites.roles.push(api::RolePreview {
+            role: "edge".into(),
+            ..Default::default()
+        });
         let text = preview(&sites, false, &Style::default());
         for expected in [
-            "0.149.0\n\nEffects\n  3 agents would send logs to a new destination\n\nNeeds",
-            "wave 1: 12 agents in 1 group [eu] (1)\n",
+            "Effects\n  3 agents would send logs to a new destination\n\nNeeds\n  1 more approval",
+            "match two roles\n  u1",
+            "other families\n  12 agents from family web",
+            "Left out\n  3 agents",
+            "Waves: agent 12 in 1 group [eu] + 94 + 9,352; edge matches no agent",
             "9,412 agents of role agent in 40 rows [eu, us, …] get this diff",
+            "needs --reach 9447",
         ] {
             assert!(text.contains(expected), "{expected} in\n{text}");
         }
-    }
-
-    #[test]
-    fn schedule_ends_with_the_rollback_order() {
-        let scheduled = api::PreviewResponse {
-            schedule: vec![
-                "1. agent wave 1/1: 1 agent".into(),
-                "a rollback goes: agent".into(),
-            ],
-            ..example()
-        };
-        let text = preview(&scheduled, false, &Style::default());
-        let schedule =
-            "Schedule\n  1. agent wave 1/1: 1 agent\n  a rollback goes: agent\n\nChanges\n";
-        assert!(text.contains(schedule), "{text}");
     }
 
     #[test]

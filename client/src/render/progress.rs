@@ -1,8 +1,8 @@
-//! A rollout as a log: one line for each change.
+//! A rollout as a log: each wave once when it ends, and the verdict last.
 
-use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, WaveRollout, WaveState};
+use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, RolloutState, WaveRollout, WaveState};
 
-use crate::compat::waits;
+use crate::compat::{rollout_state, waits};
 use crate::render::beside::commands::commands;
 use crate::render::beside::window;
 use crate::render::counts::words;
@@ -12,43 +12,58 @@ use crate::render::{Style, overlays, upgrade};
 
 /// What changed since `before`, or the whole status without it.
 pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
-    let mut lines = Vec::new();
-    if before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
-        let family = clean(&now.family);
-        lines.push(format!("{family} {} {}", change(now), state_and_cause(now)));
+    let mut lines = waves(now, |role, wave| match before {
+        Some(before) => !is_open(wave) && state_before(before, role, wave) != wave.wave_state(),
+        None => true,
+    });
+    if let Some(overlay) = &now.overlay {
+        let before = before.and_then(|before| before.overlay.as_ref());
+        lines.extend(overlays::progress::log(before, overlay));
     }
+    lines.extend(notes(before, now, style));
+    if before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
+        let state = format!(
+            "{} {} {}",
+            clean(&now.family),
+            change(now),
+            state_and_cause(now)
+        );
+        let is_verdict = now.ended_ms != 0 || rollout_state(now) == RolloutState::Halted;
+        let is_first = before.is_none() && !is_verdict;
+        lines.insert(if is_first { 0 } else { lines.len() }, state);
+    }
+    lines
+}
+
+/// The waves or families that are still being updated, for a regular report.
+pub fn in_progress(now: &Rollout) -> Vec<String> {
+    let mut lines = waves(now, |_, wave| is_open(wave));
+    lines.extend(now.overlay.iter().flat_map(overlays::progress::running));
+    lines.extend(now.packages.as_ref().map(upgrade::progress));
+    lines
+}
+
+/// New errors, obstacles and commands.
+fn notes(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
+    let mut lines = Vec::new();
     // Only at the end, since these figures change with every agent.
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
         lines.extend(now.window.as_ref().and_then(|took| window(took, style)));
+        lines.extend(now.packages.as_ref().map(upgrade::progress));
     }
     if !now.rolling_back.is_empty()
         && before.is_none_or(|before| before.rolling_back != now.rolling_back)
     {
         lines.push(rollback_scope(now));
     }
-    if let Some(overlay) = &now.overlay {
-        let before = before.and_then(|before| before.overlay.as_ref());
-        lines.extend(overlays::progress::log(before, overlay));
-    }
-    for role in &now.roles {
-        for wave in role
-            .waves
-            .iter()
-            .filter(|wave| differs(before, &role.role, wave))
-        {
-            lines.push(figures(&role.role, wave));
-        }
-    }
-    if before.is_none_or(|before| before.packages != now.packages) {
-        lines.extend(now.packages.as_ref().map(upgrade::progress));
-    }
     // A reason whose numbers changed is not new, and the waves' lines already show ordinary progress.
     let key = |it: &Reason| (it.kind, it.role.clone(), it.wave, it.name.clone());
     let known: Vec<_> = before.map(waits).iter().flatten().map(key).collect();
     let is_progress = |it: &Reason| {
+        use ReasonKind::{Converging, EarlierRole, EarlierWave, Families, Soak};
         matches!(
             it.kind(),
-            ReasonKind::Converging | ReasonKind::Soak | ReasonKind::Families
+            Converging | Soak | Families | EarlierRole | EarlierWave
         )
     };
     let new = waits(now)
@@ -87,21 +102,31 @@ fn figures(role: &str, wave: &WaveRollout) -> String {
     )
 }
 
-/// Ignores the soak time, and waves that have not begun.
-fn differs(before: Option<&Rollout>, role: &str, now: &WaveRollout) -> bool {
-    let old = before
-        .and_then(|before| before.roles.iter().find(|old| old.role == role))
-        .and_then(|old| old.waves.iter().find(|old| old.number == now.number));
-    match old {
-        Some(old) => (old.wave_state, old.counts) != (now.wave_state, now.counts),
-        None => now.wave_state() != WaveState::Waiting,
-    }
+/// A line for each wave that has begun and is `wanted`.
+fn waves(now: &Rollout, wanted: impl Fn(&str, &WaveRollout) -> bool) -> Vec<String> {
+    let roles = now.roles.iter();
+    let waves = roles.flat_map(|role| role.waves.iter().map(|wave| (role.role.as_str(), wave)));
+    waves
+        .filter(|(role, wave)| wave.wave_state() != WaveState::Waiting && wanted(role, wave))
+        .map(|(role, wave)| figures(role, wave))
+        .collect()
+}
+
+fn is_open(wave: &WaveRollout) -> bool {
+    use WaveState::{InFlight, RollingBack, Soaking};
+    matches!(wave.wave_state(), InFlight | Soaking | RollingBack)
+}
+
+fn state_before(before: &Rollout, role: &str, wave: &WaveRollout) -> WaveState {
+    let roles = before.roles.iter().filter(|old| old.role == role);
+    let mut waves = roles.flat_map(|old| &old.waves);
+    let old = waves.find(|old| old.number == wave.number);
+    old.map_or(WaveState::Waiting, WaveRollout::wave_state)
 }
 
 #[cfg(test)]
 mod tests {
     use fleet::reasons::{Located, Waiting};
-    use proto::api::RolloutState;
 
     use super::*;
     use crate::render::frame::tests::{in_state, running, waiting_for};
@@ -114,7 +139,6 @@ mod tests {
                 "pii r3 → r4 running",
                 "agent wave 1 passed, 1 agent: 1 converged",
                 "agent wave 2 in flight, 99 agents: 49 converged, 49 applying, 1 rejected",
-                "role edge: Waiting for role gateway to finish first",
                 "error: 1 agent rejected: unknown key `foo`, e.g. web-7",
             ]
         );
@@ -153,13 +177,18 @@ mod tests {
     }
 
     #[test]
-    fn soak_tells_its_length_once() {
+    fn a_wave_is_printed_once_when_it_ends_and_reported_until_then() {
         let mut soaking = running();
         let wave = &mut soaking.roles[0].waves[1];
         wave.state = "soaking".into();
         wave.set_wave_state(WaveState::Soaking);
         wave.soak_ms = 600_000;
-        let told = lines(Some(&running()), &soaking, &Style::default());
+        assert!(lines(Some(&running()), &soaking, &Style::default()).is_empty());
+        let mut passed = soaking.clone();
+        passed.roles[0].waves[1].set_wave_state(WaveState::Passed);
+        assert_eq!(lines(Some(&soaking), &passed, &Style::default()).len(), 1);
+        assert!(in_progress(&passed).is_empty());
+        let told = in_progress(&soaking);
         assert_eq!(told.len(), 1);
         assert!(
             told[0].starts_with("agent wave 2 soaking for 10m, 99 agents: "),
@@ -176,9 +205,9 @@ mod tests {
         assert_eq!(
             lines(Some(&running()), &halted, &Style::default()),
             [
-                "pii r3 → r4 halted. 2 failures in wave 2",
                 "to resume: muster rollout resume r1",
-                "to roll back: muster rollout rollback r1"
+                "to roll back: muster rollout rollback r1",
+                "pii r3 → r4 halted. 2 failures in wave 2",
             ]
         );
     }
@@ -187,8 +216,8 @@ mod tests {
     fn wait_for_approval_tells_the_way_on_and_an_end_how_long_it_took() {
         let waiting = in_state(RolloutState::AwaitingApproval);
         let told = lines(Some(&running()), &waiting, &Style::default());
-        assert_eq!(told[0], "pii r3 → r4 awaiting approval");
-        assert!(told[1].ends_with("muster approve pii --revision 4 --plan careful"));
+        assert_eq!(told[1], "pii r3 → r4 awaiting approval");
+        assert!(told[0].ends_with("muster approve pii --revision 4 --plan careful"));
         let ended = Rollout {
             state: "completed".into(),
             ended_ms: 120_000,
@@ -204,8 +233,8 @@ mod tests {
         assert_eq!(
             lines(Some(&running()), &ended, &Style::default()),
             [
+                "converged after: p50 1 s, p99 2 s, last agent 3 s",
                 "pii r3 → r4 completed",
-                "converged after: p50 1 s, p99 2 s, last agent 3 s"
             ]
         );
         assert!(lines(Some(&ended), &ended, &Style::default()).is_empty());

@@ -187,6 +187,25 @@ pub fn indent(text: &str, by: usize) -> String {
         .collect()
 }
 
+/// Groups the items that are the `same`, in the order in which they first appear. No group is empty.
+pub fn grouped<T>(items: &[T], same: impl Fn(&T, &T) -> bool) -> Vec<Vec<&T>> {
+    let mut groups: Vec<Vec<&T>> = Vec::new();
+    for item in items {
+        match groups.iter_mut().find(|group| same(group[0], item)) {
+            Some(group) => group.push(item),
+            None => groups.push(vec![item]),
+        }
+    }
+    groups
+}
+
+/// For example `role agent` or `roles agent, gateway`. Empty without a name.
+pub fn roles<'a>(names: impl Iterator<Item = &'a str>) -> String {
+    let names: std::collections::BTreeSet<&str> = names.filter(|it| !it.is_empty()).collect();
+    let noun = if names.len() == 1 { "role " } else { "roles " };
+    prefixed(noun, &Vec::from_iter(names).join(", "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,7 +10,7 @@ use crate::render::families::{settings, unified};
 use crate::render::text::{clean, clean_lines, cut, head, indent, plural};
 use crate::render::{Style, compliance};
 
-/// Limits without `--full`: the number of distinct changes, the lines of each and of the manifest, and a line's width.
+/// Limits without `--full`: the distinct changes with `-o wide`, the lines of each and of the manifest, and a line's width.
 const CHANGES: usize = 8;
 const CHANGE_LINES: usize = 20;
 const MANIFEST_LINES: usize = 30;
@@ -30,16 +30,16 @@ pub fn sections(
     };
     let excluded = names(overlay.excluded.iter().map(String::as_str), full);
     [
+        ("Manifest", manifest(overlay, full)),
+        ("Changes", changes(overlay, full, style)),
         ("Blocked families", notes(|it| &it.blocked)),
         ("Stages", stages(overlay, full)),
         ("Families that must wait", notes(|it| &it.waits_for)),
-        ("Changes", changes(overlay, full, style)),
         (
             "Agents that would not get it",
             compliance::groups(&overlay.escapes, full, style),
         ),
         ("Families that it does not select", excluded),
-        ("Manifest", manifest(overlay, full)),
     ]
 }
 
@@ -98,7 +98,12 @@ fn changes(overlay: &OverlayPreview, full: bool, style: &Style) -> String {
     }
     let mut distinct: Vec<_> = roles_by_diff.into_iter().collect();
     distinct.sort_by_key(|(_, roles)| Reverse(roles.len()));
-    let rest = distinct.split_off(distinct.len().min(if full { usize::MAX } else { CHANGES }));
+    let shown = match (full, style.wide) {
+        (true, _) => usize::MAX,
+        (_, true) => CHANGES,
+        _ => 1,
+    };
+    let rest = distinct.split_off(distinct.len().min(shown));
     let mut text = String::new();
     for (diff, roles) in distinct {
         let diff: String = diff.lines().map(|line| cut(line, width) + "\n").collect();
@@ -159,6 +164,10 @@ mod tests {
         assert_eq!(
             text(&overlay, false),
             "
+Changes
+  2 roles: f1/agent, f2/agent
+      ~ logs.processors: [batch] → [mask, batch]
+
 Blocked families
   f0: role agent is a bridge
 
@@ -168,10 +177,6 @@ Stages
 
 Families that must wait
   f2: freeze audit
-
-Changes
-  2 roles: f1/agent, f2/agent
-      ~ logs.processors: [batch] → [mask, batch]
 "
         );
     }
@@ -181,7 +186,7 @@ Changes
         let overlay = overlay(200, |number| format!("[p{number}]"));
         let short = text(&overlay, false);
         assert!(short.lines().count() < 30, "{short}");
-        assert!(short.contains("and 192 other changes"), "{short}");
+        assert!(short.contains("and 199 other changes"), "{short}");
         assert!(text(&overlay, true).contains("[p199]"));
     }
 }

@@ -62,13 +62,26 @@ pub fn screen(overlay: &OverlayProgress, style: &Style) -> String {
     text
 }
 
-/// A line for a new stage, and for each family whose status has changed.
+/// One line about the families that are being updated, if there are any.
+pub fn running(overlay: &OverlayProgress) -> Option<String> {
+    let running = overlay.families.iter();
+    let running: Vec<_> = running
+        .filter(|it| it.status() == Status::Running)
+        .collect();
+    let sum = |of: fn(&FamilyProgress) -> u64| thousands(running.iter().map(|it| of(it)).sum());
+    let (converged, members) = (sum(|it| it.converged), sum(|it| it.members));
+    let families = families(running.len());
+    (!running.is_empty()).then(|| format!("{families} running, {converged}/{members} converged"))
+}
+
+/// A line for a new stage, and for each family whose status has changed, except to running.
 pub fn log(before: Option<&OverlayProgress>, now: &OverlayProgress) -> Vec<String> {
     let is_new_stage = before.is_none_or(|before| before.stage != now.stage);
     let changed = now.families.iter().filter(|family| {
         let mut old = before.iter().flat_map(|before| &before.families);
         let old = old.find(|old| old.family == family.family);
-        old.map_or(Status::Pending, FamilyProgress::status) != family.status()
+        let old = old.map_or(Status::Pending, FamilyProgress::status);
+        ![old, Status::Running].contains(&family.status())
     });
     let line = |it: &FamilyProgress| {
         let agents = match it.status() {
@@ -193,11 +206,7 @@ mod tests {
         now.families[1].set_status(Status::Running);
         assert_eq!(
             log(Some(&before), &now),
-            [
-                "family f0 done, 5/5 converged",
-                "stage 2 of 3",
-                "family f1 running"
-            ]
+            ["family f0 done, 5/5 converged", "stage 2 of 3",]
         );
     }
 }
