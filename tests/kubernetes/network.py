@@ -63,6 +63,7 @@ class Sender:
         self.step = step
         self.sent: Counter[str] = Counter()
         self.refused: Counter[str] = Counter()
+        self.refused_at: Counter[str] = Counter()
         self._ended = threading.Event()
         self._thread = threading.Thread(target=self._send, args=(address, text), daemon=True)
 
@@ -79,8 +80,10 @@ class Sender:
 
     def _send(self, address: str, text: str) -> None:
         def send(step: str) -> None:
+            sent_at = time.strftime("%T")
             if not offer_log(address, text):
                 self.refused[step] += 1
+                self.refused_at[sent_at] += 1
 
         # A Service without a local pod drops packets. A thread for each record keeps the rate while they time out.
         threads = []

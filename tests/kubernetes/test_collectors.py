@@ -150,7 +150,7 @@ def test_agents_accept_data_through_a_restart_and_while_muster_is_down(world: Wo
         namespace.kubectl("wait", "--for=delete", "--timeout=2m", "pod/muster-1")
         restart()
     print(f"Refused by our DaemonSet: {sender}")
-    assert not sender.refused.total()
+    assert not sender.refused_at, sender.refused_at
 
     namespace.kubectl("scale", "statefulset/muster", "--replicas=1")
     admin.wait_until_healthy()
