@@ -60,6 +60,8 @@ fn leave_out(
         if !candidate.reachable {
             candidate.absent_from = candidate.role.take();
             candidate.conflict = None;
+            // Adoption replaces every pod that only reported, so advice for those would mislead.
+            (candidate.left_out).take_if(|why| why == fleet::gaps::REPORT_ONLY);
             candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
         }
         let Some(role) = candidate.role else {
