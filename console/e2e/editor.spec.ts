@@ -107,6 +107,8 @@ test('a failed revision is shown as such, and an edit starts from the stable one
   const failure = page.locator('.notice').filter({ hasText: 'r2 was rolled back' })
 
   await page.goto('/families/logs')
+  await expect(card(page, 'Revision r1')).toContainText('stable')
+  await link(page.locator('.notice').filter({ hasText: 'This is what runs now' }), 'r2').click()
   await expect(failure).toContainText(ERROR)
   await expect(card(page, 'Revision r2')).toContainText('rolled back')
   await button(page, 'Preview r2').click()

@@ -73,6 +73,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await expect(card(page, 'Timeline')).toContainText(
       /Requested by.*r2 approved by reviewer.*The vendor is vetted.*Started.*Wave opened.*Completed/,
     )
+    await expect(certificate).toContainText(/The approval may not be independent\s*reviewer and/)
     await expectAccessible(page, 'completed')
   })
 

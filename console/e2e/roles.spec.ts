@@ -33,7 +33,8 @@ test('a viewer can read and preview, and is told why each change is disabled', a
   await expectForbidden('Label', 'Restart', 'Stop or start', 'Forget')
   await goTo(page, 'Freezes')
   await expectForbidden('Set freeze')
-  await goTo(page, 'Tokens')
+  await expect(link(page, 'Tokens')).toBeHidden()
+  await page.goto('/tokens')
   await expectForbidden('Create token')
 
   const admin = server.api(AdminService)

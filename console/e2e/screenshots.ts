@@ -30,7 +30,7 @@ async function startRollout(baseUrl: string): Promise<string> {
   const transport = createGrpcWebTransport({ baseUrl })
   const headers = { 'muster-user': 'demo' }
   const families = createClient(FamilyService, transport)
-  const { yaml } = await families.getManifest({ object: { case: 'family', value: FAMILY }, revision: 2n })
+  const { yaml } = await families.getManifest({ object: { case: 'family', value: FAMILY }, revision: 1n })
   const changed = yaml.replace(/^(.*timeout: )200ms/s, '$1500ms')
   expect(changed).not.toBe(yaml)
   await families.apply(
@@ -56,9 +56,14 @@ test('screenshots', async ({ page }) => {
     await expect.poll(demo.output, { timeout: 240_000 }).toContain('The fleet stays up')
     const { origin } = new URL(/Console: (\S+)/.exec(demo.output())?.[1] ?? '')
 
+    await page.goto(`${origin}/leaks`)
+    await expect(page.getByRole('main')).toContainText('examined')
+    await save(page, 'leaks')
+
     await page.goto(origin)
     await card(page, 'Recent rollouts')
       .getByRole('link', { name: /^overlay/ })
+      .first()
       .click()
     await expect(card(page, 'Certificate')).toContainText('unassigned')
     await save(page, 'certificate')

@@ -22,3 +22,11 @@ export function denial(caller: Caller | undefined, permission: Permission | unde
 }
 
 export const useDenial = (permission: Permission | undefined) => denial(useContext(CallerContext), permission)
+
+/** The caller's teams, if every role is limited to one. Empty for a caller who can read the whole fleet. */
+export function teamsOf({ roles }: Pick<Caller, 'roles'>): string[] {
+  const teams = roles.map((role) => role.split('@')[1] ?? '')
+  return teams.includes('') ? [] : [...new Set(teams)]
+}
+
+export const useTeams = () => teamsOf(useContext(CallerContext) ?? { roles: [] })

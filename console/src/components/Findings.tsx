@@ -7,7 +7,8 @@ import { Notice } from '../ui/Notice'
 const FINDINGS_SHOWN = 10
 
 /** An overlay can have a finding for each family, which would push the rest of the page out of view. */
-export function Findings({ findings }: { findings: Finding[] }) {
+export function Findings({ findings: all }: { findings: Finding[] }) {
+  const findings = mergeRoles(all)
   const rest = findings.slice(FINDINGS_SHOWN)
   return (
     <>
@@ -24,10 +25,20 @@ export function Findings({ findings }: { findings: Finding[] }) {
   )
 }
 
+/** Says once what several roles have in common. */
+function mergeRoles(findings: Finding[]): Finding[] {
+  const merged = new Map<string, Finding>()
+  for (const finding of findings) {
+    const key = JSON.stringify([finding.level, finding.path, finding.message])
+    merged.set(key, { ...finding, role: [merged.get(key)?.role, finding.role].filter(Boolean).join(', ') })
+  }
+  return [...merged.values()]
+}
+
 function Notices({ findings }: { findings: Finding[] }) {
   return findings.map(({ level, role, path, message }, index) => (
     <Notice key={index} tone={level === Severity.ERROR ? 'bad' : 'warn'}>
-      {role && `Role ${role}: `}
+      {role && `${role.includes(', ') ? 'Roles' : 'Role'} ${role}: `}
       {path && <code>{path}: </code>}
       <Message text={message} />
     </Notice>

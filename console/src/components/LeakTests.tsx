@@ -33,11 +33,16 @@ const COLUMNS: Column<LeakTestResult>[] = [
 export function LeakTests({ tests }: { tests: LeakTestResult[] }) {
   if (tests.length === 0) return null
   const passed = tests.filter(({ outcome }) => outcome === TestOutcome.PASSED).length
+  const run = tests.filter(({ outcome }) => outcome !== TestOutcome.NOT_TESTED).length
+  const tally = [
+    run > 0 && `${count(passed)} of ${count(run)} passed`,
+    run < tests.length && `${count(tests.length - run)} not run`,
+  ]
   const binaries = new Set(
     tests.flatMap(({ binary }) => (binary ? [`${binary.version || binary.name} (${shortHash(binary.sha256)})`] : [])),
   )
   return (
-    <Card title="Leak tests" aside={`${count(passed)} of ${count(tests.length)} passed`} flush>
+    <Card title="Leak tests" aside={tally.filter(Boolean).join(', ')} flush>
       <LongTable
         label="Leak tests"
         rows={tests.toSorted((a, b) => WORST_FIRST.indexOf(a.outcome) - WORST_FIRST.indexOf(b.outcome))}

@@ -6,6 +6,7 @@ import type { ComponentUsage } from '../gen/muster/v1/usage_pb'
 import type { PipelineGraph } from '../model/pipeline'
 import type { Status } from '../model/status'
 import { componentFlow } from '../model/usage'
+import { useWidth } from '../ui/hooks'
 import { Empty } from '../ui/Notice'
 
 /** The layout runs on the main thread, and an agent can report a config of any size. */
@@ -16,6 +17,9 @@ const NODE_HEIGHT = 44
 /** The room for a line of rates. It is fixed, so that the layout does not move as they change. */
 const RATES = { height: 16, width: 150 }
 const CHARACTER_WIDTH = 7.3
+/** Below this, the text is too small to read. */
+const SCALE_MIN = 0.8
+const PADDING = 28
 
 function componentStatus(health: Health | undefined): Status {
   if (!health) return { label: 'not reported', tone: 'muted' }
@@ -75,11 +79,18 @@ export function PipelineDiagram(props: Props) {
 
 function Diagram({ graph, components = [], draft = false }: Props) {
   const withRates = components.length > 0
-  const { boxes, curves, width, height } = useMemo(() => arrange(graph, withRates, draft), [graph, withRates, draft])
+  const [measure, room] = useWidth()
+  const { boxes, curves, width, height } = useMemo(() => {
+    const preferred = arrange(graph, withRates, draft)
+    if (draft || room === 0 || preferred.width * SCALE_MIN <= room - PADDING) return preferred
+    // A long pipeline would hide its exporter beyond the edge.
+    const upright = arrange(graph, withRates, true)
+    return upright.width < preferred.width ? upright : preferred
+  }, [graph, withRates, draft, room])
   const textX = draft ? 20 : 28
   return (
-    <div className="pipelines" tabIndex={0} role="group" aria-label="Pipeline graph">
-      <svg viewBox={`-2 -2 ${width + 4} ${height + 4}`} style={{ maxWidth: width + 4, minWidth: width * 0.8 }}>
+    <div ref={measure} className="pipelines" tabIndex={0} role="group" aria-label="Pipeline graph">
+      <svg viewBox={`-2 -2 ${width + 4} ${height + 4}`} style={{ maxWidth: width + 4, minWidth: width * SCALE_MIN }}>
         {curves.map((path, index) => (
           <path key={index} d={path} />
         ))}

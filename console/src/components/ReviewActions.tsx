@@ -1,11 +1,13 @@
 import { useAuthorDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
+import { session } from '../api/session'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { shortHash } from '../model/format'
 import { revisionOf } from '../model/overlay'
 import { Action } from '../ui/Action'
 import type { Variant } from '../ui/Button'
 import { TextField } from '../ui/fields'
+import { Notice } from '../ui/Notice'
 
 interface Subject {
   family: string
@@ -34,6 +36,12 @@ export function Approve({
         return [`Approved ${name}.`, ...warnings.map(({ message }) => `Warning: ${message}.`)].join(' ')
       }}
     >
+      {session.token() && !session.provider() && (
+        <Notice tone="info">
+          If the same admin created your token and the author's, the certificate says that the approval may not be
+          independent. Single sign-on avoids that.
+        </Notice>
+      )}
       <TextField label="Reason" name="reason" autoFocus />
     </Action>
   )

@@ -1,6 +1,6 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
 import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
-import { count, plural } from './format'
+import { count, percent, plural, sum } from './format'
 import { revisionOf } from './overlay'
 import { rolloutStatus, type Tone } from './status'
 
@@ -9,7 +9,7 @@ type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
 /** For each count, its name in ListAgentsRequest.bucket and its tone, in the order of a progress bar. */
 const BUCKETS: Record<CountField, [string, Tone]> = {
   converged: ['converged', 'ok'],
-  unchanged: ['unchanged', 'ok'],
+  unchanged: ['unchanged', 'muted'],
   soaking: ['soaking', 'info'],
   applying: ['applying', 'info'],
   pendingPickup: ['pending pickup', 'info'],
@@ -57,6 +57,15 @@ export const rolloutTitle = ({ family, from, to }: Rollout) =>
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 
+/** What a rollout's page leads with. Agents whose config does not change say nothing about the revision. */
+export function headline(counts: Counts | undefined): { figure: string; text: string } {
+  const changed = (counts?.members ?? 0n) - (counts?.unchanged ?? 0n)
+  const failed = sum(buckets(counts, true).flatMap(({ tone, value }) => (tone === 'bad' ? [value] : [])))
+  if (failed > 0n) return { figure: `${count(failed)} of ${count(changed)}`, text: 'changed agents failed' }
+  if (changed <= 0n) return { figure: 'No agent', text: 'needs a new config' }
+  return { figure: percent(counts?.converged ?? 0n, changed), text: `of ${plural(changed, 'changed agent')} converged` }
+}
+
 /** The counts behind a built-in check that passes. The server explains only the other outcomes. */
 export function passEvidence(kind: CheckKind | undefined, counts: Counts | undefined): string {
   if (!counts) return ''
@@ -98,7 +107,7 @@ export const VERB_LABELS: Record<Verb, string> = {
 /** The verbs that the rollout may ever take. An overlay's rollout controls the ones that it started, except for a halt. */
 export function verbsOf(rollout: Rollout): Verb[] {
   if (!isOpen(rollout)) return []
-  return rollout.parent ? ['halt'] : (Object.keys(VERB_LABELS) as Verb[])
+  return rollout.parent || rollout.rolloutState === AWAITING_APPROVAL ? ['halt'] : (Object.keys(VERB_LABELS) as Verb[])
 }
 
 /** Why the rollout's state rules out a verb, or `undefined` if it does not. */

@@ -76,12 +76,16 @@ export function healthStatus(agent: HasHealth): Status {
   return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
 }
 
-export const revisionStatus = statusOf<RevisionState>(RevisionState, {
-  ok: [RevisionState.ACTIVE],
-  info: [RevisionState.VALIDATED, RevisionState.APPROVED],
-  warn: [RevisionState.DRAFT],
-  bad: [RevisionState.REJECTED],
-})
+export const revisionStatus = statusOf<RevisionState>(
+  RevisionState,
+  {
+    ok: [RevisionState.ACTIVE],
+    info: [RevisionState.VALIDATED, RevisionState.APPROVED],
+    warn: [RevisionState.DRAFT],
+    bad: [RevisionState.REJECTED],
+  },
+  { active: 'stable' },
+)
 
 export const rolloutStatus = statusOf<RolloutState>(RolloutState, {
   ok: [RolloutState.COMPLETED],

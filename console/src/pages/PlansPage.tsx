@@ -1,4 +1,4 @@
-import { useDenial } from '../api/caller'
+import { useDenial, useTeams } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
 import { WAVE_COLUMNS } from '../components/waveColumns'
@@ -35,7 +35,7 @@ export default function PlansPage() {
             .map((plan) => <PlanCard key={plan.name} plan={plan} />)
         }
       </Loaded>
-      <Budget />
+      {useTeams().length === 0 && <Budget />}
     </Page>
   )
 }

@@ -1,5 +1,5 @@
 import { Code } from '@connectrpc/connect'
-import { Navigate, Outlet, ScrollRestoration, useLocation, useNavigation } from 'react-router'
+import { Outlet, ScrollRestoration, useLocation, useNavigation } from 'react-router'
 import { CallerContext } from '../api/caller'
 import { rpc } from '../api/client'
 import { errorMessage, hasCode } from '../api/errors'
@@ -22,11 +22,6 @@ export function App() {
         <Loaded query={caller}>{() => null}</Loaded>
       </main>
     )
-  }
-  // The overview is about the whole fleet.
-  const { roles } = caller.data
-  if (pathname === '/' && roles.length > 0 && roles.every((role) => role.includes('@'))) {
-    return <Navigate to="/agents" replace />
   }
   return (
     <CallerContext value={caller.data}>

@@ -9,7 +9,7 @@ import { paths } from '../paths'
 import { Combobox } from '../ui/Combobox'
 import { useDebounced } from '../ui/hooks'
 import { Modal } from '../ui/Modal'
-import { NAVIGATION } from './navigation'
+import { navigation } from './navigation'
 
 const RESULTS_MAX = 12
 const ONCE = { poll: POLL.never }
@@ -37,7 +37,9 @@ export function GoTo({ onClose }: { onClose: () => void }) {
   const agents = useApi(rpc.listAgents, { text: settled, pageSize: 6 }, { ...ONCE, enabled: settled.length > 1 })
 
   const named: PaletteEntry[] = [
-    ...NAVIGATION.flatMap(({ pages }) => pages).map(({ label, to }) => ({ label, to, note: 'Page' })),
+    ...navigation(caller)
+      .flatMap(({ pages }) => pages)
+      .map(({ label, to }) => ({ label, to, note: 'Page' })),
     ...families.map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
     ...overlays.map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
     ...rollouts.flatMap(rolloutEntries),

@@ -9,7 +9,7 @@ import { enumLabel } from '../model/status'
 import { Action } from '../ui/Action'
 import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
-import { NAVIGATION } from './navigation'
+import { navigation } from './navigation'
 import { Shortcuts } from './Shortcuts'
 import { applyTheme, storedTheme, THEMES } from './theme'
 
@@ -32,7 +32,7 @@ export function Sidebar({ caller }: { caller: Caller }) {
       <div className="sidebar-body">
         <Shortcuts />
         <nav aria-label="Main">
-          {NAVIGATION.map(({ section, pages }) => (
+          {navigation(caller).map(({ section, pages }) => (
             <div key={section}>
               <small>{section}</small>
               {pages.map(({ label, to, Icon }) => (

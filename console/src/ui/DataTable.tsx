@@ -2,6 +2,7 @@ import { getCoreRowModel, useReactTable, type ColumnDef, type RowSelectionState 
 import { ArrowDown, ArrowUp } from 'lucide-react'
 import type { ReactNode } from 'react'
 import { onTableKeyDown } from './rowKeys'
+import { Term } from './Term'
 
 export interface Column<T> {
   header: string
@@ -96,7 +97,11 @@ function Header<T>({
   sort: Props<T>['sort']
 }) {
   if (!sort || !sortKey) {
-    return <th data-layout={layout}>{layout === 'actions' ? <span className="sr-only">{header}</span> : header}</th>
+    return (
+      <th data-layout={layout}>
+        {layout === 'actions' ? <span className="sr-only">{header}</span> : <Term name={header} />}
+      </th>
+    )
   }
   const order = sort.value === sortKey ? 'ascending' : sort.value === `-${sortKey}` ? 'descending' : undefined
   const descend = order ? order === 'ascending' : largestFirst

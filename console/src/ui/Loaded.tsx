@@ -26,6 +26,15 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
   const { data, error } = query
   if (data === undefined) {
     if (!error) return <Skeleton />
+    if (hasCode(error, Code.PermissionDenied)) {
+      // The server names the call, which means nothing on a page.
+      const reason = errorMessage(error).replace(/^\w+ concerns/, 'This concerns')
+      return (
+        <Notice tone="muted" title="Not available to your role">
+          {reason}
+        </Notice>
+      )
+    }
     return (
       <Notice
         tone="bad"

@@ -1,5 +1,6 @@
 import { useId, type ReactNode } from 'react'
 import { Link } from 'react-router'
+import { Term } from './Term'
 
 interface PageProps {
   title: string
@@ -63,7 +64,9 @@ export function Facts({ facts }: { facts: Record<string, ReactNode> }) {
         .filter(([, value]) => Boolean(value))
         .map(([name, value]) => (
           <div key={name}>
-            <dt>{name}</dt>
+            <dt>
+              <Term name={name} />
+            </dt>
             <dd>{value}</dd>
           </div>
         ))}

@@ -35,7 +35,7 @@ export default function AgentsPage() {
           )}
           <Tabs compact label="View" param="view" options={VIEWS} />
           {filter.lacks && (
-            <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={denial}>
+            <LinkButton variant="primary" to={paths.newOverlay({ template: 'processor' })} disabledReason={denial}>
               Fix with an overlay
             </LinkButton>
           )}

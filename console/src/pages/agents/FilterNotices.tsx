@@ -1,4 +1,4 @@
-import { useAttributeKeysQuery } from '../../api/attributeKeys'
+import { useUnknownKeys } from '../../api/attributeKeys'
 import type { ConfigSearchResult } from '../../gen/muster/v1/agents_pb'
 import { plural } from '../../model/format'
 import { selectorKeys } from '../../model/selector'
@@ -6,9 +6,6 @@ import type { AgentFilter } from '../../paths'
 import { LinkButton } from '../../ui/Button'
 import { useUrlState } from '../../ui/hooks'
 import { Notice } from '../../ui/Notice'
-
-/** ListAttributeKeys returns no more, so a longer list may lack a key that exists. */
-const KEYS_MAX = 1000
 
 /** Warns of what makes a result look more complete than it is. `response` is unset until the result has loaded. */
 export function FilterNotices({
@@ -19,10 +16,7 @@ export function FilterNotices({
   response?: { config?: ConfigSearchResult }
 }) {
   const url = useUrlState()
-  const wanted = selectorKeys(filter.selector ?? '')
-  const known = useAttributeKeysQuery(response !== undefined && wanted.length > 0).data
-  const isComplete = known && known.keys.length < KEYS_MAX && known.unreadable.length === 0
-  const missing = isComplete ? wanted.filter((key) => !known.keys.some((it) => it.key === key)) : []
+  const missing = useUnknownKeys(selectorKeys(filter.selector ?? ''), response !== undefined)
   const unknown = filter.unknown ? 0n : (response?.config?.unknown ?? 0n)
   return (
     <>

@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { useParams } from 'react-router'
-import overlayTemplate from '../../../../deploy/overlays/mask-emails.yaml?raw'
+import processorTemplate from '../../../../deploy/overlays/mask-emails.yaml?raw'
+import overlayTemplate from '../../../../deploy/overlays/personal-data.yaml?raw'
 import { call, rpc } from '../../api/client'
 import { namedQuery, useApi } from '../../api/query'
 import { FailureNotice } from '../../components/RevisionFailure'
@@ -27,8 +28,10 @@ const KINDS = {
 
 export function EditorPage({ kind }: { kind: Kind }) {
   const { name } = useParams()
-  const revision = parseRevision(useUrlState().get('revision'))
-  const { list, template } = KINDS[kind]
+  const url = useUrlState()
+  const revision = parseRevision(url.get('revision'))
+  const { list } = KINDS[kind]
+  const template = kind === 'overlay' && url.get('template') === 'processor' ? processorTemplate : KINDS[kind].template
   if (!name) return <ManifestEditor title={`New ${kind}`} parent={list} initialText={template} />
   return <StoredEditor key={`${name} ${revision}`} kind={kind} name={name} revision={revision} />
 }

@@ -1,11 +1,15 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
 import { useMemo, useRef, type ReactNode } from 'react'
+import { useUnknownKeys } from '../../api/attributeKeys'
 import { useDenial } from '../../api/caller'
+import { namedQuery } from '../../api/query'
+import { loadRevisions } from '../../components/useRevisions'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseUnified } from '../../model/diff'
 import { readManifest, type Problem } from '../../model/manifest'
 import { findConflicts } from '../../model/merge'
+import { selectorKeys } from '../../model/selector'
 import { Button } from '../../ui/Button'
 import { DiffView } from '../../ui/DiffView'
 import { download } from '../../ui/download'
@@ -13,9 +17,7 @@ import { useDebounced } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
-import { YamlEditor, type EditorHandle } from '../../ui/YamlEditor'
-import { configCompletion } from './configCompletion'
-import { conflictMarks } from './conflictMarks'
+import type { EditorHandle } from '../../ui/YamlEditor'
 import { DraftPipelines } from './DraftPipelines'
 import { LeaveGuard } from './LeaveGuard'
 import { RoleMatches } from './RoleMatches'
@@ -26,9 +28,9 @@ import { TextChanges } from './TextChanges'
 import { useMerge, type Merge, type Stored } from './useMerge'
 import { validate } from './validate'
 import { ValidationList } from './ValidationList'
+import { Views } from './Views'
 
 const DEBOUNCE_MS = 500
-const EXTENSIONS = [configCompletion, conflictMarks]
 const FAILED_BEFORE: Problem = { severity: 'warning', message: 'This text is unchanged since its rollout failed.' }
 
 interface Props {
@@ -49,6 +51,14 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
   const settled = useDebounced(text, DEBOUNCE_MS)
   const families = useMemo(() => readManifest(settled).families, [settled])
   const roles = useMemo(() => families.flatMap((family) => family.roles), [families])
+  const unknownKeys = useUnknownKeys([...new Set(roles.flatMap(({ selector }) => selectorKeys(selector)))])
+  const warnings = [
+    ...(failed && settled === initialText ? [FAILED_BEFORE] : []),
+    ...unknownKeys.map((key): Problem => ({
+      severity: 'warning',
+      message: `No agent has the selector's key \`${key}\`.`,
+    })),
+  ]
   const source = stored?.latest.source
   const readOnly =
     useDenial(Permission.EDIT) ?? (stored?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
@@ -110,20 +120,16 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
         </Notice>
       )}
       {start.merges === 0 && children}
-      {incoming && <Incoming incoming={incoming} text={text} />}
+      {incoming && stored && <Incoming object={stored.key} incoming={incoming} text={text} />}
       <div className="with-aside editor-layout">
-        <div className="card">
-          <YamlEditor
-            // A merge starts a new undo history, so that Undo cannot drop the other operator's changes unnoticed.
-            key={start.merges}
-            ref={editor}
-            label="Manifest"
-            initialText={start.text}
-            onChange={readOnly ? undefined : setText}
-            problems={checked?.problems}
-            extensions={readOnly ? undefined : EXTENSIONS}
-          />
-        </div>
+        <Views
+          // A merge starts a new undo history, so that Undo cannot drop the other operator's changes unnoticed.
+          key={start.merges}
+          ref={editor}
+          text={text}
+          onChange={readOnly ? undefined : setText}
+          problems={checked?.problems}
+        />
         <div className="stack">
           {families.map((family, index) => (
             <RoleTakeovers key={index} family={family} />
@@ -137,7 +143,7 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
               <Loaded query={validation}>
                 {({ problems, notChecked }) => (
                   <ValidationList
-                    problems={failed && settled === initialText ? [FAILED_BEFORE, ...problems] : problems}
+                    problems={[...warnings, ...problems]}
                     notChecked={notChecked}
                     onSelect={(line) => editor.current?.goToLine(line)}
                   />
@@ -159,8 +165,21 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
   )
 }
 
-function Incoming({ incoming, text }: { incoming: NonNullable<Merge['incoming']>; text: string }) {
-  const { revision, before, after, merge } = incoming
+function Incoming({
+  object,
+  incoming,
+  text,
+}: {
+  object: string
+  incoming: NonNullable<Merge['incoming']>
+  text: string
+}) {
+  const { revision, number, before, after, merge } = incoming
+  const history = useQuery({
+    ...namedQuery('author', [object, String(number)], (signal) => loadRevisions(object, signal)),
+    enabled: number > 0n,
+  })
+  const author = history.data?.revisions.find((it) => it.number === number)?.author
   return (
     <Notice
       tone="warn"
@@ -175,7 +194,7 @@ function Incoming({ incoming, text }: { incoming: NonNullable<Merge['incoming']>
         </Button>
       }
     >
-      Merge these changes into your text before you save.
+      {author && `${author} saved it. `}Merge these changes into your text before you save.
       <div className="card incoming">
         <TextChanges label="Their changes" before={before} after={after} />
       </div>

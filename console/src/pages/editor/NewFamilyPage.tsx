@@ -1,9 +1,10 @@
+import { useTeams } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { FamilyLink } from '../../components/links'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { plural } from '../../model/format'
-import { familyTemplate, narrowedFamily } from '../../model/templates'
+import { familyTemplate, narrowedFamily, nextPrecedence } from '../../model/templates'
 import { paths } from '../../paths'
 import { LinkButton } from '../../ui/Button'
 import { useUrlState } from '../../ui/hooks'
@@ -13,7 +14,6 @@ import { Card, Page } from '../../ui/Page'
 import { ManifestEditor } from './ManifestEditor'
 
 const PARENT = { label: 'Families', to: '/families' }
-const PRECEDENCE_STEP = 100n
 const OWNERS_SHOWN = 20
 const ONCE = { poll: POLL.never, uncached: true }
 
@@ -44,8 +44,8 @@ function FromSelector({ families }: { families: Family[] }) {
     { object: { case: 'family', value: copy }, revision },
     { ...ONCE, enabled: copy !== '' },
   )
-  // No two families can have the same precedence.
-  const precedence = families.reduce((max, it) => (it.precedence > max ? it.precedence : max), 0n) + PRECEDENCE_STEP
+  const [team] = useTeams()
+  const precedence = nextPrecedence(families, team)
   const editor = (text: string) => <ManifestEditor title="New family" parent={PARENT} initialText={text} />
 
   if (copy)
@@ -62,7 +62,7 @@ function FromSelector({ families }: { families: Family[] }) {
         }
       </Loaded>
     )
-  if (!asks) return editor(familyTemplate(selector, precedence))
+  if (!asks) return editor(familyTemplate(selector, precedence, team))
   return (
     <Loaded query={owners}>
       {({ groups }) => {
@@ -70,7 +70,7 @@ function FromSelector({ families }: { families: Family[] }) {
         return owned.length > 0 ? (
           <Choice selector={selector} owners={owned} />
         ) : (
-          editor(familyTemplate(selector, precedence))
+          editor(familyTemplate(selector, precedence, team))
         )
       }}
     </Loaded>

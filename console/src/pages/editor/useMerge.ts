@@ -19,8 +19,9 @@ const versionOf = ({ latestRevision, version }: GetManifestResponse) => latestRe
 export function useMerge(initialText: string, stored: Stored | undefined) {
   const [start, setStart] = useState({ text: initialText, base: stored?.base, merges: 0 })
   const [text, setText] = useState(start.text)
-  const { base } = start
   const latest = stored?.latest
+  // An overlay's rollout adds a revision with the same text, which leaves nothing to merge.
+  const base = latest && latest.yaml === start.base?.yaml ? latest : start.base
   const nameOf = ({ latestRevision }: GetManifestResponse) =>
     latestRevision > 0n ? revisionOf(stored?.key ?? '', latestRevision) : 'the stored version'
 
@@ -34,6 +35,7 @@ export function useMerge(initialText: string, stored: Stored | undefined) {
       base && latest && versionOf(latest) !== versionOf(base)
         ? {
             revision: latest.latestRevision > 0n ? nameOf(latest) : undefined,
+            number: latest.latestRevision,
             before: base.yaml,
             after: latest.yaml,
             merge: () => {

@@ -52,6 +52,7 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
       patch: '',
     }
   } catch (error) {
+    if (hasCode(error, Code.PermissionDenied)) return refused([{ severity: 'error', message: errorMessage(error) }])
     if (!hasCode(error, Code.InvalidArgument, Code.FailedPrecondition, Code.AlreadyExists)) throw error
     // Without `draft`, so that a config with errors yields those and no patch.
     const { problems, errors, patch } = await call(rpc.explainApply, request, signal)

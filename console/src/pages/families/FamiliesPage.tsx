@@ -1,7 +1,7 @@
 import { useNavigate } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
-import { useApi } from '../../api/query'
+import { POLL, useApi } from '../../api/query'
 import { Chips } from '../../components/Chips'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import { Unreadable } from '../../components/Unreadable'
@@ -20,6 +20,8 @@ import { Meter } from '../../ui/Meter'
 import { Empty } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
+
+const GROUPS_MAX = 200
 
 const COLUMNS: Column<Family>[] = [
   {
@@ -43,21 +45,29 @@ const COLUMNS: Column<Family>[] = [
   },
   {
     header: 'Converged',
-    cell: ({ owned, converged, failed }) => (
-      <div className="row nowrap">
-        <Meter
-          total={owned}
-          segments={[
-            { label: 'converged', tone: 'ok', value: converged },
-            { label: 'failed', tone: 'bad', value: failed },
-          ]}
-        />
-        <span className="muted progress-count">{owned > 0n && percent(converged, owned)}</span>
-      </div>
-    ),
+    cell: (family) => <Converged family={family} />,
   },
   { header: 'Open rollout', cell: ({ rollout }) => rollout && <RolloutLink id={rollout} /> },
 ]
+
+/** Pods that have gone stay in the inventory for a while, so the share is of the connected agents. */
+function Converged({ family: { name, owned, converged, failed } }: { family: Family }) {
+  const groups = useApi(rpc.groupAgents, { by: 'family', limit: GROUPS_MAX }, { poll: POLL.slow }).data?.groups
+  const connected = groups?.find(({ value }) => value === name)?.connected ?? owned
+  const total = connected > converged + failed ? connected : converged + failed
+  return (
+    <div className="row nowrap">
+      <Meter
+        total={total}
+        segments={[
+          { label: 'converged', tone: 'ok', value: converged },
+          { label: 'failed', tone: 'bad', value: failed },
+        ]}
+      />
+      <span className="muted progress-count">{total > 0n && percent(converged, total)}</span>
+    </div>
+  )
+}
 
 export default function FamiliesPage() {
   const navigate = useNavigate()

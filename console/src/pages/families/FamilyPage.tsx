@@ -6,11 +6,11 @@ import { OverlayLinks, RevisionLink } from '../../components/links'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { RolloutTable } from '../../components/RolloutTable'
 import { usePreview } from '../../components/usePreview'
-import type { Family, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
+import type { Family, FamilyDetail, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseRevision, revision } from '../../model/format'
 import { isEarlier } from '../../model/overlay'
-import { startingRevision } from '../../model/revisions'
+import { revisionBadge, startingRevision } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { Button, LinkButton } from '../../ui/Button'
@@ -32,11 +32,15 @@ const TABS = { revision: 'Revision', changes: 'Changes', rollouts: 'Rollouts', s
 export default function FamilyPage() {
   const { name = '' } = useParams()
   const tab = useTab('tab', TABS)
-  const query = useApi(
-    rpc.getFamily,
-    { name, revision: parseRevision(useUrlState().get('revision')) },
-    { poll: (data) => fleetPoll(data?.family?.owned), keepPrevious: true },
-  )
+  const named = parseRevision(useUrlState().get('revision'))
+  const options = { poll: (data?: FamilyDetail) => fleetPoll(data?.family?.owned), keepPrevious: true }
+  const first = useApi(rpc.getFamily, { name, revision: named }, options)
+  // The server's default is the latest revision, which may have failed.
+  const head = named ? undefined : first.data?.family
+  const start = head && startingRevision(first.data?.revisions ?? [], head)
+  const skipped = head && start !== head.latest ? first.data?.revision : undefined
+  const running = useApi(rpc.getFamily, { name, revision: start }, { ...options, enabled: skipped !== undefined })
+  const query = skipped ? running : first
   const { family, revision: shown, revisions = [] } = query.data ?? {}
   const stable = revisions.find(({ number }) => number === family?.stable)
 
@@ -48,10 +52,9 @@ export default function FamilyPage() {
         family && (
           <>
             <Badge tone={family.stable > 0n ? 'ok' : 'muted'} label={`stable: ${revision(family.stable)}`} />
-            <Badge
-              tone={family.target > 0n && family.target !== family.stable ? 'info' : 'muted'}
-              label={`target: ${revision(family.target)}`}
-            />
+            {family.target > 0n && family.target !== family.stable && (
+              <Badge tone="info" label={`target: ${revision(family.target)}`} />
+            )}
             {family.source && <SourceBadge family={family} />}
           </>
         )
@@ -64,6 +67,12 @@ export default function FamilyPage() {
           shown && (
             <>
               <FailureNotice family={name} revision={shown} />
+              {skipped && (
+                <Notice tone="warn">
+                  This is what runs now. The later revision <RevisionLink family={name} number={skipped.number} /> was{' '}
+                  {revisionBadge(skipped).label}.
+                </Notice>
+              )}
               {family.source && <SyncNotice family={family} />}
               {family.rollout && (
                 <Notice tone="info">

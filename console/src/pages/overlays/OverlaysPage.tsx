@@ -54,7 +54,11 @@ export default function OverlaysPage() {
               rows={overlays}
               rowId={({ name }) => name}
               columns={COLUMNS}
-              empty={<Empty title="No overlays yet">A new overlay starts from one that masks email addresses.</Empty>}
+              empty={
+                <Empty title="No overlays yet">
+                  A new overlay starts from one that masks email addresses, card numbers and tokens.
+                </Empty>
+              }
             />
           )}
         </Loaded>

@@ -24,7 +24,7 @@ export function CoverageStat() {
   const reading = !data
     ? withoutData(error)
     : data.total?.expected
-      ? { value: gapCount(data.total), note: `of ${count(data.total.expected)} expected` }
+      ? { value: gapCount(data.total), note: `${count(data.total.missing)} of them missing` }
       : unchecked('nothing declared')
   return <Stat label="Coverage gaps" tone="warn" to="/coverage" {...reading} />
 }

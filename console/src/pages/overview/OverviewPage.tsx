@@ -1,14 +1,13 @@
 import { Link, Navigate } from 'react-router'
 import { useAttributeKeysQuery } from '../../api/attributeKeys'
+import { useTeams } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
-import { CollectorErrors } from '../../components/CollectorErrors'
 import { FleetMap } from '../../components/FleetMap'
-import { RolloutTable } from '../../components/RolloutTable'
 import { Unreadable } from '../../components/Unreadable'
 import type { FleetSummary } from '../../gen/muster/v1/agents_pb'
 import { locationKey } from '../../model/fleetMap'
-import { count, percent, plural } from '../../model/format'
+import { count, percent } from '../../model/format'
 import { term } from '../../model/selector'
 import { agentStatus, enumLabel } from '../../model/status'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
@@ -19,14 +18,19 @@ import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { Attention } from './Attention'
+import { Errors, Rollouts } from './cards'
 import { CoverageStat, OutlierStat } from './InsightStats'
+import { TeamOverview } from './TeamOverview'
 
 const VERSIONS_SHOWN = 6
-const ERRORS_SHOWN = 5
-const ROLLOUTS_SHOWN = 4
 const TILES_SHOWN = 12
 
 export default function OverviewPage() {
+  const teams = useTeams()
+  return teams.length > 0 ? <TeamOverview teams={teams} /> : <FleetOverview />
+}
+
+function FleetOverview() {
   const summary = useApi(rpc.getFleetSummary, {}, { poll: (fleet) => fleetPoll(fleet?.agents) })
   const families = useApi(rpc.listFamilies, { pageSize: 1 }, { poll: POLL.never, enabled: summary.data?.agents === 0n })
   const fleetIsEmpty = summary.data?.agents === 0n && summary.data.unreadablePartitions === 0n && !summary.isFetching
@@ -67,7 +71,7 @@ export default function OverviewPage() {
                 note="stopped reporting"
                 to={paths.agents({ state: 'lost' })}
               />
-              <Stat label="Left" value={fleet.left} note="clean disconnect" to={paths.agents({ state: 'left' })} />
+              <Stat label="Left" value={fleet.left} note="stopped cleanly" to={paths.agents({ state: 'left' })} />
               <OutlierStat />
               <CoverageStat />
             </div>
@@ -86,62 +90,6 @@ export default function OverviewPage() {
         )}
       </Loaded>
     </Page>
-  )
-}
-
-function Errors() {
-  const errors = useApi(rpc.listErrors, { limit: ERRORS_SHOWN }, { poll: POLL.slow })
-  return (
-    <Card title="Most frequent errors" flush>
-      <Loaded query={errors}>
-        {({ groups, collectorErrors }) => {
-          const logged = collectorErrors.filter(({ warning }) => !warning)
-          if (groups.length + logged.length === 0) return <Empty title="No agent reports an error" />
-          return (
-            <>
-              <ul className="list">
-                {groups.map(({ error, exampleText, agents }) => (
-                  <li key={error}>
-                    <Link to={paths.agents({ error })}>
-                      <code className="grow clamp" title={exampleText}>
-                        {exampleText}
-                      </code>
-                      <span className="badge" data-tone="bad">
-                        {plural(agents, 'agent')}
-                      </span>
-                    </Link>
-                  </li>
-                ))}
-              </ul>
-              {logged.length > 0 && <CollectorErrors errors={logged} ofFleet />}
-            </>
-          )
-        }}
-      </Loaded>
-    </Card>
-  )
-}
-
-/** Open rollouts, or the latest ones when none is open. */
-function Rollouts() {
-  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
-  const idle = open.data?.rollouts.length === 0
-  const recent = useApi(rpc.listRollouts, { pageSize: ROLLOUTS_SHOWN }, { enabled: idle })
-  return (
-    <Card title={idle ? 'Recent rollouts' : 'Open rollouts'} aside={<Link to="/rollouts">All rollouts</Link>} flush>
-      <Loaded query={idle ? recent : open}>
-        {({ rollouts }) => (
-          <RolloutTable
-            rollouts={rollouts}
-            empty={
-              <Empty title="No rollouts yet">
-                Preview a <Link to="/families">family</Link> to start one.
-              </Empty>
-            }
-          />
-        )}
-      </Loaded>
-    </Card>
   )
 }
 

@@ -113,11 +113,18 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
         <Meter segments={segments} />
         <Legend segments={segments} />
       </section>
-      {summary.caveats.map(({ kind, subject, detail, by }, index) => (
-        <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
-          {capitalize(detail)}
-        </Notice>
-      ))}
+      {summary.caveats.map(({ kind, subject, detail, by }, index) =>
+        // That detail begins with an operator's name, which must keep its case.
+        subject === 'approval' ? (
+          <Notice key={index} tone="warn" title="The approval may not be independent">
+            {detail}
+          </Notice>
+        ) : (
+          <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
+            {capitalize(detail)}
+          </Notice>
+        ),
+      )}
       <Facts
         facts={{
           Recorded: timestamp(summary.observedMs),

@@ -1,6 +1,6 @@
 import { call, rpc } from '../../api/client'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { Permission } from '../../gen/muster/v1/types_pb'
+import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { rolloutTitle, VERB_LABELS, verbBlocker, verbsOf, type Verb } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
@@ -32,7 +32,7 @@ export function RolloutActions({ rollout }: { rollout: Rollout }) {
 /** `label` tells a second button for the same verb from the one in the page's header. */
 export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: Verb; label?: string }) {
   const { method, description } = VERBS[verb]
-  const name = VERB_LABELS[verb]
+  const name = rollout.rolloutState === RolloutState.AWAITING_APPROVAL ? 'Withdraw' : VERB_LABELS[verb]
   if (!verbsOf(rollout).includes(verb)) return null
   return (
     <Action

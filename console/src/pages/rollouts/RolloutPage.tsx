@@ -2,9 +2,9 @@ import { Link, useParams } from 'react-router'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../../gen/muster/v1/types_pb'
-import { count, duration, percent, plural } from '../../model/format'
+import { count, duration, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
-import { buckets, done, isOpen, rolloutTitle } from '../../model/rollout'
+import { buckets, headline, isOpen, rolloutTitle } from '../../model/rollout'
 import { describeInstalls } from '../../model/versions'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
@@ -86,6 +86,7 @@ function Progress({ rollout }: { rollout: Rollout }) {
   const { id, total } = rollout
   const listed = useListsMembers(rollout)
   const members = total?.members ?? 0n
+  const { figure, text } = headline(total)
   const segments = buckets(total, isOpen(rollout)).map((segment) => ({
     ...segment,
     to: listed ? paths.agents({ rollout: id, bucket: segment.bucket }) : undefined,
@@ -94,8 +95,7 @@ function Progress({ rollout }: { rollout: Rollout }) {
     <section className="card card-body progress" aria-label="Progress">
       <div className="row between">
         <span>
-          <b className="figure">{percent(done(total), members)}</b>{' '}
-          <span className="muted">converged or unchanged</span>
+          <b className="figure">{figure}</b> <span className="muted">{text}</span>
         </span>
         {listed ? (
           <Link to={paths.agents({ rollout: id })}>{plural(members, 'member')}</Link>
@@ -103,7 +103,7 @@ function Progress({ rollout }: { rollout: Rollout }) {
           plural(members, 'member')
         )}
       </div>
-      <Meter segments={segments} />
+      <Meter segments={segments.filter(({ bucket }) => bucket !== 'unchanged')} />
       <Legend segments={segments} />
       {rollout.packages && <span className="muted">Packages: {describeInstalls(rollout.packages)}</span>}
     </section>

@@ -1,0 +1,92 @@
+import { FamilyService } from '../src/gen/muster/v1/families_pb'
+import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
+import { expectAccessible, loadAxe } from './support/axe'
+import { act, button, card, heading, rolloutStatus, typeManifest } from './support/console'
+import { family, OVERLAY, plan } from './support/manifests'
+import { expect, test } from './support/test'
+
+const rows = (...limits: string[]) => limits.map((limit, index) => `agent-00000${index}: {size: ${limit}}`).join(', ')
+
+const withVariables = (values: string) =>
+  family({
+    spec: `variables: {by: host.name, values: {${values}}}`,
+    exporterSettings: '{sampling_initial: "${var:size}"}',
+  })
+
+test("a role's config, variables and patterns are edited in their own shape", async ({ page, server }) => {
+  const stored = async (kind: 'family' | 'overlay', value: string) =>
+    (await server.api(FamilyService).getManifest({ object: { case: kind, value } })).yaml
+  await server.simulate({ agent: 2 })
+  await server.apply(withVariables(rows('1', '2')))
+  await page.goto('/families/logs/edit')
+  await loadAxe(page)
+
+  await button(page, 'Role agent').click()
+  await page.getByRole('textbox', { name: 'Config of role agent' }).press('ControlOrMeta+Home')
+  await page.keyboard.insertText('# Owned by the platform team.\n')
+  await button(page, 'Variables').click()
+  await act(page, 'Import CSV', {
+    'Paste CSV, or cells from a spreadsheet': 'Size;Host\n10;agent-000000\n20;agent-000001',
+  })
+  await page.getByLabel('size of agent-000001').fill('30')
+  await expectAccessible(page, 'variables')
+  await act(page, 'Save')
+  expect(await stored('family', 'logs')).toMatch(/size: \W?10.*size: \W?30.*# Owned by the platform team/s)
+
+  await page.goto('/overlays/_new')
+  await button(page, 'Sensitive data').click()
+  await page.getByLabel('Action').selectOption('count')
+  await page.getByLabel('Payment card numbers').uncheck()
+  await button(page, 'Add a pattern').click()
+  await page.getByLabel('Pattern name').fill('employee-id')
+  await page.getByLabel('Regular expression').fill('EMP-[0-9]{6}')
+  await page.getByLabel('Example for the leak test').fill('EMP-004711')
+  await act(page, 'Save')
+  const overlay = await stored('overlay', 'personal-data')
+  expect(overlay).toMatch(/action: count.*email.*employee-id/s)
+  expect(overlay).not.toContain('card')
+
+  await button(page, 'Preview v1').click()
+  await expect(card(page, 'Leak tests')).toContainText(/\d+ not run/)
+})
+
+test("the editor warns of a selector's unknown key, and ignores an overlay's rollout", async ({ page, server }) => {
+  await server.simulate({ agent: 2 })
+  await server.apply([plan('quick'), family(), OVERLAY].join('---\n'))
+  await server.rollOut('logs', 'quick')
+  await page.goto('/families/logs/edit')
+  await typeManifest(page, family().replace('role = agent', 'rol = agent'))
+  await expect(card(page, 'Validation')).toContainText("No agent has the selector's key rol")
+
+  await server.rollOut('overlay/mask', 'quick')
+  await page.waitForResponse(/GetManifest/)
+  await typeManifest(page, family({ processors: 'redaction, batch' }))
+  await act(page, 'Save')
+  await expect(heading(page, 'Revision r3')).toBeVisible()
+})
+
+test('a halted rollout leads with the changed agents that failed', async ({ page, server }) => {
+  await server.simulate({ agent: 4 }, 'agents: [{bad_when: "6666", does: [{rejects: {error: too large}}]}]')
+  await server.apply(`${plan('quick')}---\n${withVariables(rows('1', '2', '3', '4'))}`)
+  await server.rollOut('logs', 'quick')
+  await server.apply(withVariables(rows('1', '2', '3', '6666')))
+  const { id } = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'quick' })
+  await page.goto(`/rollouts/${id}`)
+  await expect(rolloutStatus(page)).toHaveText('halted')
+  await expect(card(page, 'Progress')).toContainText('1 of 1 changed agents failed')
+})
+
+test("a long pipeline's exporter is within its card", async ({ page, server }) => {
+  const processors = ['a', 'b', 'c', 'd', 'e', 'f'].map((name) => `batch/${name}-with-a-long-name`)
+  const declared = processors.map((name) => `${name}: {}`).join(`\n${' '.repeat(10)}`)
+  await server.simulate({ agent: 1 })
+  await server.apply(
+    `${plan('quick')}---\n${family({ processors: processors.join(', ') }).replace('batch: {}', declared)}`,
+  )
+  await server.rollOut('logs', 'quick')
+  await page.goto('/agents')
+  await page.getByRole('link', { name: 'agent-000000' }).click()
+  const graph = page.getByRole('group', { name: 'Pipeline graph' })
+  await expect(graph.getByRole('img', { name: /^exporter debug/ })).toBeVisible()
+  await expect.poll(() => graph.evaluate((it) => it.scrollWidth - it.clientWidth)).toBe(0)
+})

@@ -1,0 +1,69 @@
+import { Link } from 'react-router'
+import { rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
+import { CollectorErrors } from '../../components/CollectorErrors'
+import { RolloutTable } from '../../components/RolloutTable'
+import { plural } from '../../model/format'
+import { paths } from '../../paths'
+import { Loaded } from '../../ui/Loaded'
+import { Empty } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
+
+const ERRORS_SHOWN = 5
+const ROLLOUTS_SHOWN = 4
+
+export function Errors() {
+  const errors = useApi(rpc.listErrors, { limit: ERRORS_SHOWN }, { poll: POLL.slow })
+  return (
+    <Card title="Most frequent errors" flush>
+      <Loaded query={errors}>
+        {({ groups, collectorErrors }) => {
+          const logged = collectorErrors.filter(({ warning }) => !warning)
+          if (groups.length + logged.length === 0) return <Empty title="No agent reports an error" />
+          return (
+            <>
+              <ul className="list">
+                {groups.map(({ error, exampleText, agents }) => (
+                  <li key={error}>
+                    <Link to={paths.agents({ error })}>
+                      <code className="grow clamp" title={exampleText}>
+                        {exampleText}
+                      </code>
+                      <span className="badge" data-tone="bad">
+                        {plural(agents, 'agent')}
+                      </span>
+                    </Link>
+                  </li>
+                ))}
+              </ul>
+              {logged.length > 0 && <CollectorErrors errors={logged} ofFleet />}
+            </>
+          )
+        }}
+      </Loaded>
+    </Card>
+  )
+}
+
+/** Open rollouts, or the latest ones when none is open. */
+export function Rollouts() {
+  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
+  const idle = open.data?.rollouts.length === 0
+  const recent = useApi(rpc.listRollouts, { pageSize: ROLLOUTS_SHOWN }, { enabled: idle })
+  return (
+    <Card title={idle ? 'Recent rollouts' : 'Open rollouts'} aside={<Link to="/rollouts">All rollouts</Link>} flush>
+      <Loaded query={idle ? recent : open}>
+        {({ rollouts }) => (
+          <RolloutTable
+            rollouts={rollouts}
+            empty={
+              <Empty title="No rollouts yet">
+                Preview a <Link to="/families">family</Link> to start one.
+              </Empty>
+            }
+          />
+        )}
+      </Loaded>
+    </Card>
+  )
+}
