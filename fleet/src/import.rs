@@ -185,12 +185,26 @@ fn mark_unreported(config: &mut Value) -> Vec<String> {
         let Some(settings) = map(settings) else {
             continue;
         };
-        for (name, key) in UNREPORTED {
-            if !settings.contains_key(key) && is_same_type(Kind::Receiver, name, type_of(id)) {
-                settings.insert(key.to_owned(), NOT_REPORTED.into());
-                let path = Path::of(["receivers", id, key]);
-                warnings.push(format!("{path} is missing, because the collector does not report it: copy it from the host's config"));
-            }
+        let is_missing = |(name, key): &(&str, &str)| {
+            !settings.contains_key(*key) && is_same_type(Kind::Receiver, name, type_of(id))
+        };
+        let mut keys: Vec<&str> = UNREPORTED
+            .into_iter()
+            .filter(is_missing)
+            .map(|it| it.1)
+            .collect();
+        // Log operators are printed as the collector's internal structure, without the fields that they name.
+        let operators = settings.get("operators").and_then(Value::as_list);
+        let is_internal = |operator: &Value| operator.at(&["builder"]).is_some();
+        keys.extend(
+            operators
+                .filter(|it| it.iter().any(is_internal))
+                .map(|_| "operators"),
+        );
+        for key in keys {
+            settings.insert(key.to_owned(), NOT_REPORTED.into());
+            let path = Path::of(["receivers", id, key]);
+            warnings.push(format!("{path} is missing, because the collector does not report it: copy it from the host's config"));
         }
     }
     warnings
@@ -308,5 +322,15 @@ mod tests {
                     .all(|text| text.starts_with("exporters.a.sending_queue may lack a `sizer`"))
             );
         }
+    }
+
+    #[test]
+    fn log_operators_are_not_imported_as_the_collector_prints_them() {
+        let mut config = flow(
+            "{receivers: {filelog: {operators: [{builder: {type: container}}]}, syslog: {operators: [{type: add}]}}}",
+        );
+        assert_eq!(mark_unreported(&mut config).len(), 1);
+        let operators = config.at(&["receivers", "filelog", "operators"]);
+        assert_eq!(operators, Some(&NOT_REPORTED.into()));
     }
 }

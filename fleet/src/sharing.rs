@@ -10,6 +10,9 @@ use crate::search::destinations::decides_destination;
 use crate::spelling::is_unresolved;
 use crate::value::{Path, Segment, Value};
 
+/// What a preview shows for a value that each agent has for itself.
+pub const OWN: &str = "(own)";
+
 /// From this length on, hexadecimal digits are an ID and not a quantity.
 const ID_BYTES_MIN: usize = 16;
 

@@ -85,7 +85,7 @@ pub struct Stream {
 
 impl Stream {
     /// Starts with these collectors, and how the marks of their records begin.
-    pub fn start(into: impl Iterator<Item = (String, SocketAddr)>) -> Self {
+    pub fn start(into: impl IntoIterator<Item = (String, SocketAddr)>) -> Self {
         let over = Arc::new(AtomicBool::new(false));
         let sender = |(what, collector): (String, SocketAddr)| {
             let over = over.clone();

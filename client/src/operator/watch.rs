@@ -316,6 +316,7 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
         RolloutState::Halted => failure.hint(format!(
             "details:   muster rollout get {id}\nresume:    muster rollout resume {lead}\nroll back: muster rollout rollback {lead}"
         )),
+        RolloutState::RolledBack => failure.hint(format!("its checks and the collectors' errors: muster rollout get {id}")),
         _ => failure,
     })
 }

@@ -5,8 +5,8 @@ use proto::api::CollectorError;
 use crate::render::text::{clean, plural, timestamp};
 use crate::render::{Style, Tone};
 
-/// For example `exporter otlphttp, HTTP 401, since 2026-01-31T14:02:00Z`.
-fn summary(error: &CollectorError) -> String {
+/// For example `exporter otlphttp, HTTP 401, since 2026-01-31T14:02:00Z, 12 records, the last 40s ago`.
+fn summary(error: &CollectorError, style: &Style) -> String {
     let parts = [
         format!("{} {}", error.kind, error.component)
             .trim()
@@ -18,6 +18,8 @@ fn summary(error: &CollectorError) -> String {
             (items, _) => format!("{} lost", plural(items, "item")),
         },
         format!("since {}", timestamp(error.first_ms)),
+        plural(error.records, "record"),
+        format!("the last {} ago", style.age(error.last_ms)),
     ];
     let parts: Vec<String> = parts.into_iter().filter(|it| !it.is_empty()).collect();
     clean(&parts.join(", "))
@@ -43,7 +45,11 @@ pub fn of_fleet(errors: &[CollectorError], style: &Style) -> String {
     let group = |error: &CollectorError| {
         let agents = style.paint(tone(error), &plural(error.agents, "agent"));
         let examples = style.names.examples(&error.examples);
-        format!("{agents}: {}{examples}\n{}", summary(error), message(error))
+        format!(
+            "{agents}: {}{examples}\n{}",
+            summary(error, style),
+            message(error)
+        )
     };
     errors.iter().map(group).collect()
 }
@@ -51,7 +57,7 @@ pub fn of_fleet(errors: &[CollectorError], style: &Style) -> String {
 /// Groups of agents that the reader already knows.
 pub fn of_agents(errors: &[CollectorError], style: &Style) -> String {
     let group = |error: &CollectorError| {
-        let summary = style.paint(tone(error), &summary(error));
+        let summary = style.paint(tone(error), &summary(error, style));
         format!("{summary}\n{}", message(error))
     };
     errors.iter().map(group).collect()
@@ -71,7 +77,7 @@ mod tests {
             first_ms: 1_000,
             ..CollectorError::default()
         };
-        let shown = summary(&error);
+        let shown = summary(&error, &Style::default());
         assert!(shown.starts_with("exporter otlp") && !shown.contains('\u{1b}'));
         assert!(shown.contains(", partly rejected, 1,200 items lost, since 1970-"));
     }

@@ -95,21 +95,7 @@ impl Survey {
         agent: &Agent<'_>,
         reported: &Verdict,
     ) -> (Kind, &'static str, String) {
-        let has_overlay = agent
-            .intended
-            .is_some_and(|it| it.overlays.contains_key(&self.overlay.name));
-        let (is_in_scope, family_fault, verdict) = match self.overlay.is_removal() {
-            true => (
-                has_overlay || self.planned.contains(&*agent.owner.family),
-                has_overlay.then_some(Cause::Skipped),
-                Verdict::Met,
-            ),
-            false => (
-                agent.is_subject_to(0),
-                agent.family_fault(0),
-                agent.verdict(0, reported).into_owned(),
-            ),
-        };
+        let (is_in_scope, family_fault, verdict) = self.judged(agent, reported);
         let situation = Situation {
             // The certificate names the hashes of stable revisions only.
             has_applied: agent.runs.is_some_and(|it| it.stage == Stage::Stable),
@@ -149,6 +135,25 @@ impl Survey {
             ""
         };
         (kind, status, detail.to_owned())
+    }
+
+    /// Whether the overlay concerns the agent, what its family lacks, and what its config shows.
+    fn judged(&self, agent: &Agent<'_>, reported: &Verdict) -> (bool, Option<Cause>, Verdict) {
+        let has_overlay = agent
+            .intended
+            .is_some_and(|it| it.overlays.contains_key(&self.overlay.name));
+        match self.overlay.is_removal() {
+            true => (
+                has_overlay || self.planned.contains(&*agent.owner.family),
+                has_overlay.then_some(Cause::Skipped),
+                Verdict::Met,
+            ),
+            false => (
+                agent.is_subject_to(0),
+                agent.family_fault(0),
+                agent.verdict(0, reported).into_owned(),
+            ),
+        }
     }
 }
 

@@ -55,7 +55,8 @@ pub fn closed_ports(cx: &Context, roles: &[Role], variables: Option<&Variables>)
 fn error(port: u16) -> validate::Finding {
     let message = format!(
         "the config does not listen on port {port}, which the agents' probes or Services need: open it on an address other than \
-         localhost, or first remove it from their attribute {PORTS_ATTRIBUTE} (`ports` in the muster-collectors chart)"
+         localhost, or first remove it from their attribute {PORTS_ATTRIBUTE} (`ports` in the muster-collectors chart, or \
+         `supervisor-config --attribute`)"
     );
     validate::Finding::error(Path::of(["receivers"]), message)
 }

@@ -232,6 +232,15 @@ struct Counted {
 
 partition::client::register!(Survey, "overlay_reach");
 
+impl Survey {
+    fn without_family(&self, row: &Row) -> (Cause, String) {
+        match self.knows_report_only && row.is_report_only() {
+            true => (Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned()),
+            false => (Cause::Unassigned, "no active family manages it".to_owned()),
+        }
+    }
+}
+
 impl Query for Survey {
     type Reply = Counted;
 
@@ -278,10 +287,7 @@ impl Query for Survey {
                     {
                         None
                     }
-                    None if self.knows_report_only && row.is_report_only() => {
-                        Some((Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned()))
-                    }
-                    None => Some((Cause::Unassigned, "no active family manages it".to_owned())),
+                    None => Some(self.without_family(row)),
                 };
                 if let Some((cause, detail)) = escape.filter(|_| !runs_no_collector(row)) {
                     escapes.add(&rule, cause, &owner.family, row, &detail);

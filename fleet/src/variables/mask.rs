@@ -40,7 +40,12 @@ impl Mask {
             Some(hidden_part(value?, shown?)).filter(|it| it.len() >= LITERAL_BYTES_MIN)
         };
         let paths = literal_secrets(config);
-        let secrets = paths.iter().filter_map(secret);
+        // A server quotes a token without its scheme, such as `Bearer`.
+        let secrets = paths.iter().filter_map(secret).flat_map(|it| {
+            let token = it.split_once(' ').map(|(_, token)| token);
+            [it].into_iter()
+                .chain(token.filter(|it| it.len() >= LITERAL_BYTES_MIN))
+        });
         Mask::from(secrets.flat_map(spellings).collect())
     }
 

@@ -24,6 +24,9 @@ use crate::local::Node;
 /// Leaders are spread, and new nodes get their documents, one step at a time.
 const BY_ITSELF: Duration = Duration::from_secs(5);
 
+/// By then a node has seen every error that is current, and enough metrics to tell which agents lose data.
+const COLD_MS: u64 = fleet::usage::errors::QUIET_MS;
+
 /// A new copy may take so long to have what the others have; then the plan is made anew.
 const CATCH_UP: Duration = Duration::from_secs(600);
 const LOOK: Duration = Duration::from_millis(250);
@@ -380,6 +383,7 @@ pub fn state(here: &Node, found: &[Found]) -> plan::Cluster {
                 .says
                 .as_ref()
                 .is_some_and(|says| says.stops || why_unfit(says).is_some()),
+            is_cold: (found.says.as_ref()).is_some_and(|says| says.running_ms < COLD_MS),
         };
         (found.id, state)
     };

@@ -275,6 +275,7 @@ mod tests {
                 answers: true,
                 leaves: false,
                 hands_over: false,
+                is_cold: false,
             };
             let placement = Placement {
                 region: region.to_owned(),

@@ -218,6 +218,9 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
         }
     });
     let suits_control: BTreeSet<u64> = suits_control.collect();
+    let cold = now.nodes.iter().filter(|(_, state)| state.is_cold);
+    let cold: BTreeSet<u64> = cold.map(|(node, _)| *node).collect();
+    let is_cold = |node: &u64| cold.contains(node);
     // Each move makes the differences smaller, so it ends.
     loop {
         let of = |node: &u64| leads.get(node).copied().unwrap_or(0);
@@ -231,7 +234,9 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
                 .min_by_key(|node| (lacks(node), of(node)))?;
             let forced = !fit.contains(&from) || lacks(&from) && !lacks(to);
             let fairer = of(&from) > of(to) + weight(*group) && (!lacks(to) || lacks(&from));
-            (forced || fairer).then_some((of(&from), *group, from, *to))
+            // Leaders answer queries, so they stay where the recent usage and errors are.
+            let forgets = is_cold(to) && !is_cold(&from);
+            (forced || fairer && !forgets).then_some((of(&from), *group, from, *to))
         });
         let Some((_, group, from, to)) =
             moves.max_by_key(|(most, group, ..)| (*most, std::cmp::Reverse(*group)))
@@ -303,6 +308,7 @@ mod tests {
         answers: true,
         leaves: false,
         hands_over: false,
+        is_cold: false,
     };
 
     fn set(ids: &[u64]) -> BTreeSet<u64> {
@@ -632,5 +638,18 @@ mod tests {
         cluster.groups.insert(5, GroupState::default());
         assert_eq!(undrained(&cluster), [3]);
         assert_eq!(carried_out(cluster).groups[&0].learners, set(&[3]));
+    }
+
+    #[test]
+    fn a_restarted_node_leads_nothing_until_it_has_seen_what_the_others_hold_in_memory() {
+        let cold = NodeState {
+            is_cold: true,
+            ..HERE
+        };
+        let mut cluster = founded();
+        cluster.nodes.extend([(2, cold), (3, cold)]);
+        assert_eq!(plan(&cluster), []);
+        cluster.nodes.insert(1, cold);
+        assert_eq!(plan(&cluster), plan(&founded()));
     }
 }

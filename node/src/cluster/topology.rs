@@ -12,6 +12,8 @@ pub struct NodeState {
     pub leaves: bool,
     /// The node should not lead, for example because it is shutting down or its disk is slow.
     pub hands_over: bool,
+    /// The node has started so recently that it lacks the usage and errors that the others hold in memory.
+    pub is_cold: bool,
 }
 
 /// A group as its leader sees it.

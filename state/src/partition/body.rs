@@ -181,7 +181,7 @@ pub(super) fn placeholder(index: usize) -> String {
 /// Shows each placeholder as `(own)`, to display a body that is not tied to one agent.
 pub fn anonymous(shared: String) -> String {
     let count = shared.matches(PLACEHOLDER).count().min(VALUES_MAX);
-    restore(shared, &vec!["(own)".to_owned(); count])
+    restore(shared, &vec![fleet::sharing::OWN.to_owned(); count])
 }
 
 /// Puts an agent's values back.

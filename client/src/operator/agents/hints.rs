@@ -11,6 +11,23 @@ use crate::output::notice;
 /// Each key takes one request.
 const KEYS_CHECKED_MAX: usize = 8;
 
+/// Without `telemetry.errors`, such agents have no error to show. An older server refuses the filter.
+pub async fn losing_data(selector: &str, client: &Client) {
+    let request = proto::api::ListAgentsRequest {
+        selector: selector.to_owned(),
+        state: "losing data".to_owned(),
+        page_size: 1,
+        ..Default::default()
+    };
+    let listed = client.call("list agents", Agents::list_agents, &request);
+    if let Some(total) = listed.await.ok().map(|it| it.total).filter(|it| *it > 0) {
+        notice(format_args!(
+            "losing data: {}; the causes show only for families with `telemetry: {{errors: true}}`",
+            crate::render::text::plural(total, "agent")
+        ));
+    }
+}
+
 /// A misspelled key silently matches no agent or, with `!=`, every agent.
 pub async fn unknown_keys(selector: &str, client: &Client) {
     let Ok(selector) = Selector::parse(selector) else {

@@ -83,7 +83,9 @@ async fn errors(selector: String, client: &Client, out: Output) -> Result<(), Fa
         .await?;
     warn_unreadable(&response.unreadable);
     let names = names::lookup(groups::examples(&response), client, out).await;
-    out.show_named(&response, names, groups::errors)
+    out.show_named(&response, names, groups::errors)?;
+    hints::losing_data(&request.selector, client).await;
+    Ok(())
 }
 
 async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Failure> {

@@ -44,6 +44,10 @@ pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
     match (args.target, args.report_only) {
         (None, _) => Ok(config(supervisor)),
         (Some(Target::Extension), _) => extension::text(supervisor),
+        (Some(Target::Helm), _) if supervisor.endpoint.contains("//127.0.0.1") => {
+            Err(Failure::usage("a pod cannot reach Muster on 127.0.0.1")
+                .hint("pass --endpoint, such as wss://muster.muster.svc:4320/v1/opamp"))
+        }
         (Some(Target::Helm), true) => helm::report_only(supervisor),
         (Some(Target::Helm), false) => helm::supervised(supervisor),
         (Some(_), true) => Err(Failure::usage("--report-only needs --for helm")

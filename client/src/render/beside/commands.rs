@@ -148,7 +148,7 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
         Kind::LosingData => Some(format!(
-            "see the exporter in `muster agents usage {uid}`; `telemetry.errors` in its family shows the cause"
+            "the cause is under \"Logged\" if its family sets `telemetry.errors`; `muster agents usage {uid}` names the exporter"
         )),
         _ => None,
     }

@@ -50,7 +50,7 @@ pub fn bound_addresses(config: &Value) -> BTreeSet<IpAddr> {
 
 /// Whether `new` leaves its host to a reference, and `old` is what a collector could have made of that.
 pub(super) fn may_resolve_to(new: &str, old: &str) -> bool {
-    let resolved = old.replace(crate::search::AGENT_SPECIFIC, "192.0.2.1");
+    let resolved = old.replace(crate::sharing::OWN, "192.0.2.1");
     let new = new.rsplit_once(':').filter(|(host, _)| has_reference(host));
     (new.zip(own_address(&resolved))).is_some_and(|((_, port), old)| port.parse() == Ok(old.port()))
 }
@@ -101,6 +101,7 @@ mod tests {
         let at = |address: &str| otlp(&format!(r#"{{endpoint: "{address}"}}"#));
         let effects = |old, new| super::super::effects(&at(old), &at(new)).len();
         assert_eq!(effects("10.1.2.3:4318", "${env:MY_POD_IP}:4318"), 0);
+        assert_eq!(effects("(own):4318", "${env:MY_POD_IP}:4318"), 0);
         assert_eq!(effects("127.0.0.1:4318", "${env:MY_POD_IP}:4318"), 1);
         assert_eq!(effects("10.1.2.3:4317", "${env:MY_POD_IP}:4318"), 2);
     }

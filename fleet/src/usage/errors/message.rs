@@ -27,6 +27,14 @@ const CAUSES: [(&str, &str); 12] = [
     ("i/o timeout", "timeout"),
 ];
 
+/// With these causes a backend may quote the credential, which Muster cannot know if it comes from the environment.
+const REFUSED_CREDENTIALS: [&str; 4] = [
+    "HTTP 401",
+    "HTTP 403",
+    "gRPC Unauthenticated",
+    "gRPC PermissionDenied",
+];
+
 /// What the exporter helper wraps every error in.
 const WRAPPERS: [&str; 3] = ["not retryable error: ", "Permanent error: ", ", Details=[]"];
 
@@ -103,6 +111,13 @@ impl Message {
         let cause = match record.is_rejection {
             true => Some("partly rejected".to_owned()),
             false => cause(&text),
+        };
+        let text = match cause
+            .as_deref()
+            .is_some_and(|it| REFUSED_CREDENTIALS.contains(&it))
+        {
+            true => constant_part(&hide(message.to_owned())).into(),
+            false => text,
         };
         Message {
             kind: record.kind.to_owned(),
@@ -185,12 +200,12 @@ mod tests {
             );
             message("exporter", DROPPED, &detail)
         };
-        let first = of("https://eu.example.com/a", "10.0.0.1:443", "req-7f3a", 401);
-        assert_eq!(first, of("http://us/b", "[fd00::a]:80", "12", 401));
-        assert_ne!(first, of("http://us/b", "[fd00::a]:80", "12", 403));
+        let first = of("https://eu.example.com/a", "10.0.0.1:443", "req-7f3a", 429);
+        assert_eq!(first, of("http://us/b", "[fd00::a]:80", "12", 429));
+        assert_ne!(first, of("http://us/b", "[fd00::a]:80", "12", 400));
         assert_eq!(
             first.text,
-            "Exporting failed. Dropping data: x509: Post \"URL\": dial tcp #: request #: HTTP Status Code 401"
+            "Exporting failed. Dropping data: x509: Post \"URL\": dial tcp #: request #: HTTP Status Code 429"
         );
     }
 
@@ -203,6 +218,7 @@ mod tests {
             "Message=unknown employee EMP-PLANTED",
             "Message=invalid key planted7Zq",
             "Message=password=planted",
+            "HTTP Status Code 403, Message=planted is not valid",
         ] {
             let text = message("exporter", DROPPED, detail).text.to_lowercase();
             assert!(!text.contains("planted"), "{text}");
