@@ -100,7 +100,7 @@ impl Stream {
                 marks
             })
         };
-        let senders = into.map(sender).collect();
+        let senders = into.into_iter().map(sender).collect();
         Stream { over, senders }
     }
 

@@ -234,6 +234,7 @@ mod tests {
         state.groups.insert(1, partition);
         for (id, placement) in (1..).zip(placements) {
             let responding = plan::NodeState {
+                is_cold: false,
                 answers: true,
                 leaves: false,
                 hands_over: false,

@@ -129,6 +129,7 @@ mod tests {
                 Some((1, node.encode_to_vec())),
             );
             let state = plan::NodeState {
+                is_cold: false,
                 answers: id == 2,
                 leaves: false,
                 hands_over: false,

@@ -465,6 +465,7 @@ mod tests {
         cluster.nodes.insert(
             2,
             NodeState {
+                is_cold: false,
                 answers: false,
                 leaves: true,
                 hands_over: false,
