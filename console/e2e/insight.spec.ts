@@ -7,6 +7,7 @@ import { expectAccessible, loadAxe, open } from './support/axe'
 import { act, button, card, goTo, link } from './support/console'
 import { family, plan } from './support/manifests'
 import { reportOnce } from './support/opamp'
+import { start } from './support/process'
 import { OFTEN } from './support/server'
 import { expect, test as base } from './support/test'
 
@@ -135,4 +136,14 @@ test('usage, coverage, proof and notifications work, are accessible and keep mar
     await link(page, 'Summary').click()
     await expect(card(page, 'Pipelines').getByRole('img', { name: /receiver otlp.*\/s accepted/ })).toBeVisible()
   })
+})
+
+test("a collector's logged error shows on the overview and on its page", async ({ page, server }) => {
+  const load = ['bench-metrics', '--errors', '--agents=3', '--connections=1', '--interval=1s', '--duration=2s']
+  await start('muster-loadtest', [...load, `--server=${server.opampUrl}`]).ended()
+  await page.goto('/')
+  await expect(card(page, 'Most frequent errors')).toContainText(/HTTP 401/)
+  await page.goto('/agents')
+  await page.getByRole('row').nth(1).getByRole('link').first().click()
+  await expect(page.getByRole('main')).toContainText(/HTTP 401.*otlphttp/)
 })

@@ -8,21 +8,23 @@ import { AgentLinks } from './AgentLinks'
 export function CollectorErrors({ errors, ofFleet = false }: { errors: CollectorError[]; ofFleet?: boolean }) {
   return (
     <ul className="collector-errors" aria-label="Collector errors">
-      {errors.map(({ kind, component, cause, message, warning, agents, rejected, firstMs, examples }, index) => (
-        <li key={index}>
-          <p className="row">
-            <Badge label={cause || (warning ? 'warning' : 'error')} tone={warning ? 'muted' : 'bad'} />
-            <b>{capitalize(`${kind} ${component}`)}</b>
-            <span className="muted">
-              {ofFleet && `${plural(agents, 'agent')}, `}
-              {rejected > 0n && `${plural(rejected, 'item')} lost, `}
-              first seen <Time ms={firstMs} />
-            </span>
-            {ofFleet && <AgentLinks uids={examples} />}
-          </p>
-          {message && <code>{message}</code>}
-        </li>
-      ))}
+      {errors.map(
+        ({ kind, component, cause, message, warning, agents, rejected, firstMs, lastMs, examples }, index) => (
+          <li key={index}>
+            <p className="row">
+              <Badge label={cause || (warning ? 'warning' : 'error')} tone={warning ? 'muted' : 'bad'} />
+              <b>{capitalize(`${kind} ${component}`)}</b>
+              <span className="muted">
+                {ofFleet && `${plural(agents, 'agent')}, `}
+                {rejected > 0n && `${plural(rejected, 'item')} lost, `}
+                first seen <Time ms={firstMs} />, last <Time ms={lastMs} />
+              </span>
+              {ofFleet && <AgentLinks uids={examples} />}
+            </p>
+            {message && <code>{message}</code>}
+          </li>
+        ),
+      )}
     </ul>
   )
 }
