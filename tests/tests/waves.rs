@@ -35,8 +35,8 @@ async fn the_first_wave_updates_the_one_group_that_its_preview_names() {
         .unwrap();
     let text = scene.cli.ok(&["preview", "edge", "--plan", "by-site"]);
     for wave in [
-        &format!("2 agents in 1 group [{canary}]"),
-        "4 agents in 2 groups",
+        &format!("Waves: agent 2 in 1 group [{canary}]"),
+        " + 4 in 2 groups",
     ] {
         assert!(text.contains(wave), "{text}");
     }

@@ -8,6 +8,8 @@ use fleet::selector::Selector;
 use prost::Message;
 use proto::store;
 
+use proto::opamp::AgentCapabilities::{AcceptsRemoteConfig, ReportsHealth};
+
 use super::*;
 use crate::inventory::IndexMirror;
 use crate::ledger::{Mirror, table::AGENT};
@@ -110,7 +112,7 @@ fn agent(dice: &mut Dice, now_ms: u64) -> store::Agent {
             ])
             .into(),
         transport: dice.pick(&["http", "websocket"]).into(),
-        capabilities: proto::opamp::AgentCapabilities::ReportsHealth as u64,
+        capabilities: ReportsHealth as u64 | dice.pick(&[0, AcceptsRemoteConfig as u64]),
         health: Some(store::HealthState {
             healthy: dice.below(3) > 0,
             since_ms: now_ms,
@@ -254,6 +256,7 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
         "pending pickup",
         "not reached",
         "unassigned",
+        "report only",
     ] {
         assert!(
             states.contains(expected),

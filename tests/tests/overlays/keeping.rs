@@ -33,7 +33,7 @@ async fn the_teams_manifest_does_not_change() {
 async fn a_new_revision_a_git_sync_and_a_return_keep_the_overlay() {
     let scene = masked_families().await;
     scene.apply(&team("web", &config("second")));
-    let preview = scene.cli.ok(&words("preview web"));
+    let preview = scene.cli.ok(&words("preview web -o wide"));
     assert!(preview.contains("Overlays\n  mask r1"), "{preview}");
     complete(&scene, "web").await;
     assert_masked(&scene, "second", &["web"]);

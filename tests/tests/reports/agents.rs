@@ -154,16 +154,14 @@ async fn agents_can_be_listed_by_each_condition_and_a_raw_entry_causes_none() {
     let detail = scene.api.agent("raw").await;
     assert_eq!(detail.effective.len(), 2);
     assert_eq!(detail.agent.unwrap().conditions, [""; 0]);
-    for command in [
-        &["families", "import", "raw"][..],
-        &["agents", "get", "raw", "--effective"],
-    ] {
-        let text = scene.cli.ok(command);
-        assert!(
-            text.contains("debug/one") && !text.contains("logs/site"),
-            "{text}"
-        );
-    }
+    let shown = scene.cli.ok(&["agents", "get", "raw", "--effective"]);
+    assert!(
+        shown.contains("debug/one") && !shown.contains("logs/site"),
+        "{shown}"
+    );
+    // An import prefers the raw entry, which is the config as it was written.
+    let imported = scene.cli.ok(&["families", "import", "raw"]);
+    assert!(imported.contains("logs/site"), "{imported}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
