@@ -31,7 +31,7 @@ test("a role's config, variables and patterns are edited in their own shape", as
   await page.getByLabel('size of agent-000001').fill('30')
   await expectAccessible(page, 'variables')
   await act(page, 'Save')
-  expect(await stored('family', 'logs')).toMatch(/size: \W?10.*size: \W?30.*# Owned by the platform team/s)
+  expect(await stored('family', 'logs')).toMatch(/# Owned by the platform team.*size: "10".*size: "30"/s)
 
   await page.goto('/overlays/_new')
   await button(page, 'Sensitive data').click()

@@ -42,7 +42,7 @@ test('an admin sets up a team, whose editor can start without an error', async (
   await signIn(page, secret.trim())
 
   await expect(main).toContainText('team payments')
-  await expect(main.locator('.stat').filter({ hasText: 'Connected' })).toContainText(/Connected\s*2/)
+  await expect(main.getByRole('link', { name: /^Connected 2/ })).toBeVisible()
   await loadAxe(page)
   await expectAccessible(page, "a team's overview")
 

@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::fleet::{STARTING, arrives, ended};
 use crate::leak_tests::shipped_overlay;
 use crate::logs::{self, PERSONAL, Sink};
-use crate::peers::{QUICK, Supervisor, programs};
+use crate::peers::{Supervisor, programs};
 use crate::site::Site;
 
 const OVERLAY: &str = "overlay/mask-emails";
@@ -81,7 +81,8 @@ fn start(site: &Site) -> [Team<'_>; 3] {
         let env = vec![("EXPORT_FILE", sink.path().display().to_string())];
         Team {
             site,
-            supervisor: site.spawn(name, &[QUICK], env),
+            // The server runs leak tests on the same cores while these collectors restart.
+            supervisor: site.spawn(name, &["--apply-timeout=10s"], env),
             pipelines,
             sink,
         }

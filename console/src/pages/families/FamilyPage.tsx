@@ -38,7 +38,7 @@ export default function FamilyPage() {
   // The server's default is the latest revision, which may have failed.
   const head = named ? undefined : first.data?.family
   const start = head && startingRevision(first.data?.revisions ?? [], head)
-  const skipped = head && start !== head.latest ? first.data?.revision : undefined
+  const skipped = head && !head.rollout && start !== head.latest ? first.data?.revision : undefined
   const running = useApi(rpc.getFamily, { name, revision: start }, { ...options, enabled: skipped !== undefined })
   const query = skipped ? running : first
   const { family, revision: shown, revisions = [] } = query.data ?? {}

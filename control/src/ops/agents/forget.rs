@@ -4,16 +4,27 @@ use futures::StreamExt;
 use partition::chain;
 use partition::client::Located;
 use partition::client::agents::{GetRecord, HasDone};
-use partition::ledger::{Fatal, act, once};
+use partition::ledger::{Fatal, ProposeError, act, once};
 use proto::api::ChangedAgents;
 
 use super::each::CONCURRENT_CHANGES;
 use super::guards::Guards;
 use crate::Context;
-use crate::ops::{Caller, Conflict, NotFound, Refused, Result};
+use crate::ops::{Caller, Conflict, Error, NotFound, Refused, Result};
+
+/// Attempts before a conflict with another writer is reported.
+const ATTEMPTS: usize = 3;
 
 pub async fn forget(cx: &Context, agent: Located, caller: &dyn Caller, key: &str) -> Result<()> {
-    remove(&Guards::new(cx, caller), (agent, None), key).await
+    let guards = Guards::new(cx, caller);
+    // The write of a goodbye may still be under way.
+    for _ in 1..ATTEMPTS {
+        match remove(&guards, (agent, None), key).await {
+            Err(Error::Store(ProposeError::Conflict(_))) => {}
+            other => return other,
+        }
+    }
+    remove(&guards, (agent, None), key).await
 }
 
 /// Each agent comes with the version of its record that was selected, and is kept if that has changed.
