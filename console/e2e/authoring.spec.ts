@@ -45,15 +45,16 @@ test("a role's config, variables and patterns are edited in their own shape", as
   const overlay = await stored('overlay', 'personal-data')
   expect(overlay).toMatch(/action: count.*email.*employee-id/s)
   expect(overlay).not.toContain('card')
-
-  await button(page, 'Preview v1').click()
-  await expect(card(page, 'Leak tests')).toContainText(/\d+ not run/)
 })
 
 test("the editor warns of a selector's unknown key, and ignores an overlay's rollout", async ({ page, server }) => {
   await server.simulate({ agent: 2 })
   await server.apply([plan('quick'), family(), OVERLAY].join('---\n'))
   await server.rollOut('logs', 'quick')
+  await page.goto('/overlays/mask')
+  await button(page, 'Preview v1').click()
+  await expect(card(page, 'Leak tests')).toContainText(/\d+ not run/)
+
   await page.goto('/families/logs/edit')
   await typeManifest(page, family().replace('role = agent', 'rol = agent'))
   await expect(card(page, 'Validation')).toContainText("No agent has the selector's key rol")
