@@ -18,7 +18,9 @@ def voters(status: Json) -> list[list[int]]:
 
 
 def upgrade_and_rebalance(namespace: Namespace, settings: str) -> None:
-    namespace.upgrade("muster", settings, "--wait")
+    # `--wait` fails at once if a pod is crashing, as one that waits for its new ID does.
+    namespace.upgrade("muster", settings)
+    namespace.kubectl("rollout", "status", "statefulset/muster", "--timeout=5m")
     job = ("job", "--selector=app.kubernetes.io/component=rebalance")
     namespace.kubectl("wait", "--for=condition=complete", "--timeout=5m", *job)
 

@@ -44,7 +44,9 @@ spec:
             {{- range .Values.extraEnvs }}
             - {{ toJson . }}
             {{- end }}
-          startupProbe: {{ toJson .Values.startupProbe }}
+          {{- with .Values.startupProbe }}
+          startupProbe: {{ toJson . }}
+          {{- end }}
           livenessProbe: {httpGet: {path: /, port: 13133}}
           readinessProbe: {httpGet: {path: /, port: 13133}}
           volumeMounts: {{ concat (list (dict "name" "config" "mountPath" "/conf")) (.Values.extraVolumeMounts | default list) | toJson }}
