@@ -15,7 +15,7 @@ pub(super) enum Mode {
 }
 
 /// Names in the query of a URL that are secret only there.
-const QUERY_NAMES: [&str; 5] = ["sig", "signature", "code", "auth", "key"];
+const QUERY_NAMES: [&str; 4] = ["sig", "signature", "code", "auth"];
 /// From this length on the value of `key=` in a query is one.
 const QUERY_KEY_MIN: usize = 16;
 
