@@ -127,11 +127,26 @@ impl Client {
     }
 
     /// Returns the status of the response.
-    pub async fn export(&mut self, body: Vec<u8>) -> Result<u16, BoxError> {
+    pub async fn export(&mut self, request: Vec<u8>) -> Result<u16, BoxError> {
+        self.send(self.body(request)?).await
+    }
+
+    /// A request as it is sent.
+    pub fn body(&self, request: Vec<u8>) -> std::io::Result<Bytes> {
+        if !self.gzip {
+            return Ok(request.into());
+        }
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+        encoder.write_all(&request)?;
+        Ok(encoder.finish()?.into())
+    }
+
+    /// As [`Client::export`], for a result of [`Client::body`].
+    pub async fn send(&mut self, body: Bytes) -> Result<u16, BoxError> {
         tokio::time::timeout(TIMEOUT, self.post(body)).await?
     }
 
-    async fn post(&mut self, mut body: Vec<u8>) -> Result<u16, BoxError> {
+    async fn post(&mut self, body: Bytes) -> Result<u16, BoxError> {
         let mut request = http::Request::post(&self.endpoint.path)
             .header("host", self.endpoint.authority())
             .header("content-type", "application/x-protobuf");
@@ -139,9 +154,6 @@ impl Client {
             request = request.header(name, value);
         }
         if self.gzip {
-            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
-            encoder.write_all(&body)?;
-            body = encoder.finish()?;
             // As the real collector, which does not state the length of a compressed body.
             request = request
                 .header("content-encoding", "gzip")

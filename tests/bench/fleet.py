@@ -3,6 +3,7 @@
 import statistics
 import time
 from collections.abc import Iterator
+from typing import Any
 
 from . import authoring, load, manifests, readings, servers
 from .figures import ROUNDS, Figure, never, p99, ratios, scaled
@@ -36,7 +37,8 @@ def fleet(programs: Programs) -> Iterator[Figure]:
             time.sleep(EXPORT_S)
             reporting = int(server.call("UsageService/ListTopAgents", pageSize=1).get("total", 0))
             on_disk = sum(it.stat().st_size for it in server.data.rglob("*") if it.is_file())
-            failing = load.window(fail(server))
+            exports = fail(server)
+            failing = load.window(exports)
             groups = server.call("AgentService/ListErrors").get("collectorErrors", [])
             lost = int(server.call("AgentService/GetFleetSummary").get("lost", 0))
             results = scenario.interrupt()
@@ -58,6 +60,9 @@ def fleet(programs: Programs) -> Iterator[Figure]:
     yield Figure("cores for polls and telemetry", [recording.increase("cpu", steady, steady + EXPORT_S) / EXPORT_S])
     before, during = p99s_ms(steady, EXPORT_S), p99s_ms(failing[0], 2 * LOG_S)
     yield Figure("check-in p99, ms", before)
+    yield Figure(
+        "while all fail, log exports per second", [exports["per_second"]], at_least=0.95 * FLEET.agents / LOG_S
+    )
     yield Figure("while all fail, check-in p99, ms", during)
     yield Figure("while all fail, p99 against before", ratios(during, before), at_most=2)
     yield Figure("while all fail, cores", [recording.increase("cpu", *failing) / (2 * LOG_S)])
@@ -68,8 +73,8 @@ def fleet(programs: Programs) -> Iterator[Figure]:
     yield never("lost agents", [lost])
 
 
-def fail(server: servers.Muster) -> dict[str, object]:
+def fail(server: servers.Muster) -> dict[str, Any]:
     """Every agent exports errors twice. The generator yields, since real collectors have cores of their own."""
     agents = (f"--agents={FLEET.agents}", "--seed=1", "--plain")
     timing = (f"--interval={LOG_S}s", f"--duration={2 * LOG_S}s")
-    return load.bench(server, "bench-metrics", "--errors", *agents, *timing, nice=19)
+    return load.bench(server, "bench-metrics", "--errors", *agents, *timing, idle=True)

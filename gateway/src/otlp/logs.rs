@@ -176,9 +176,11 @@ impl<'a> Record<'a> {
     }
 
     fn is_like(&self, other: &Self) -> bool {
+        // Most records repeat an earlier one exactly, which is much quicker to see.
+        let alike = |a, b| a == b || without_numbers(a).eq(without_numbers(b));
         (self.kind, self.id, self.is_warning()) == (other.kind, other.id, other.is_warning())
-            && without_numbers(self.message).eq(without_numbers(other.message))
-            && without_numbers(self.detail).eq(without_numbers(other.detail))
+            && alike(self.message, other.message)
+            && alike(self.detail, other.detail)
     }
 
     fn into_error(self) -> LoggedError {

@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
+
 use super::idle::registered;
 use super::{Error, Outcome, Plan, Tally, measure};
 use crate::identity::Identity;
@@ -14,8 +16,14 @@ use crate::transport::{self, Endpoint};
 /// An agent, and the offset of its exports in the interval.
 struct Exporting {
     offset: Duration,
-    meter: Meter,
+    content: Content,
     client: Client,
+}
+
+enum Content {
+    Metrics(Box<Meter>),
+    /// Compressed before the measurement, because that takes as much CPU as the server needs for the export.
+    Log(Bytes),
 }
 
 /// Has every agent export once per `interval`, evenly spread, with [`Plan::connections`] exports in flight at most. If
@@ -49,11 +57,17 @@ pub async fn metrics(
     let started = unix_time().saturating_sub(Duration::from_secs(60));
     let agent = |index: usize| {
         let identity = Identity::in_pod(plan.seed, index as u64, "agent", plan.pods);
-        Exporting {
+        let meter = Meter::new(&identity, identity.uid, pipelines.clone(), started);
+        let client = Client::new(endpoint.clone(), headers.clone(), true, tls.clone());
+        let content = match errors {
+            true => Content::Log(client.body(logs::unauthorised(meter.resource(), unix_time()))?),
+            false => Content::Metrics(Box::new(meter)),
+        };
+        Ok(Exporting {
             offset: interval.mul_f64(index as f64 / plan.agents as f64),
-            meter: Meter::new(&identity, identity.uid, pipelines.clone(), started),
-            client: Client::new(endpoint.clone(), headers.clone(), true, tls.clone()),
-        }
+            content,
+            client,
+        })
     };
     let lane = |lane| {
         (lane..plan.agents)
@@ -61,16 +75,16 @@ pub async fn metrics(
             .map(agent)
             .collect()
     };
-    let lanes: Vec<Vec<Exporting>> = (0..plan.connections.min(plan.agents)).map(lane).collect();
+    let lanes = (0..plan.connections.min(plan.agents)).map(lane);
+    let lanes: Vec<Vec<Exporting>> = lanes.collect::<std::io::Result<_>>()?;
     measure(&plan, lanes, |agents, end| {
-        export(agents, errors, interval, end - plan.duration, end)
+        export(agents, interval, end - plan.duration, end)
     })
     .await
 }
 
 async fn export(
     mut agents: Vec<Exporting>,
-    errors: bool,
     interval: Duration,
     mut round: Instant,
     end: Instant,
@@ -83,16 +97,14 @@ async fn export(
             if sent >= end {
                 return Ok(tally);
             }
-            let body = match errors {
-                true => logs::unauthorised(agent.meter.resource(), unix_time()),
-                false => agent.meter.export(unix_time(), Condition::default()),
+            let status = match &mut agent.content {
+                Content::Metrics(meter) => {
+                    let request = meter.export(unix_time(), Condition::default());
+                    agent.client.export(request).await
+                }
+                Content::Log(body) => agent.client.send(body.clone()).await,
             };
-            match agent
-                .client
-                .export(body)
-                .await
-                .map_err(std::io::Error::other)?
-            {
+            match status.map_err(std::io::Error::other)? {
                 200 => (tally.latency).saturating_record(sent.elapsed().as_micros() as u64),
                 _ => tally.non_200 += 1,
             }
