@@ -67,6 +67,10 @@ OTHER_BASES: dict[str, dict[str, Any]] = {
         "metadata": {"name": "schema-test"},
         "spec": {"sensitive": {"action": "mask", "patterns": [PATTERN]}, "exceptions": [EXCEPTION]},
     },
+    "Test": {
+        "metadata": {"name": "schema-test"},
+        "spec": {"family": "web", "role": "agent", "inputFile": "in.json", "exporters": {"nop": {"records": 1}}},
+    },
 }
 
 ABSENT = object()
@@ -208,6 +212,9 @@ LEVELS = {
     "check": f"{GATE}.checks.0",
     "budgetMetadata": "Budget.metadata",
     "budget": "Budget.spec",
+    "caseMetadata": "Test.metadata",
+    "case": "Test.spec",
+    "expectation": "Test.spec.exporters.nop",
 }
 
 EXIT_REFUSED = 1
@@ -235,7 +242,9 @@ def dry_run(manifest: dict[str, Any]) -> subprocess.CompletedProcess[str]:
     with tempfile.TemporaryDirectory() as directory:
         Path(directory, "manifest.json").write_text(json.dumps(manifest))
         Path(directory, "collector.yaml").write_text(CONFIG)
-        command = [os.environ["MUSTER_BIN"], "apply", "--dry-run", "-f", "manifest.json"]
+        # A case with a mistake is refused before the collector is run.
+        words = ["test", "--otelcol=/bin/true"] if manifest["kind"] == "Test" else ["apply", "--dry-run"]
+        command = [os.environ["MUSTER_BIN"], *words, "-f", "manifest.json"]
         return subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
 
 
@@ -258,10 +267,9 @@ class ManifestSchemaTest(unittest.TestCase):
         files.append(ROOT / "examples/family.yaml")
         in_files = [(path, each) for path in files for each in yaml.safe_load_all(path.read_text(encoding="utf-8"))]
         pages = [ROOT / "README.md", *ROOT.glob("docs/**/*.md")]
-        # Test cases are read only by `muster test`. The server and the schema do not know them.
-        in_pages = [(page, each) for page in pages for each in manifests_in_page(page) if each["kind"] != "Test"]
+        in_pages = [(page, each) for page in pages for each in manifests_in_page(page)]
         self.assertEqual({manifest["kind"] for _, manifest in in_files}, {"Family", "Overlay", "Plan"})
-        self.assertEqual({manifest["kind"] for _, manifest in in_pages}, set(BASES))
+        self.assertEqual({manifest["kind"] for _, manifest in in_pages}, {*BASES, "Test"})
         for path, manifest in in_files + in_pages:
             with self.subTest(path=str(path.relative_to(ROOT))):
                 self.assertEqual(schema_errors(manifest), [])
