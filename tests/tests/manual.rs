@@ -38,6 +38,7 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "has invalid keys: blocked_valuse",
         "family checkout done",
         "email in logs",
+        "Requested by local/demo",
         "\n0 of ",
         "verified: the signature and ",
         "Console: http://127.0.0.1:",

@@ -158,6 +158,8 @@ impl Sandbox {
         let mut client = command(&self.program, self.directory.path());
         client
             .args(arguments.split(' '))
+            // The name in the audit log. Containers often have no USER.
+            .env("USER", "demo")
             .env("MUSTER_SERVER", format!("http://{}", self.api));
         client
     }

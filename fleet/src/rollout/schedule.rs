@@ -138,7 +138,7 @@ impl fmt::Display for Schedule {
         }
         match self.rollback_order.as_slice() {
             [] => Ok(()),
-            rollback_order => write!(f, "a rollback goes: {}", rollback_order.join(", then ")),
+            rollback_order => write!(f, "rollback order: {}", rollback_order.join(", then ")),
         }
     }
 }

@@ -71,16 +71,14 @@ impl fmt::Display for Reason {
             not_a_version,
             ..
         } = self;
-        let verb = if self.holds { "holds" } else { "does not hold" };
-        write!(f, "`{term}` {verb}: {key} is ")?;
+        write!(f, "{key} is ")?;
         match value {
             Some(value) => write!(f, "{}", Shown(value))?,
             None => f.write_str("not set")?,
         }
-        f.write_str(if *not_a_version {
-            ", which is not a version"
-        } else {
-            ""
-        })
+        if *not_a_version {
+            f.write_str(", which is not a version")?;
+        }
+        write!(f, " (`{term}`)")
     }
 }

@@ -176,12 +176,12 @@ fn an_explanation_names_what_decided() {
             ("env", "dev"),
             ("service.version", "latest")
         ]),
-        "not matched because `env in (prod, staging)` does not hold: env is dev; \
-         `service.version >= 0.150.0` does not hold: service.version is latest, which is not a version"
+        "not matched because env is dev (`env in (prod, staging)`); \
+         service.version is latest, which is not a version (`service.version >= 0.150.0`)"
     );
     assert_eq!(
         parse("a = b, !c").explain(&facts([("a", "b")])).to_string(),
-        "matched because `a = b` holds: a is b; `!c` holds: c is not set"
+        "matched because a is b (`a = b`); c is not set (`!c`)"
     );
     assert_eq!(
         Selector::all().explain(&facts([])).to_string(),
@@ -337,7 +337,7 @@ fn a_label_term_ignores_reported_attributes() {
         parse("label:env = prod")
             .explain(&facts([("env", "prod")]))
             .to_string(),
-        "not matched because `label:env = prod` does not hold: label:env is not set"
+        "not matched because label:env is not set (`label:env = prod`)"
     );
 }
 

@@ -15,7 +15,7 @@ async fn an_agent_says_why_a_role_matches_it_or_not() {
     let said = scene.cli.ok(&why);
     assert_eq!(
         said,
-        "agent: matched because `role = agent` holds: role is agent\n"
+        "agent: matched because role is agent (`role = agent`)\n"
     );
     scene.cli.ok(&["agents", "label", &uid, "role=other"]);
     let said = scene.cli.json(&why);
@@ -23,7 +23,7 @@ async fn an_agent_says_why_a_role_matches_it_or_not() {
     assert_eq!(role["matched"], false, "{said:#}");
     assert_eq!(
         role["why"],
-        "not matched because `role = agent` does not hold: role is other"
+        "not matched because role is other (`role = agent`)"
     );
     let unknown = scene.refused(&["agents", "get", &uid, "--why", "nosuch"]);
     assert!(unknown.contains("there is no family `nosuch`"), "{unknown}");

@@ -238,7 +238,7 @@ fn the_schedule_shows_the_order_before_anything_starts() {
          3. agent wave 1/3: 1 agent, soak 1m, after gateway\n\
          4. agent wave 2/3: 9 agents, soak 2m\n\
          5. agent wave 3/3: 90 agents\n\
-         a rollback goes: agent, then gateway"
+         rollback order: agent, then gateway"
     );
     r.plan.interleave = true;
     let lines = schedule(&r).to_string();
