@@ -65,3 +65,11 @@ test('reports a syntax error at its line', () => {
     { severity: 'error', message: 'Map keys must be unique', line: 2 },
   ])
 })
+
+test('finds the row that lacks a value', () => {
+  const family = readManifest('spec:\n  variables:\n    values:\n      eu: {a: 1}\n      us: {}\n    default: {}\n')
+  const find = (rows: string) => family.missingValue(1, `uses \`\${var:a}\` at \`x.y\`, which has no value in ${rows}`)
+  expect(find('row `us`, the default row')).toEqual({ missing: 'a', line: 5 })
+  expect(find('the default row')).toEqual({ missing: 'a', line: 6 })
+  expect(family.missingValue(1, 'uses `${var:b}` at `x.y`, which no row defines')).toBeUndefined()
+})

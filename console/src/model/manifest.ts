@@ -9,6 +9,8 @@ export interface Problem {
   message: string
   /** From 1; `undefined` if the problem has no place in the text. */
   line?: number
+  /** The variable that some rows lack, if that is the problem. */
+  missing?: string
 }
 
 /** Splits a path such as `exporters."otlp/a.b".headers[0]`. */
@@ -41,6 +43,9 @@ function textAt(root: unknown, path: Segment[]): string {
   const { node } = descend(root, path)
   return isScalar(node) ? (node.source ?? '') : ''
 }
+
+/** The server reports this at the config that uses the variable, and names the rows only in its message. */
+const MISSING_VALUE = /uses `\$\{var:([^}]+)\}` at .*, which has no value in (?:row `([^`]*)`|the default row)/
 
 const KINDS = ['Family', 'Overlay', 'Plan', 'Policy', 'Budget']
 
@@ -125,6 +130,14 @@ export function readManifest(text: string) {
     fieldLine(document: number, path: string): number | undefined {
       const contents = documents[document - 1]?.contents
       return contents ? lineAt(text, descend(contents, parsePath(path)).offset) : undefined
+    },
+
+    /** If the message says that rows lack a variable: its name, and the line of the first such row. */
+    missingValue(document: number, message: string): Pick<Problem, 'line' | 'missing'> | undefined {
+      const [, missing, key] = MISSING_VALUE.exec(message) ?? []
+      const row = key === undefined ? ['default'] : ['values', key]
+      const { node, offset } = descend(documents[document - 1]?.contents, ['spec', 'variables', ...row])
+      return missing && node ? { missing, line: lineAt(text, offset) } : undefined
     },
 
     /** The line of a finding about the object with this kind and name. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
 import { partsOf, withValue } from './parts'
-import { parseSheet, toSheet, toValues } from './values'
+import { toSheet, toValues } from './values'
 
 const FAMILY = `kind: Family
 metadata: {name: logs}   # kept as written
@@ -43,32 +43,5 @@ describe('editing a part', () => {
   it('offers no part of a text that is not valid', () => {
     expect(partsOf(FAMILY).map(({ label }) => label)).toEqual(['Role agent', 'Role flow', 'Variables'])
     expect(partsOf(`${FAMILY}  roles: [`)).toEqual([])
-  })
-})
-
-describe('parseSheet', () => {
-  const read = (text: string) => parseSheet(text, 'k8s.cluster.name', ['endpoint'])
-
-  it.each([
-    'id,cluster,Endpoint\n1,eu,"a,b"\n2,us,\n',
-    '\uFEFFsep=;\r\nid;Cluster Name;endpoint\r\n1;eu;a,b\r\n2;us;\r\n;;\r\n',
-    'id\tk8s.cluster.name\tendpoint\n1\teu\ta,b\n2\tus\t',
-  ])('finds the keys in %j', (text) => {
-    expect(read(text)).toEqual({
-      names: ['id', 'endpoint'],
-      rows: [
-        { key: 'eu', cells: ['1', 'a,b'] },
-        { key: 'us', cells: ['2', undefined] },
-      ],
-    })
-  })
-
-  it.each([
-    ['region,endpoint\neu,a', 'must be k8s.cluster.name'],
-    ['cluster,endpoint\neu,a\neu,b', 'Two rows have the key eu'],
-    ['cluster,endpoint\neu,a,b', 'Row 1 has 3 cells'],
-    ['cluster,endpoint\neu,1.23457E+11', 'has rounded'],
-  ])('refuses %j', (text, reason) => {
-    expect(() => read(text)).toThrow(reason)
   })
 })

@@ -1,7 +1,7 @@
 import { useState } from 'react'
 import { csvLine } from '../../model/csv'
 import { plural } from '../../model/format'
-import { parseSheet, sheetProblem, toSheet, toValues, type Sheet } from '../../model/values'
+import { decodeSheet, parseSheet, sheetProblem, toSheet, toValues, type Sheet } from '../../model/values'
 import { Action } from '../../ui/Action'
 import { Button } from '../../ui/Button'
 import { download } from '../../ui/download'
@@ -15,10 +15,13 @@ type Values = ReturnType<typeof toValues>
 export function VariablesTable({
   by,
   initial,
+  required,
   onChange,
 }: {
   by: string
   initial: Values
+  /** Variables that a config uses and some rows lack. */
+  required: string[]
   onChange: (values: Values) => void
 }) {
   const [sheet, setSheet] = useState(() => toSheet(initial))
@@ -30,6 +33,8 @@ export function VariablesTable({
     if (!sheetProblem(next)) onChange(toValues(next))
   }
   const setRows = (next: Sheet['rows']) => change({ names, rows: next })
+  const isMissing = (cell: string | undefined, column: number) =>
+    cell === undefined && required.includes(names[column] ?? '')
   const lines = () => [[by, ...names], ...rows.map(({ key, cells }) => [key, ...cells.map((it) => it ?? '')])]
   return (
     <div className="card-body stack">
@@ -66,7 +71,8 @@ export function VariablesTable({
                   <td key={column}>
                     <input
                       aria-label={`${names[column] ?? ''} of ${key}`}
-                      placeholder={cell === undefined ? 'not set' : ''}
+                      aria-invalid={isMissing(cell, column)}
+                      placeholder={isMissing(cell, column) ? 'needs a value' : cell === undefined ? 'not set' : ''}
                       value={cell ?? ''}
                       onChange={({ target }) =>
                         setRows(rows.with(at, { key, cells: cells.with(column, target.value || undefined) }))
@@ -97,9 +103,7 @@ function Import({ by, known, onImport }: { by: string; known: string[]; onImport
       description={`The first line has the headers: ${by} for the keys, and one for each variable.`}
       run={async ({ value, file }) => {
         const chosen = file('file')
-        const text = chosen?.size ? await chosen.text() : value('text')
-        if (/[\0\uFFFD]/.test(text))
-          throw new Error('The file is not UTF-8. Save it as "CSV UTF-8", or paste its cells.')
+        const text = chosen?.size ? decodeSheet(new Uint8Array(await chosen.arrayBuffer())) : value('text')
         const sheet = parseSheet(text, by, known)
         onImport(sheet)
         return `Read ${plural(sheet.rows.length, 'row')}.`

@@ -77,7 +77,14 @@ export function Views({ text, onChange, problems, ref }: Props) {
             onChange={set}
           />
         )}
-        {part?.kind === 'variables' && <VariablesTable by={part.by} initial={part.rows} onChange={set} />}
+        {part?.kind === 'variables' && (
+          <VariablesTable
+            by={part.by}
+            initial={part.rows}
+            required={problems?.flatMap(({ missing }) => missing ?? []) ?? []}
+            onChange={set}
+          />
+        )}
         {part?.kind === 'sensitive' && <SensitiveForm initial={part.settings} onChange={set} />}
       </div>
     </div>

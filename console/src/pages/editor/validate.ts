@@ -64,6 +64,7 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
       severity: 'error',
       message,
       line: line > 0 && !file ? line : manifest.fieldLine(document, field),
+      ...manifest.missingValue(document, message),
     }))
     // `errors` repeats `problems` as text.
     const unlocated = (errors.length > 0 ? errors : [errorMessage(error)]).map((message): Problem => ({
