@@ -1,6 +1,6 @@
 import { create } from '@bufbuild/protobuf'
 import { CheckAnswerSchema, type CheckAnswer, type CheckEvidence, type WaveRollout } from '../gen/muster/v1/rollouts_pb'
-import { CheckKind, Outcome, Symptom, type Verdict } from '../gen/muster/v1/types_pb'
+import { CheckKind, MemberStatus, Outcome, ReasonKind, Symptom, type Verdict } from '../gen/muster/v1/types_pb'
 import { outcomeStatus, type Status } from './status'
 import { ACCEPTED, CPU, FAILED, MEMORY, QUEUE, SENT, type Quantity } from './usage'
 
@@ -10,7 +10,7 @@ export interface WaveCheck {
 }
 
 /** A wave's checks with their evidence. The server lists checks only while it judges the wave, but keeps the evidence. */
-export function waveChecks({ checks, evidence, spec }: WaveRollout): WaveCheck[] {
+export function waveChecks({ checks, evidence, spec, result }: WaveRollout): WaveCheck[] {
   const kept = new Map([
     [CheckKind.FLOW, evidence?.flow],
     [CheckKind.RESOURCES, evidence?.resources],
@@ -22,7 +22,18 @@ export function waveChecks({ checks, evidence, spec }: WaveRollout): WaveCheck[]
       const observe = spec?.gate?.checks.find((check) => check.kind === kind)?.observe
       return create(CheckAnswerSchema, { spec: { kind }, observe })
     })
-  return [...checks, ...ended].map((check) => ({ check, evidence: check.spec && kept.get(check.spec.kind) }))
+  return [...checks, ...ended].map((check) => ({
+    check: failsGate(check, result) ? { ...check, result } : check,
+    evidence: check.spec && kept.get(check.spec.kind),
+  }))
+}
+
+/** The server holds failed agents against the gate, and leaves the checks that they fall short of inconclusive. */
+function failsGate({ spec, result }: CheckAnswer, gate: Verdict | undefined): boolean {
+  if (gate?.outcome !== Outcome.FAIL || gate.why?.kind !== ReasonKind.FAILURES) return false
+  if (spec?.kind === CheckKind.HEALTHY && gate.why.status === MemberStatus.UNHEALTHY) return true
+  const shortfall = result?.why?.kind
+  return shortfall === ReasonKind.TOO_FEW_HEALTHY || shortfall === ReasonKind.TOO_FEW_CONVERGED
 }
 
 /** A check that passes without one passing member lets the wave go on, but has shown nothing. */

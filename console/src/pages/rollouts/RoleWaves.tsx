@@ -1,9 +1,10 @@
 import { call, rpc } from '../../api/client'
+import type { WavePreview } from '../../gen/muster/v1/families_pb'
 import type { Counts, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
 import { CheckKind, Outcome, Permission, WaveState } from '../../gen/muster/v1/types_pb'
 import { checkStatus, waveChecks, type WaveCheck } from '../../model/evidence'
 import { capitalize, duration, plural } from '../../model/format'
-import { checkLabel, gateLabel } from '../../model/plan'
+import { checkLabel, gateLabel, withExamples } from '../../model/plan'
 import { describeVerdict } from '../../model/reasons'
 import { buckets, isOpen, NOT_BEGUN, passEvidence, takesAnswers } from '../../model/rollout'
 import { outcomeStatus, roleStatus, waveStatus } from '../../model/status'
@@ -14,8 +15,12 @@ import { Message } from '../../ui/Message'
 import { Legend, Meter } from '../../ui/Meter'
 import { Card } from '../../ui/Page'
 import { Evidence } from './Evidence'
+import { useBoundPreview } from './useRollout'
 
 export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollout }) {
+  // Only the preview names each wave's groups. It no longer applies if the rollout has other waves.
+  const planned = useBoundPreview(rollout).data?.roles.find((it) => it.role === role.role)?.waves
+  const previewed = planned?.length === role.waves.length ? planned : []
   return (
     <Card
       title={`Role ${role.role}`}
@@ -30,23 +35,27 @@ export function RoleWaves({ rollout, role }: { rollout: Rollout; role: RoleRollo
       {role.waves.length === 0 && role.members > 0n && rollout.startedMs > 0n && (
         <p className="card-body muted">No waves: no member needs a new config.</p>
       )}
-      {role.waves.map((wave) => (
-        <Wave key={wave.number} rollout={rollout} wave={wave} />
+      {role.waves.map((wave, index) => (
+        <Wave key={wave.number} rollout={rollout} wave={wave} previewed={previewed[index]} />
       ))}
     </Card>
   )
 }
 
-function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
+function Wave({ rollout, wave, previewed }: { rollout: Rollout; wave: WaveRollout; previewed?: WavePreview }) {
   const { waveState, spec, result, soakMs } = wave
-  const status = waveStatus(waveState)
-  const segments = buckets(wave.counts, isOpen(rollout))
+  const gateFailed = result?.outcome === Outcome.FAIL
+  // A wave stays `passed` when its agents fail after the next one has opened.
+  const status = gateFailed && waveState === WaveState.PASSED ? outcomeStatus(Outcome.FAIL) : waveStatus(waveState)
+  const segments = buckets(wave.counts, isOpen(rollout)).map((segment) =>
+    gateFailed && segment.tone === 'ok' ? { ...segment, tone: 'muted' as const } : segment,
+  )
   const changing = segments.filter(({ bucket }) => bucket !== 'unchanged')
   const unchanged = wave.counts?.unchanged ?? 0n
   const soaked = wave.soakedMs < soakMs ? wave.soakedMs : soakMs
   const current = ![WaveState.WAITING, WaveState.PASSED, WaveState.RETURNED].includes(waveState)
   const checks = waveChecks(wave)
-  const failed = checks.some(({ evidence }) => evidence?.outcome === Outcome.FAIL)
+  const failed = gateFailed || checks.some(({ evidence }) => evidence?.outcome === Outcome.FAIL)
   const answerable =
     takesAnswers(rollout) && [WaveState.IN_FLIGHT, WaveState.SOAKING, WaveState.STOPPED].includes(waveState)
   return (
@@ -68,6 +77,11 @@ function Wave({ rollout, wave }: { rollout: Rollout; wave: WaveRollout }) {
           tone={status.tone}
           label={waveState === WaveState.WAITING && !isOpen(rollout) ? NOT_BEGUN : status.label}
         />
+        {previewed && previewed.groups > 0n && (
+          <small className="wave-groups" title="As previewed">
+            {withExamples(previewed.groups, 'group', previewed.groupExamples)}
+          </small>
+        )}
       </summary>
       <div className="wave-body">
         <Legend segments={segments} />

@@ -17,12 +17,13 @@ import { Loaded } from '../../ui/Loaded'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { PreviewChanges, PreviewDetails } from '../preview/PreviewDetails'
+import { useBoundPreview } from './useRollout'
 
 const ROLES_SHOWN = 10
 
 /** What a rollout changes, from the preview that it is bound to. An approver also gets its reach and plan. */
 export function RolloutChange({ rollout, forApproval }: { rollout: Rollout; forApproval?: boolean }) {
-  const query = useApi(rpc.getPreview, { id: rollout.preview }, { poll: POLL.never, enabled: rollout.preview !== '' })
+  const query = useBoundPreview(rollout)
   if (!rollout.preview || hasCode(query.error, Code.NotFound)) return <RevisionChange rollout={rollout} />
   return (
     <Loaded query={query}>

@@ -11,6 +11,10 @@ export const useRollout = (id: string) =>
     { poll: (rollout) => (rollout && isOpen(rollout) && !isLarge(rollout.total?.members) ? POLL.live : POLL.normal) },
   )
 
+/** The preview that the rollout is bound to. */
+export const useBoundPreview = ({ preview }: Rollout) =>
+  useApi(rpc.getPreview, { id: preview }, { poll: POLL.never, enabled: preview !== '' })
+
 export const useCertificate = ({ id, rolloutState }: Rollout) =>
   useApi(rpc.getCertificate, { rollout: id }, { poll: POLL.never, enabled: rolloutState === RolloutState.COMPLETED })
 
