@@ -5,7 +5,7 @@ import { opampListener, rpc } from '../api/client'
 import { fleetPoll, namedQuery, POLL, useApi, usePolled } from '../api/query'
 import { session } from '../api/session'
 import { Permission } from '../gen/muster/v1/types_pb'
-import { connectSteps, PLATFORMS } from '../model/connect'
+import { connectSteps, isLoopback, PLATFORMS } from '../model/connect'
 import { plural } from '../model/format'
 import { paths } from '../paths'
 import { Badge } from '../ui/Badge'
@@ -55,7 +55,7 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
           <AgentToken />
         </Step>
       )}
-      <Step title="Connect a collector" done={connected > 0n}>
+      <Step title="Run a collector" done={connected > 0n}>
         <Commands serverEndpoint={serverEndpoint} needsToken={needsToken} />
         {connected > 0n ? (
           <Notice
@@ -122,21 +122,33 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
   const platform = useTab('on', PLATFORMS)
   const [endpoint, setEndpoint] = useDraft(serverEndpoint)
   const [version, setVersion] = useState('0.158')
+  const inPods = platform === 'kubernetes'
+  const unreachable = inPods && isLoopback(endpoint)
+  const steps = unreachable ? [] : connectSteps(platform, { endpoint, version, needsToken })
   return (
     <>
       <Tabs label="Where the collector runs" param="on" options={PLATFORMS} />
       <div className="filters">
         <TextField
-          label="OpAMP endpoint, as the host reaches it"
+          label={`OpAMP endpoint, as ${inPods ? 'a pod' : 'the host'} reaches it`}
+          aria-invalid={unreachable}
           value={endpoint}
           onChange={(event) => setEndpoint(event.target.value)}
         />
         <TextField label="Collector version" value={version} onChange={(event) => setVersion(event.target.value)} />
       </div>
-      <p className="muted">
-        <code>muster</code> is the program that runs this server. It writes these files offline, on any machine.
-      </p>
-      {connectSteps(platform, { endpoint, version, needsToken }).map(({ text, label, command }) => (
+      {unreachable ? (
+        <Notice tone="warn" title="Pods cannot reach a loopback address">
+          {
+            'Enter an endpoint that they can reach, such as `wss://muster.muster.svc:4320/v1/opamp`. The server must accept connections there: see `--opamp-listen`.'
+          }
+        </Notice>
+      ) : (
+        <p className="muted">
+          <code>muster</code> is the program that runs this server. It writes these files offline, on any machine.
+        </p>
+      )}
+      {steps.map(({ text, label, command }) => (
         <div key={label} className="stack">
           <p>{text}</p>
           <Snippet label={label} text={command} />

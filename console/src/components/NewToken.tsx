@@ -33,11 +33,19 @@ export interface Issued {
   secret: string
 }
 
-export function SecretNotice({ issued, onDone }: { issued: Issued; onDone: () => void }) {
+export function SecretNotice({
+  label = 'secret',
+  issued,
+  onDone,
+}: {
+  label?: string
+  issued: Issued
+  onDone: () => void
+}) {
   return (
     <Notice
       tone="ok"
-      title={`Copy the secret of ${issued.name} now. It is shown only once.`}
+      title={`Copy the ${label} of ${issued.name} now. It is shown only once.`}
       action={<Button onClick={onDone}>Done</Button>}
     >
       <Snippet label="secret" text={issued.secret} />

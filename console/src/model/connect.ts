@@ -17,6 +17,10 @@ export interface Step {
 
 const RELEASES = 'https://github.com/open-telemetry/opentelemetry-collector-releases/releases/download'
 
+/** In a pod, such an address is the pod itself. */
+export const isLoopback = (endpoint: string) =>
+  /^\s*(\w+:\/\/)?(127(\.\d+){3}|([\w-]+\.)*localhost|\[::1\])([:/]|\s*$)/i.test(endpoint)
+
 function generate({ endpoint, version, needsToken }: Connection, options: string[], file: string): string {
   return [
     `muster supervisor-config --version ${shellQuote(version)}`,

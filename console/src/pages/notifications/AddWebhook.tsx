@@ -1,4 +1,5 @@
 import { call, rpc } from '../../api/client'
+import type { Issued } from '../../components/NewToken'
 import { EventType, WebhookFormat } from '../../gen/muster/v1/notifications_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { capitalize } from '../../model/format'
@@ -17,12 +18,7 @@ export const EVENTS = [
   EventType.DATA_LOST,
 ]
 
-export interface IssuedSecret {
-  name: string
-  secret: string
-}
-
-export function AddWebhook({ onSecret }: { onSecret: (issued: IssuedSecret) => void }) {
+export function AddWebhook({ onSecret }: { onSecret: (issued: Issued) => void }) {
   return (
     <Action
       label="Add webhook"

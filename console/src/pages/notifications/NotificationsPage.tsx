@@ -5,6 +5,7 @@ import { call, rpc } from '../../api/client'
 import { errorMessage } from '../../api/errors'
 import { queryClient, useApi } from '../../api/query'
 import { Chips } from '../../components/Chips'
+import { SecretNotice, type Issued } from '../../components/NewToken'
 import { EventType, WebhookDeliveryState, WebhookFormat, type Webhook } from '../../gen/muster/v1/notifications_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { count } from '../../model/format'
@@ -15,12 +16,11 @@ import { Button } from '../../ui/Button'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
-import { Empty, Notice } from '../../ui/Notice'
+import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
-import { Snippet } from '../../ui/Snippet'
 import { Time } from '../../ui/Time'
 import { toast } from '../../ui/toast'
-import { AddWebhook, EVENTS, type IssuedSecret } from './AddWebhook'
+import { AddWebhook, EVENTS } from './AddWebhook'
 import { Deliveries } from './Deliveries'
 
 const COLUMNS: Column<Webhook>[] = [
@@ -57,7 +57,7 @@ const COLUMNS: Column<Webhook>[] = [
 
 export default function NotificationsPage() {
   const query = useApi(rpc.listWebhooks, {})
-  const [issued, setIssued] = useState<IssuedSecret>()
+  const [issued, setIssued] = useState<Issued>()
   const names = query.data?.webhooks.map(({ name }) => name) ?? []
   return (
     <Page
@@ -65,15 +65,7 @@ export default function NotificationsPage() {
       description="Signed webhooks for rollouts, approvals, outliers and coverage gaps."
       actions={<AddWebhook onSecret={setIssued} />}
     >
-      {issued && (
-        <Notice
-          tone="ok"
-          title={`Copy the signing secret of ${issued.name} now. It is shown only once.`}
-          action={<Button onClick={() => setIssued(undefined)}>Done</Button>}
-        >
-          <Snippet label="secret" text={issued.secret} />
-        </Notice>
-      )}
+      {issued && <SecretNotice label="signing secret" issued={issued} onDone={() => setIssued(undefined)} />}
       <Card title="Webhooks" flush>
         <Loaded query={query}>
           {({ webhooks }) => (
