@@ -1,8 +1,9 @@
 import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { expectAccessible, loadAxe } from './support/axe'
-import { act, button, card, heading, rolloutStatus, typeManifest } from './support/console'
+import { act, button, card, goTo, heading, link, rolloutStatus, typeManifest } from './support/console'
 import { family, OVERLAY, plan } from './support/manifests'
+import { start } from './support/process'
 import { expect, test } from './support/test'
 
 const rows = (...limits: string[]) => limits.map((limit, index) => `agent-00000${index}: {size: ${limit}}`).join(', ')
@@ -28,8 +29,15 @@ test("a role's config, variables and patterns are edited in their own shape", as
   await act(page, 'Import CSV', {
     'Paste CSV, or cells from a spreadsheet': 'Size;Host\n10;agent-000000\n20;agent-000001',
   })
-  await page.getByLabel('size of agent-000001').fill('30')
+  const cell = page.getByLabel('size of agent-000001')
+  await cell.fill('')
+  await expect(cell).toHaveAttribute('aria-invalid', 'true')
+  await expect(page.getByLabel('size of agent-000000')).toHaveAttribute('aria-invalid', 'false')
   await expectAccessible(page, 'variables')
+  await card(page, 'Validation').getByRole('button', { name: /^Line/ }).click()
+  await expect(page.locator('.cm-activeLine')).toContainText('agent-000001')
+  await button(page, 'Variables').click()
+  await cell.fill('30')
   await act(page, 'Save')
   expect(await stored('family', 'logs')).toMatch(/# Owned by the platform team.*size: "10".*size: "30"/s)
 
@@ -67,14 +75,30 @@ test("the editor warns of a selector's unknown key, and ignores an overlay's rol
 })
 
 test('a halted rollout leads with the changed agents that failed', async ({ page, server }) => {
-  await server.simulate({ agent: 4 }, 'agents: [{bad_when: "6666", does: [{rejects: {error: too large}}]}]')
-  await server.apply(`${plan('quick')}---\n${withVariables(rows('1', '2', '3', '4'))}`)
+  // It fails only when its apply times out, so the other agent of its wave has time to converge.
+  await server.simulate({ agent: 5 }, 'agents: [{bad_when: "6666", does: [{unhealthy_after: {after: 1ms}}]}]')
+  const canary = '{size: 1, selector: host.name = agent-000002, groupBy: host.name}'
+  const byHost = plan('by-host', canary).replace('100%', '100%, groupBy: host.name')
+  await server.apply([plan('quick'), byHost, withVariables(rows('1', '2', '3', '4', '5'))].join('---\n'))
   await server.rollOut('logs', 'quick')
-  await server.apply(withVariables(rows('1', '2', '3', '6666')))
-  const { id } = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'quick' })
+  await server.apply(withVariables(rows('1', '2', '30', '40', '6666')))
+  const { id } = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'by-host' })
   await page.goto(`/rollouts/${id}`)
   await expect(rolloutStatus(page)).toHaveText('halted')
-  await expect(card(page, 'Progress')).toContainText('1 of 1 changed agents failed')
+  await expect(card(page, 'Progress')).toContainText('1 of 3 changed agents failed')
+
+  const wave = card(page, 'Role agent').locator('.wave').last()
+  await expect(wave.locator('summary')).toContainText(/2 agents.*2 groups: agent-00000[34], agent-00000[34]/)
+  await expect(card(page, 'Timeline')).toContainText('wave 2: 2 agents')
+  await expect(wave.locator('summary')).toContainText('halted')
+  await expect(wave.getByRole('img', { name: /1 rejected/ })).toBeVisible()
+  await expect(wave.locator('summary [data-tone=ok]')).toHaveCount(0)
+  await expect(wave.getByRole('listitem').filter({ hasText: /Healthy/ })).toContainText(/^failed/)
+
+  await goTo(page, 'Audit')
+  await link(page, 'Show the diff').click()
+  await expect(page).toHaveURL('/families/logs?tab=changes&revision=2')
+  await expect(page.getByRole('main')).toContainText('6666')
 })
 
 test("a long pipeline's exporter is within its card", async ({ page, server }) => {
@@ -90,4 +114,23 @@ test("a long pipeline's exporter is within its card", async ({ page, server }) =
   const graph = page.getByRole('group', { name: 'Pipeline graph' })
   await expect(graph.getByRole('img', { name: /^exporter debug/ })).toBeVisible()
   await expect.poll(() => graph.evaluate((it) => it.scrollWidth - it.clientWidth)).toBe(0)
+})
+
+test("a family's share counts connected agents, and its roles' equal warnings are one", async ({ page, server }) => {
+  await server.simulate({ agent: 2 })
+  await server.apply(`${plan('quick')}---\n${family()}`)
+  await server.rollOut('logs', 'quick')
+  // A pod that leaves before it has applied its config.
+  const pod = ['--roles=agent=1', '--seed=2', '--transport=ws', '--ramp=100ms', '--duration=2s', '--apply-timeout=1m']
+  await start('muster-loadtest', ['run', `--server=${server.opampUrl}`, ...pod]).ended()
+  await page.goto('/families')
+  const row = page.getByRole('row', { name: /^logs/ })
+  await expect(link(row, '3')).toBeVisible()
+  await expect(row).toContainText('100%')
+
+  // No pipeline uses `batch`, in either role.
+  const unused = (role: string) => family({ role, processors: '' })
+  await server.apply(unused('agent') + unused('gateway').replace(/.*roles:\n/s, ''))
+  await page.goto('/families/logs')
+  await expect(page.locator('.notice').filter({ hasText: 'batch' })).toHaveText([/^Roles agent, gateway: /])
 })

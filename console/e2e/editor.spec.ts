@@ -83,6 +83,7 @@ test('a conflict in a family is resolved in place', async ({ page, server }) => 
 
   await loseRace(page, () => server.apply(family({ spec: 'approvals: 1' }).replace('4317', '2222')))
   await expect(page.getByRole('group', { name: 'Their changes' })).toContainText('approvals: 1')
+  await expect(page.getByRole('main')).toContainText(/local\/\S+ saved it/)
   await button(page, 'Merge').click()
   await expect(card(page, 'Validation')).toContainText('changed the same lines')
   await expect(button(page, 'Save')).toBeDisabled()

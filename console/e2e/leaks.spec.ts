@@ -32,6 +32,9 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
   await expect(row(/^logs/)).toContainText('email in logs')
   await expect(row(/^edge/)).toContainText('1 clean')
+  const gap = (row: Element) =>
+    row.getBoundingClientRect().right - (row.lastElementChild?.getBoundingClientRect().right ?? 0)
+  expect(await page.locator('.stats').evaluate(gap)).toBeLessThan(2)
   await loadAxe(page)
   await expectAccessible(page, 'leaks')
   await act(page, 'Mask')

@@ -57,7 +57,10 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await expect(card(page, 'Config changes')).toContainText('exporters.otlphttp')
     await expect(page.getByRole('table', { name: 'Waves of role agent' })).toBeVisible()
     await expectAccessible(page, 'awaiting approval')
-    await act(page, 'Approve', { Reason: 'The vendor is vetted' })
+    await button(page, 'Approve').click()
+    await expect(dialog).toContainText('the approval may not be independent')
+    await dialog.getByLabel('Reason').fill('The vendor is vetted')
+    await button(dialog, 'Approve').click()
     await expect(rolloutStatus(page)).toHaveText('completed')
   })
 
@@ -142,10 +145,11 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await page.goto('/')
     const attention = card(page, 'Needs attention')
     await expect(attention).toContainText('1 expected collector is missing')
+    await expect(main.getByRole('link', { name: /^Coverage gaps \d+ 1 of them missing/ })).toBeVisible()
     await expect(attention.locator('strong')).toHaveText([/is halted/, '1 agent has failed', /is missing/])
     const legend = await card(page, 'Fleet map').locator('.legend b').allTextContents()
     expect(legend.reduce((total, value) => total + Number(value), 0)).toBe(4)
-    await expect(card(page, 'Fleet map')).toContainText('Of these, 1 failed')
+    await expect(card(page, 'Fleet map')).toContainText('In this group, 1 failed')
   })
 
   await test.step("the audit log starts with operators' actions, names hosts and exports a verifiable file", async () => {

@@ -1,4 +1,4 @@
-import { button, heading } from './support/console'
+import { button, card, heading, link } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
@@ -11,7 +11,6 @@ test('logs without redaction are found, and fall to zero during a rollout', asyn
 
   await page.goto('/agents?selector=rolle+!%3D+gateway')
   await expect(page.getByText('No agent has the key rolle')).toBeVisible()
-  await facets.getByText('Config', { exact: true }).click()
   await expect(facets.getByRole('link', { name: 'Traces without redaction 0' })).toBeVisible()
   await unredacted(3).click()
   await expect(page).toHaveURL(/lacks=processor%3Aredaction&pipeline=logs/)
@@ -26,4 +25,10 @@ test('logs without redaction are found, and fall to zero during a rollout', asyn
   await facets.getByLabel('Has').fill('processor:redaction, exporter:debug')
   await button(facets, 'Find').click()
   await expect(heading(page, '3 agents')).toBeVisible()
+
+  await page.goto('/agents?lacks=processor:memory_limiter&pipeline=logs')
+  await link(page, 'Fix with an overlay').click()
+  await expect(page.getByRole('textbox', { name: 'Manifest' })).toContainText('processor: memory_limiter/overlay')
+  await expect(card(page, 'Validation')).toContainText('No problems found')
+  await expect(button(page, 'Save')).toBeEnabled()
 })

@@ -12,13 +12,14 @@ const SELECTOR_SYNTAX = 'a", env != *\\'
 
 test('markup, formulas and selector syntax from an agent stay text', async ({ page, server }) => {
   await reportOnce(server.opampUrl, { 'host.name': MARKUP, team: FORMULA, zone: SELECTOR_SYNTAX }, ERROR)
-  await reportOnce(server.opampUrl, { 'host.name': 'plain', zone: 'a' }, 'failed')
+  await reportOnce(server.opampUrl, { 'host.name': 'plain', zone: 'a' }, '\x1b[31mno\x1b[0m \u202eroute')
   await expect.poll(async () => (await server.api(AgentService).getFleetSummary({})).agents, OFTEN).toBe(2n)
   const injected = page.locator('[data-injected]')
 
   const response = await page.goto('/')
   expect(response?.headers()['content-security-policy']).toContain("script-src 'self';")
   await expect(card(page, 'Most frequent errors')).toContainText(ERROR)
+  await expect(card(page, 'Most frequent errors')).toContainText('no \\u202eroute')
   await expect(injected).toHaveCount(0)
 
   await link(card(page, 'Fleet map'), SELECTOR_SYNTAX).click()

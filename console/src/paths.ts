@@ -45,7 +45,7 @@ export const paths = {
     return withParams(named ? editOverlay(named) : `/families/${segment(name)}/edit`, params)
   },
   overlay,
-  newOverlay: (params?: { template: 'processor' }) => withParams('/overlays/_new', params),
+  newOverlay: (params?: Pick<AgentFilter, 'lacks' | 'pipeline'>) => withParams('/overlays/_new', params),
   editOverlay,
   compliance: (params?: { rule?: string }) => withParams('/compliance', params),
   newPolicy: () => '/compliance/policies/_new',

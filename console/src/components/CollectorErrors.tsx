@@ -1,5 +1,5 @@
 import type { CollectorError } from '../gen/muster/v1/types_pb'
-import { capitalize, plural } from '../model/format'
+import { capitalize, plural, printable } from '../model/format'
 import { Badge } from '../ui/Badge'
 import { Time } from '../ui/Time'
 import { AgentLinks } from './AgentLinks'
@@ -21,7 +21,7 @@ export function CollectorErrors({ errors, ofFleet = false }: { errors: Collector
               </span>
               {ofFleet && <AgentLinks uids={examples} />}
             </p>
-            {message && <code>{message}</code>}
+            {message && <code>{printable(message)}</code>}
           </li>
         ),
       )}

@@ -31,7 +31,7 @@ function ConfigProblems({
   if (problems.length === 0) return null
   return (
     <p className="of-these">
-      Of these,{' '}
+      In this group,{' '}
       {problems.map(({ text, to }, index) => (
         <span key={text}>
           {index > 0 && ' and '}

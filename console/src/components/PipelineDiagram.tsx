@@ -3,6 +3,7 @@ import { curveBumpX, curveBumpY, line } from 'd3-shape'
 import { useMemo } from 'react'
 import type { Health } from '../gen/muster/v1/agents_pb'
 import type { ComponentUsage } from '../gen/muster/v1/usage_pb'
+import { printable } from '../model/format'
 import type { PipelineGraph } from '../model/pipeline'
 import type { Status } from '../model/status'
 import { componentFlow } from '../model/usage'
@@ -106,7 +107,7 @@ function Diagram({ graph, components = [], draft = false }: Props) {
               transform={`translate(${box.x - box.width / 2} ${box.y - box.height / 2})`}
             >
               <title>
-                {[`${box.kind} ${box.name}`, !draft && label, flow?.detail, box.health?.lastError]
+                {[`${box.kind} ${box.name}`, !draft && label, flow?.detail, printable(box.health?.lastError ?? '')]
                   .filter(Boolean)
                   .join(': ')}
               </title>

@@ -2,7 +2,7 @@ import type { CertificateAgent, CertificateSummary } from '../gen/muster/v1/proo
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { count, plural } from './format'
 import { overlayName, revisionOf } from './overlay'
-import { buckets, bucketTone } from './rollout'
+import { bucketLabel, buckets, bucketTone } from './rollout'
 import type { Status } from './status'
 
 /** The statuses of members that are not exceptions. */
@@ -23,7 +23,7 @@ export const statusSegments = ({ statuses }: CertificateSummary) =>
     .map(
       ({ status, agents }) =>
         ({
-          label: status,
+          label: bucketLabel(status),
           tone: VERIFIED.includes(status) ? ('ok' as const) : exceptionTone(status),
           value: agents,
         }) satisfies Status & { value: bigint },

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { ago, duration, parseRevision, parseUtc, percent, timestamp } from './format'
+import { ago, duration, parseRevision, parseUtc, percent, printable, timestamp } from './format'
 
 test('a percentage never rounds to all or to none', () => {
   expect([percent(99_999, 100_000), percent(1, 100_000), percent(3n, 3n), percent(0, 0)]).toEqual([
@@ -28,4 +28,8 @@ test('times are UTC, and one that is out of range does not throw', () => {
 
 test('invalid URL parameters read as unset', () => {
   expect([parseUtc(''), parseUtc('soon'), parseRevision('-1'), parseRevision('9'.repeat(30))]).toEqual([0n, 0n, 0n, 0n])
+})
+
+test("an agent's text cannot colour, reorder or hide itself", () => {
+  expect(printable('\x1b[1;31ma\x1b[0m\tb\n\u202ec\x07')).toBe('a\tb\n\\u202ec\\u0007')
 })

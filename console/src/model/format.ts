@@ -65,3 +65,10 @@ export const revision = (number: bigint) => (number > 0n ? `r${number}` : 'none'
 export const shortHash = (hash: string) => hash.slice(0, 12)
 
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1)
+
+/** Drops a terminal's colour codes, and spells out the characters that would reorder or hide an agent's text. */
+export const printable = (text: string) =>
+  text
+    // eslint-disable-next-line no-control-regex -- A colour code begins with ESC.
+    .replace(/\x1b\[[\d;]*m/g, '')
+    .replace(/(?![\t\r\n])[\p{Cc}\p{Bidi_Control}]/gu, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, '0')}`)

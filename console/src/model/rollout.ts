@@ -36,13 +36,20 @@ const BUCKETS: Record<CountField, [string, Tone]> = {
 /** What the API calls a role that the rollout has not reached. */
 export const NOT_BEGUN = 'not begun'
 
+const BUCKET_LABELS = new Map([
+  ['returned', 'rolled back'],
+  ['left', 'shut down'],
+])
+
+export const bucketLabel = (bucket: string) => BUCKET_LABELS.get(bucket) ?? bucket
+
 /** The buckets that have members. In a rollout that has ended, members no longer wait. */
 export function buckets(counts: Counts | undefined, open: boolean) {
   const fields = Object.keys(BUCKETS) as CountField[]
   return fields
     .map((field) => ({
       bucket: BUCKETS[field][0],
-      label: field === 'waiting' && !open ? NOT_BEGUN : field === 'returned' ? 'rolled back' : BUCKETS[field][0],
+      label: field === 'waiting' && !open ? NOT_BEGUN : bucketLabel(BUCKETS[field][0]),
       tone: BUCKETS[field][1],
       value: counts?.[field] ?? 0n,
     }))

@@ -17,3 +17,12 @@ export const replaceSearch = (filter: AgentFilter, search: AgentFilter): AgentFi
   ...filter,
   ...Object.fromEntries(CONFIG_FILTERS.map((key) => [key, search[key]])),
 })
+
+/** The components of a `lacks` search that an overlay can insert into a pipeline. */
+export const insertable = (lacks?: string) =>
+  terms(lacks).flatMap((term) => {
+    const [, kind, type] = /^(receiver|processor|exporter):(\w+)(?:\/\S+)?$/.exec(term) ?? []
+    if (!kind || !type) return []
+    // A bare type gets a name, because a family may define that ID with other settings.
+    return [{ kind, type, id: term.includes('/') ? term.slice(kind.length + 1) : `${type}/overlay` }]
+  })

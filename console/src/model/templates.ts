@@ -1,4 +1,5 @@
-import { isMap, isSeq, parseDocument } from 'yaml'
+import { isMap, isSeq, parseDocument, stringify } from 'yaml'
+import { insertable } from './search'
 import { addTerm, term } from './selector'
 
 const PRECEDENCE_STEP = 100n
@@ -81,6 +82,27 @@ spec:
       soak: 5m
     - size: 100%
 `
+
+/** An overlay that adds what a search found lacking. `undefined` for redaction alone, which has a finished example. */
+export function overlayAdding(lacks: string, signal: string): string | undefined {
+  const components = insertable(lacks)
+  if (components.every(({ id }) => id === 'redaction/overlay')) return undefined
+  const config: Record<string, Record<string, object>> = {}
+  for (const { kind, id } of components) config[`${kind}s`] = { ...config[`${kind}s`], [id]: {} }
+  return stringify({
+    apiVersion: 'muster/v1',
+    kind: 'Overlay',
+    metadata: { name: `add-${components[0]?.type}`.toLowerCase().replaceAll('_', '-') },
+    spec: {
+      families: ['*'],
+      config: `# Fill in the settings.\n${stringify(config)}`,
+      insert: components.map(({ kind, id }) => ({
+        [kind]: id,
+        pipelines: signal ? [signal] : ['logs', 'traces', 'metrics'],
+      })),
+    },
+  })
+}
 
 export const PLAN_TEMPLATE = `apiVersion: muster/v1
 kind: Plan

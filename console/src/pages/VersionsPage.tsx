@@ -35,7 +35,7 @@ const ROLE_COLUMNS: Column<RoleReadiness>[] = [
   { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
   { header: 'Role', cell: ({ role }) => role },
   { header: 'Result', cell: ({ readiness }) => <Badge {...readinessStatus(readiness)} /> },
-  { header: 'Named version', cell: ({ collectorVersion }) => collectorVersion || '–' },
+  { header: 'Version in manifest', cell: ({ collectorVersion }) => collectorVersion || '–' },
   { header: 'Running', layout: 'wrap', cell: (role) => <Running role={role} /> },
   { header: 'Behind', layout: 'number', cell: (role) => ofCollectors(role, role.behind) },
   { header: 'Accept packages', layout: 'number', cell: (role) => ofCollectors(role, role.acceptPackages) },

@@ -6,7 +6,7 @@ import { AgentActions } from '../../components/AgentActions'
 import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
 import { AgentState, DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
-import { capitalize } from '../../model/format'
+import { capitalize, printable } from '../../model/format'
 import { agentStatus, enumLabel, healthStatus, isLosingData } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -76,7 +76,7 @@ export default function AgentPage() {
             <>
               {agent.error && (
                 <Notice tone="bad" title="The collector reports an error">
-                  <code>{agent.error}</code>
+                  <code>{printable(agent.error)}</code>
                 </Notice>
               )}
               {agent.agentState === AgentState.REPORT_ONLY && (

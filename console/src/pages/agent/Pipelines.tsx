@@ -4,6 +4,7 @@ import { NODES_MAX, PipelineDiagram } from '../../components/PipelineDiagram'
 import type { AgentDetail } from '../../gen/muster/v1/agents_pb'
 import type { AgentUsageDetail } from '../../gen/muster/v1/usage_pb'
 import { inEffect } from '../../model/effective'
+import { printable } from '../../model/format'
 import { healthLeaves, pipelineGraph } from '../../model/pipeline'
 import { noUsageLabel } from '../../model/usage'
 import { paths } from '../../paths'
@@ -62,7 +63,7 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
               cell: ({ path }) => <Dot tone="bad" label={path.join(' › ')} />,
             },
             { header: 'Status', cell: (leaf) => leaf.health.status },
-            { header: 'Error', layout: 'wrap', cell: (leaf) => <code>{leaf.health.lastError}</code> },
+            { header: 'Error', layout: 'wrap', cell: (leaf) => <code>{printable(leaf.health.lastError)}</code> },
           ]}
         />
       )}

@@ -1,7 +1,7 @@
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
-import { capitalize, timestamp } from '../../model/format'
+import { capitalize, printable, timestamp } from '../../model/format'
 import { transitionTone } from '../../model/status'
 import { paths } from '../../paths'
 import { useUrlState } from '../../ui/hooks'
@@ -28,7 +28,7 @@ export function Timeline({ uid }: { uid: string }) {
                       {to && to !== kind && `: ${to}`}
                       {from && ` (was ${from})`}
                     </span>
-                    {detail && <code className="block muted">{detail}</code>}
+                    {detail && <code className="block muted">{printable(detail)}</code>}
                   </div>
                 </li>
               ))}

@@ -2,6 +2,8 @@ import { X } from 'lucide-react'
 import { useDenial } from '../../api/caller'
 import { SelectorInput } from '../../components/SelectorInput'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { printable } from '../../model/format'
+import { insertable } from '../../model/search'
 import { CONFIG_FILTERS, paths } from '../../paths'
 import { Button, LinkButton } from '../../ui/Button'
 import { useDraft, useUrlState } from '../../ui/hooks'
@@ -34,8 +36,12 @@ export default function AgentsPage() {
             </button>
           )}
           <Tabs compact label="View" param="view" options={VIEWS} />
-          {filter.lacks && (
-            <LinkButton variant="primary" to={paths.newOverlay({ template: 'processor' })} disabledReason={denial}>
+          {insertable(filter.lacks).length > 0 && (
+            <LinkButton
+              variant="primary"
+              to={paths.newOverlay({ lacks: filter.lacks, pipeline: filter.pipeline })}
+              disabledReason={denial}
+            >
               Fix with an overlay
             </LinkButton>
           )}
@@ -120,7 +126,7 @@ function FilterBar() {
             >
               <span className="sr-only">Remove the filter</span>
               <span className="truncate">
-                {key}: <b>{url.get(key)}</b>
+                {key}: <b>{printable(url.get(key))}</b>
               </span>
               <X aria-hidden />
             </button>

@@ -1,13 +1,14 @@
 import { useState } from 'react'
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
-import { fleetPoll, useApi } from '../../api/query'
+import { fleetPoll, isLarge, useApi } from '../../api/query'
 import { count } from '../../model/format'
 import { hasSearch, replaceSearch, withSearch } from '../../model/search'
 import type { AgentFilter } from '../../paths'
 import { Button } from '../../ui/Button'
 import { Select, TextField } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
+import { useRowsTotal } from './useAgentRows'
 
 const PRESETS: [label: string, search: AgentFilter][] = [
   ['Logs without redaction', { lacks: 'processor:redaction', pipeline: 'logs' }],
@@ -15,9 +16,11 @@ const PRESETS: [label: string, search: AgentFilter][] = [
   ['Unknown config', { unknown: 'yes' }],
 ]
 
-/** Searches the agents' effective configs. Each count scans the fleet, so they load only while it is open. */
-export function ConfigFacet({ filter, deferred }: { filter: AgentFilter; deferred: boolean }) {
-  const [open, setOpen] = useState(hasSearch(filter))
+/** Searches the agents' effective configs. Each count scans the fleet, so in a large one it starts closed. */
+export function ConfigFacet({ filter, deferred, wide }: { filter: AgentFilter; deferred: boolean; wide: boolean }) {
+  const total = useRowsTotal(filter)
+  const [chosen, setOpen] = useState<boolean>()
+  const open = chosen ?? (hasSearch(filter) || (wide && total !== undefined && !isLarge(total)))
   return (
     <details open={open} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>Config</summary>

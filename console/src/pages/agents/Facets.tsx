@@ -31,7 +31,7 @@ export function Facets(props: Props) {
     <aside className="facets" aria-label="Facets">
       <Facet label="Status" by="state" {...props} initiallyOpen={wide} />
       <Facet label="Family" by="family" {...props} initiallyOpen={wide} />
-      <ConfigFacet {...props} />
+      <ConfigFacet {...props} wide={wide} />
       <Facet label="Version" by="version" {...props} />
       <Facet label="Connection" by="link" {...props} />
       {keys.map(({ key }) => (

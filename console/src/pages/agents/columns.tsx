@@ -3,7 +3,7 @@ import { Chips, LabelChips } from '../../components/Chips'
 import { FamilyLink } from '../../components/links'
 import { UsageCell } from '../../components/UsageCell'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
-import { ago, revision } from '../../model/format'
+import { ago, printable, revision } from '../../model/format'
 import { lookup } from '../../model/labels'
 import { describeConditions } from '../../model/reasons'
 import { agentStatus, enumLabel, healthStatus } from '../../model/status'
@@ -102,7 +102,7 @@ export const BUILT_IN_COLUMNS = [
   column('platform', 'Platform', ({ os, arch }) => [os, arch].filter(Boolean).join('/')),
   column('transport', 'Transport', ({ transport }) => transport),
   UID_COLUMN,
-  column('error', 'Error', ({ error }) => error, { layout: 'fill' }),
+  column('error', 'Error', ({ error }) => printable(error), { layout: 'fill' }),
 ]
 
 export const attributeKeys = (ids: string[]) =>

@@ -43,3 +43,8 @@ export function useAgentRows(filter: AgentFilter) {
 export function useRowsPending(filter: AgentFilter): boolean {
   return !usePolled(useRequest(filter).rows, { poll: POLL.never, enabled: false }).isFetched
 }
+
+/** How many agents `useAgentRows` has found. This sends no request. */
+export function useRowsTotal(filter: AgentFilter): bigint | undefined {
+  return usePolled(useRequest(filter).rows, { poll: POLL.never, enabled: false }).data?.total
+}

@@ -3,7 +3,8 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { Unreadable } from '../../components/Unreadable'
 import type { AuditEntry } from '../../gen/muster/v1/admin_pb'
-import { parseUtc, shortHash, timestamp } from '../../model/format'
+import { savedRevision } from '../../model/audit'
+import { parseUtc, printable, shortHash, timestamp } from '../../model/format'
 import { lookup } from '../../model/labels'
 import { paths } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
@@ -46,12 +47,26 @@ function AuditObject({ object, agentNames }: { object: string; agentNames: Recor
   )
 }
 
+function Detail({ entry }: { entry: AuditEntry }) {
+  const saved = savedRevision(entry)
+  return (
+    <>
+      {printable(entry.detail)}
+      {saved && (
+        <Link className="block" to={paths.family(saved.family, { tab: 'changes', revision: saved.revision })}>
+          Show the diff
+        </Link>
+      )}
+    </>
+  )
+}
+
 const columns = (agentNames: Record<string, string>): Column<AuditEntry>[] => [
   { header: 'Time', cell: ({ atMs }) => <span className="muted">{timestamp(atMs)}</span> },
   { header: 'Actor', cell: ({ actor }) => actor },
   { header: 'Action', cell: ({ action }) => <code>{action}</code> },
   { header: 'Object', cell: ({ object }) => <AuditObject object={object} agentNames={agentNames} /> },
-  { header: 'Detail', layout: 'wrap', cell: ({ detail }) => detail },
+  { header: 'Detail', layout: 'wrap', cell: (entry) => <Detail entry={entry} /> },
   {
     header: 'Hash',
     cell: ({ group, seq, hash }) => (

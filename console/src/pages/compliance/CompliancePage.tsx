@@ -118,6 +118,10 @@ function Report({ compliance }: { compliance: Compliance }) {
         )}
         <Stat label="Absent" value={absent} note="lost or left, not judged" />
       </div>
+      <p className="muted">
+        A collector that exports nothing breaks no rule, so this page can show 100% while a certificate lists that
+        collector as an exception for not having the overlay.
+      </p>
       {groups.length > 0 && (
         <Card title="Causes" flush>
           <GapGroups label="Causes" groups={groups} />

@@ -1,6 +1,6 @@
 import { useQuery } from '@tanstack/react-query'
 import { useParams } from 'react-router'
-import processorTemplate from '../../../../deploy/overlays/mask-emails.yaml?raw'
+import redactionTemplate from '../../../../deploy/overlays/mask-emails.yaml?raw'
 import overlayTemplate from '../../../../deploy/overlays/personal-data.yaml?raw'
 import { call, rpc } from '../../api/client'
 import { namedQuery, useApi } from '../../api/query'
@@ -10,7 +10,7 @@ import { parseRevision } from '../../model/format'
 import { hasRevisions, objectKey, type Kind } from '../../model/objects'
 import { revisionOf } from '../../model/overlay'
 import { recentFailures, startingRevision } from '../../model/revisions'
-import { PLAN_TEMPLATE, POLICY_TEMPLATE } from '../../model/templates'
+import { overlayAdding, PLAN_TEMPLATE, POLICY_TEMPLATE } from '../../model/templates'
 import { paths } from '../../paths'
 import { LinkButton } from '../../ui/Button'
 import { useUrlState } from '../../ui/hooks'
@@ -31,7 +31,8 @@ export function EditorPage({ kind }: { kind: Kind }) {
   const url = useUrlState()
   const revision = parseRevision(url.get('revision'))
   const { list } = KINDS[kind]
-  const template = kind === 'overlay' && url.get('template') === 'processor' ? processorTemplate : KINDS[kind].template
+  const lacks = kind === 'overlay' && url.get('lacks')
+  const template = lacks ? (overlayAdding(lacks, url.get('pipeline')) ?? redactionTemplate) : KINDS[kind].template
   if (!name) return <ManifestEditor title={`New ${kind}`} parent={list} initialText={template} />
   return <StoredEditor key={`${name} ${revision}`} kind={kind} name={name} revision={revision} />
 }

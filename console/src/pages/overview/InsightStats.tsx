@@ -1,7 +1,7 @@
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { gapCount } from '../../model/coverage'
-import { count } from '../../model/format'
+import { count, percent } from '../../model/format'
 import { paths } from '../../paths'
 import { Stat } from '../../ui/Stat'
 
@@ -27,4 +27,15 @@ export function CoverageStat() {
       ? { value: gapCount(data.total), note: `${count(data.total.missing)} of them missing` }
       : unchecked('nothing declared')
   return <Stat label="Coverage gaps" tone="warn" to="/coverage" {...reading} />
+}
+
+export function ComplianceStat() {
+  const { data, error } = useApi(rpc.getCompliance, { pageSize: 1 }, { poll: POLL.slow })
+  const reading = !data
+    ? withoutData(error)
+    : data.rules.length > 0 && data.agents > 0n
+      ? { value: percent(data.compliant, data.agents), note: `of ${count(data.agents)} judged` }
+      : unchecked('nothing to check')
+  const tone = data?.violating ? 'bad' : data?.unknown || data?.unreadable.length ? 'warn' : 'ok'
+  return <Stat label="Compliant" tone={tone} to={paths.compliance()} {...reading} />
 }

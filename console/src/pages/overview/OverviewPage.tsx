@@ -19,7 +19,7 @@ import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { Attention } from './Attention'
 import { Errors, Rollouts } from './cards'
-import { CoverageStat, OutlierStat } from './InsightStats'
+import { ComplianceStat, CoverageStat, OutlierStat } from './InsightStats'
 import { TeamOverview } from './TeamOverview'
 
 const VERSIONS_SHOWN = 6
@@ -42,7 +42,7 @@ function FleetOverview() {
         {(fleet) => (
           <>
             <Unreadable partitions={fleet.unreadable} />
-            <div className="stats of-8">
+            <div className="stats">
               <Stat label="Agents" value={fleet.agents} note="in the inventory" to={paths.agents()} />
               <Stat
                 label="Connected"
@@ -71,9 +71,10 @@ function FleetOverview() {
                 note="stopped reporting"
                 to={paths.agents({ state: 'lost' })}
               />
-              <Stat label="Left" value={fleet.left} note="stopped cleanly" to={paths.agents({ state: 'left' })} />
+              <Stat label="Shut down" value={fleet.left} note="left cleanly" to={paths.agents({ state: 'left' })} />
               <OutlierStat />
               <CoverageStat />
+              <ComplianceStat />
             </div>
             <div className="grid-2">
               <Attention fleet={fleet} />

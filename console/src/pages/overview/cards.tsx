@@ -3,7 +3,7 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { CollectorErrors } from '../../components/CollectorErrors'
 import { RolloutTable } from '../../components/RolloutTable'
-import { plural } from '../../model/format'
+import { plural, printable } from '../../model/format'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
@@ -26,8 +26,8 @@ export function Errors() {
                 {groups.map(({ error, exampleText, agents }) => (
                   <li key={error}>
                     <Link to={paths.agents({ error })}>
-                      <code className="grow clamp" title={exampleText}>
-                        {exampleText}
+                      <code className="grow clamp" title={printable(exampleText)}>
+                        {printable(exampleText)}
                       </code>
                       <span className="badge" data-tone="bad">
                         {plural(agents, 'agent')}

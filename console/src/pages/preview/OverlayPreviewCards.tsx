@@ -32,10 +32,15 @@ export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResp
           note={`${count(excluded.length)} not selected`}
         />
         <Stat label="Stages" value={BigInt(stages.length)} note="one after another" />
-        <Stat label="Blocked" value={BigInt(blocked)} tone="bad" note="families must be skipped" />
+        <Stat label="Blocked" value={BigInt(blocked)} tone="bad" note="cannot get the overlay" />
         <Stat label="Members" value={preview.members} note="connected agents" />
         <Stat label="Changed" value={preview.changed} tone="info" note="get a new config" />
-        <Stat label="Escapes" value={sum(escapes.map(({ agents }) => agents))} tone="warn" note="agents not covered" />
+        <Stat
+          label="Not covered"
+          value={sum(escapes.map(({ agents }) => agents))}
+          tone="warn"
+          note="agents would lack it"
+        />
       </div>
       <Card title="Families" aside={excluded.length > 0 && `Not selected: ${excluded.join(', ')}`} flush>
         <LongTable
@@ -58,8 +63,8 @@ export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResp
       </Card>
       <LeakTests tests={preview.tests} />
       {escapes.length > 0 && (
-        <Card title="Escapes" aside="Agents that the overlay would not cover" flush>
-          <GapGroups label="Escapes" groups={escapes} />
+        <Card title="Not covered" aside="Agents that would not get the overlay" flush>
+          <GapGroups label="Not covered" groups={escapes} />
         </Card>
       )}
       {manifest && (

@@ -7,7 +7,6 @@ import { withExamples } from '../../model/plan'
 import { paths } from '../../paths'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { Message } from '../../ui/Message'
-import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 
 const GROUPS: Column<WavePreview> = {
@@ -20,6 +19,7 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
   const waves = role.waves.map((wave, index) => ({ ...wave, number: index + 1 }))
   const canaries = role.waves[0]?.examples ?? []
   const newcomers = plural(role.baselineAgents, 'agent')
+  const baseline = role.defaultBaseline ? 'The default baseline (a pipeline that does nothing)' : "The role's baseline"
   return (
     <Card
       title={`Role ${role.role}`}
@@ -38,15 +38,10 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
             Canaries: canaries.length > 0 && <AgentLinks uids={canaries} />,
             'A rollback delivers':
               role.baselineAgents > 0n
-                ? `The role's baseline to ${newcomers} with no earlier revision, and the earlier config to any others.`
+                ? `${baseline} to ${newcomers} with no earlier revision, and the earlier config to any others.`
                 : "Each agent's earlier config.",
           }}
         />
-        {role.baselineAgents > 0n && role.defaultBaseline && (
-          <Notice tone="warn">
-            This role sets no <code>baseline</code>, so a rollback gives {newcomers} a pipeline that does nothing.
-          </Notice>
-        )}
       </div>
       {waves.length > 0 && (
         <DataTable

@@ -8,6 +8,7 @@ import { CertificateFormat, type CertificateAgent, type CertificateSummary } fro
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { discrepancies, namedKind, namedTotal, statusSegments, verdict } from '../../model/certificate'
 import { capitalize, count, plural, timestamp } from '../../model/format'
+import { bucketLabel } from '../../model/rollout'
 import { shellQuote } from '../../model/shell'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -159,7 +160,7 @@ const NAMED_COLUMNS: Column<CertificateAgent>[] = [
   {
     header: 'Status then',
     layout: 'wrap',
-    cell: ({ status, detail }) => <Message text={detail ? `${status} (${detail})` : status} />,
+    cell: ({ status, detail }) => <Message text={`${bucketLabel(status)}${detail && ` (${detail})`}`} />,
   },
 ]
 

@@ -8,7 +8,7 @@ import { usePreview } from '../../components/usePreview'
 import { Unreadable } from '../../components/Unreadable'
 import type { Rollout, WaitingReason } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, ReasonKind, RolloutState, WaitingKind } from '../../gen/muster/v1/types_pb'
-import { capitalize, plural } from '../../model/format'
+import { capitalize, plural, printable } from '../../model/format'
 import { overlayName } from '../../model/overlay'
 import { describeCause, describeWaiting } from '../../model/reasons'
 import { rolloutStatus } from '../../model/status'
@@ -92,7 +92,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
               <li key={index} className="item">
                 <Badge tone="bad" label={kind} />
                 <div className="grow">
-                  <code className="block prewrap">{error}</code>
+                  <code className="block prewrap">{printable(error)}</code>
                   <span className="muted">{plural(agents, 'agent')}: </span>
                   <AgentLinks uids={examples} />{' '}
                   {agents > 3n && listed && <Link to={paths.agents({ rollout: id, bucket: kind })}>and more</Link>}
