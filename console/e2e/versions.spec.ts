@@ -8,7 +8,7 @@ import { expect, test } from './support/test'
 const CANDIDATE = `#!/bin/sh
 case $1 in
   --version) echo 'otelcol version 0.170.0' ;;
-  validate) shift; for config; do ! grep -qs -e otlphttp -e no_such_section "\${config#file:}" || { echo 'no <b>otlphttp</b>' >&2; exit 1; }; done ;;
+  validate) shift; for config; do ! grep -qs -e otlphttp -e no_such_section -- "\${config#file:}" || { echo 'no <b>otlphttp</b>' >&2; exit 1; }; done ;;
 esac
 `
 

@@ -57,13 +57,9 @@ describe('parseSheet', () => {
   )
 })
 
-it('decodes UTF-8 and UTF-16, and guesses no other encoding', () => {
-  for (const bytes of [
-    [0xc3, 0xbc],
-    [0xff, 0xfe, 0xfc, 0],
-    [0xfe, 0xff, 0, 0xfc],
-  ]) {
+it('decodes UTF-8, UTF-16 and Windows-1252, but not a mixture', () => {
+  for (const bytes of [[0xc3, 0xbc], [0xff, 0xfe, 0xfc, 0], [0xfe, 0xff, 0, 0xfc], [0xfc]]) {
     expect(decodeSheet(new Uint8Array(bytes))).toBe('ü')
   }
-  expect(() => decodeSheet(new Uint8Array([0xfc]))).toThrow('not UTF-8')
+  expect(() => decodeSheet(new Uint8Array([0xc3, 0xbc, 0xfc]))).toThrow('not UTF-8')
 })

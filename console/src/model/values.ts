@@ -39,13 +39,17 @@ export const toValues = ({ names, rows }: Sheet): Values =>
 
 const words = (text: string) => text.toLowerCase().split(/[^a-z0-9]+/)
 
-/** The text of a file in UTF-8, or in the UTF-16 that a spreadsheet calls "Unicode text". */
+/** The text of a file in UTF-8, in the UTF-16 that a spreadsheet calls "Unicode text", or in Excel's Windows-1252. */
 export function decodeSheet(bytes: Uint8Array): string {
   const mark = bytes.subarray(0, 2).join()
   const encoding = mark === '255,254' ? 'utf-16le' : mark === '254,255' ? 'utf-16be' : 'utf-8'
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes)
   } catch {
+    // A file that is partly Unicode is damaged, and a code page would garble the rest of it.
+    const isUnicode =
+      encoding !== 'utf-8' || /[\x80-\ufffc]/.test(new TextDecoder(encoding, { ignoreBOM: true }).decode(bytes))
+    if (!isUnicode) return new TextDecoder('windows-1252').decode(bytes)
     throw new Error('The file is not UTF-8. Save it as "CSV UTF-8", or paste its cells.')
   }
 }

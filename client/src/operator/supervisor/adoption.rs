@@ -39,15 +39,21 @@ enum Target {
     Windows,
 }
 
+fn is_local(endpoint: &str) -> bool {
+    let is_loopback =
+        |uri: http::Uri| matches!(uri.host(), Some("127.0.0.1" | "localhost" | "[::1]"));
+    endpoint.parse().is_ok_and(is_loopback)
+}
+
 pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
     let supervisor = &args.supervisor;
     match (args.target, args.report_only) {
         (None, _) => Ok(config(supervisor)),
         (Some(Target::Extension), _) => extension::text(supervisor),
-        (Some(Target::Helm), _) if supervisor.endpoint.contains("//127.0.0.1") => {
-            Err(Failure::usage("a pod cannot reach Muster on 127.0.0.1")
-                .hint("pass --endpoint, such as wss://muster.muster.svc:4320/v1/opamp"))
-        }
+        (Some(Target::Helm), _) if is_local(&supervisor.endpoint) => Err(Failure::usage(
+            "a pod cannot reach Muster on a loopback address",
+        )
+        .hint("pass --endpoint, such as wss://muster.muster.svc:4320/v1/opamp")),
         (Some(Target::Helm), true) => helm::report_only(supervisor),
         (Some(Target::Helm), false) => helm::supervised(supervisor),
         (Some(_), true) => Err(Failure::usage("--report-only needs --for helm")
@@ -230,5 +236,12 @@ mod tests {
             let otlp = &telemetry["metrics"]["readers"][1]["periodic"]["exporter"]["otlp"];
             assert_eq!(otlp["endpoint"], "https://muster:4320/v1/metrics");
         }
+    }
+
+    #[test]
+    fn pods_cannot_use_a_loopback_endpoint() {
+        let hosts = ["127.0.0.1", "localhost", "[::1]", "localhost.example.com"];
+        let local = hosts.map(|host| is_local(&format!("ws://{host}:4320/v1/opamp")));
+        assert_eq!(local, [true, true, true, false]);
     }
 }
