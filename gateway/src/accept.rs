@@ -13,11 +13,15 @@ use tokio::time::Instant;
 
 /// The pause between polls, and so the longest extra wait of a new connection.
 const BATCH: Duration = Duration::from_millis(5);
+/// Open connections are served between the new ones of a batch, but only for this long. On a saturated server, each such
+/// turn takes milliseconds, and the backlog would overflow.
+const INTERLEAVED: Duration = Duration::from_millis(20);
 
 pub struct Acceptor {
     listener: TcpListener,
     /// When the last two connections were accepted, the earlier one first.
     accepted: [Option<Instant>; 2],
+    batch_began: Instant,
 }
 
 impl Acceptor {
@@ -25,11 +29,15 @@ impl Acceptor {
         Ok(Acceptor {
             listener: listener.into_std()?,
             accepted: [None; 2],
+            batch_began: Instant::now(),
         })
     }
 
     /// Cancelling it loses no connection.
     pub async fn accept(&mut self) -> io::Result<(TcpStream, SocketAddr)> {
+        if self.batch_began.elapsed() < INTERLEAVED {
+            tokio::task::yield_now().await;
+        }
         let accepted = loop {
             match self.listener.accept() {
                 Ok((stream, peer)) => {
@@ -37,10 +45,15 @@ impl Acceptor {
                     break (TcpStream::from_std(stream)?, peer);
                 }
                 Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
-                Err(_) if self.is_busy() => tokio::time::sleep(BATCH).await,
+                Err(_) if self.is_busy() => {
+                    tokio::time::sleep(BATCH).await;
+                    self.batch_began = Instant::now();
+                }
                 Err(_) => {
                     let registered = tokio::net::TcpListener::from_std(self.listener.try_clone()?)?;
-                    break registered.accept().await?;
+                    let accepted = registered.accept().await?;
+                    self.batch_began = Instant::now();
+                    break accepted;
                 }
             }
         };
@@ -69,6 +82,20 @@ mod tests {
             };
             let (accepted, client) = tokio::join!(acceptor.accept(), connect);
             assert_eq!(accepted.unwrap().1, client.local_addr().unwrap());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_gives_way_to_other_tasks_only_at_first() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let _clients = [(); 2].map(|()| std::net::TcpStream::connect(address).unwrap());
+        let mut acceptor = Acceptor::new(listener).unwrap();
+        for (wait, gives_way) in [(Duration::ZERO, true), (INTERLEAVED, false)] {
+            tokio::time::advance(wait).await;
+            let other = tokio::spawn(async {});
+            acceptor.accept().await.unwrap();
+            assert_eq!(other.is_finished(), gives_way);
         }
     }
 }

@@ -50,7 +50,8 @@ impl Signal {
     }
 }
 
-const FLUSH_EVERY: Duration = Duration::from_millis(100);
+/// In one process, a flush records its samples on a thread that also serves agents. Small ones delay those less.
+const FLUSH_EVERY: Duration = Duration::from_millis(25);
 /// Samples that wait for the next flush.
 const QUEUED_MAX: usize = 8192;
 /// Those with logs, which can be ten times as large.
