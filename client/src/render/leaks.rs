@@ -23,7 +23,7 @@ fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
     });
     let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
     let summary = format!(
-        "{}\nOverlay: {} v{} {} {}\nAgents:  {}\nLimits:  {}\n",
+        "{}\nOverlay: {} r{} {} {}\nAgents:  {}\nLimits:  {}\n",
         headline(&total, style),
         clean(&leaks.name),
         leaks.version,
@@ -57,8 +57,12 @@ fn headline(total: &api::LeakCounts, style: &Style) -> String {
         100 => String::new(),
         percent => format!(", in a sample of {percent}%"),
     };
+    let last = match total.last_from_ms > total.from_ms {
+        true => format!(" (the last agent from {})", timestamp(total.last_from_ms)),
+        false => String::new(),
+    };
     format!(
-        "{}{sample}, from {} to {}",
+        "{}{sample}, from {}{last} to {}",
         style.paint(
             if total.matched == 0 {
                 Tone::Good

@@ -73,6 +73,7 @@ pub(super) fn statement(leaks: &Leaks) -> Counts {
             .map(|(name, it)| (name.clone(), records(it)))
             .collect(),
         from,
+        last_from: timestamp(total.last_from_ms()),
         patterns: leaks.patterns(),
         sample_percent: total.sample_percent.unwrap_or(100),
         to,

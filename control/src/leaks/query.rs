@@ -156,7 +156,7 @@ impl Count {
         let exception = exceptions.find(|it| is_open && it.covers(family, row));
         let status = exception.map_or(found, |_| Status::Excepted);
         let counts = report.family(family);
-        steps.clone().for_each(|it| counts.add(it, agent.counter));
+        counts.add(steps.clone(), agent.counter);
         if !(is_there && is_in_scope) && evidence.matched == 0 {
             return;
         }

@@ -38,6 +38,9 @@ pub struct Counts {
     pub sample_percent: Option<u32>,
     /// In Unix seconds.
     period: Option<(u32, u32)>,
+    /// The latest start of an agent's counts. Before it, some agent's records may have left unexamined.
+    #[serde(default)]
+    last_from_s: u32,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -65,7 +68,14 @@ impl Agent {
 }
 
 impl Counts {
-    pub(super) fn add(&mut self, step: &Step, counter: &Sensitive) {
+    /// Adds one agent's steps, oldest first.
+    pub(super) fn add<'a>(&mut self, steps: impl Iterator<Item = &'a Step>, counter: &Sensitive) {
+        let mut steps = steps.peekable();
+        self.last_from_s = self.last_from_s.max(steps.peek().map_or(0, |it| it.from_s));
+        steps.for_each(|it| self.add_step(it, counter));
+    }
+
+    fn add_step(&mut self, step: &Step, counter: &Sensitive) {
         for (records, examined) in self.signals.iter_mut().zip(step.examined) {
             records.examined += u64::from(examined);
         }
@@ -105,6 +115,7 @@ impl Counts {
             *own += added;
         }
         self.widen(other.period, other.sample_percent);
+        self.last_from_s = self.last_from_s.max(other.last_from_s);
     }
 
     pub fn examined(&self) -> u64 {
@@ -137,6 +148,11 @@ impl Counts {
         [from_s, to_s].map(|it| u64::from(it) * 1000)
     }
 
+    /// When the last agent's counts begin; 0 if there are none.
+    pub fn last_from_ms(&self) -> u64 {
+        u64::from(self.last_from_s) * 1000
+    }
+
     fn to_api(&self) -> api::LeakCounts {
         let signal = |(signal, records): (&str, &Records)| api::SignalLeaks {
             signal: signal.to_owned(),
@@ -165,6 +181,7 @@ impl Counts {
             sample_percent: self.sample_percent.unwrap_or(100),
             from_ms,
             to_ms,
+            last_from_ms: self.last_from_ms(),
         }
     }
 }
@@ -271,5 +288,40 @@ fn status(status: Status) -> LeakStatus {
         Status::Idle => LeakStatus::Idle,
         Status::Excepted => LeakStatus::Excepted,
         Status::Clean => LeakStatus::Clean,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_period_states_when_the_last_agents_counts_begin() {
+        let counter = Sensitive {
+            patterns: vec![],
+            masks: true,
+            sample_percent: 100,
+            counter: 0,
+            generated_tests: 0,
+        };
+        let agent = |starts: &[u32]| {
+            let step = |from_s: &u32| Step {
+                from_s: *from_s,
+                to_s: from_s + 60,
+                ..Step::default()
+            };
+            let mut counts = Counts::default();
+            let steps: Vec<Step> = starts.iter().map(step).collect();
+            counts.add(steps.iter(), &counter);
+            counts
+        };
+        let mut total = agent(&[100, 160, 220, 280]);
+        assert_eq!(total.last_from_ms(), 100_000);
+        for other in [agent(&[200, 260]), agent(&[]), agent(&[130])] {
+            total.merge(&other);
+        }
+        let shown = total.to_api();
+        let times = [shown.from_ms, shown.last_from_ms, shown.to_ms];
+        assert_eq!(times, [100_000, 200_000, 340_000]);
     }
 }

@@ -45,6 +45,9 @@ pub struct Counts {
     pub families: BTreeMap<String, Records>,
     /// The earliest start of an agent's counts. Empty if there are none.
     pub from: String,
+    /// The latest such start. Before it, some agent's records may have left unexamined.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub last_from: String,
     pub patterns: Vec<String>,
     /// Below 100 if only that share of the records was examined.
     pub sample_percent: u32,
@@ -78,13 +81,18 @@ impl Counts {
             100 => String::new(),
             percent => format!(", in a sample of {percent}%"),
         };
+        // Counts are kept in whole seconds.
+        let [from, last_from, to] =
+            [&self.from, &self.last_from, &self.to].map(|it| it.replace(".000Z", "Z"));
+        let last = match last_from > from {
+            true => format!(" (the last agent from {last_from})"),
+            false => String::new(),
+        };
         format!(
-            "{} of {} matched {}{sample}, from {} to {}",
+            "{} of {} matched {}{sample}, from {from}{last} to {to}",
             thousands(matched),
             plural(examined, "examined record"),
             self.patterns.join(" or "),
-            self.from,
-            self.to
         )
     }
 }
@@ -162,5 +170,31 @@ impl Overlay {
     pub fn tests_with(&self, outcome: &str) -> u64 {
         let tests = self.tests.iter().filter(|test| test.outcome == outcome);
         tests.map(|test| test.configs.len() as u64).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_says_when_the_last_agents_counts_begin() {
+        let at = |minute: u32| format!("2026-01-01T00:{minute}:00.000Z");
+        let mut counts = Counts {
+            from: at(10),
+            last_from: at(10),
+            patterns: vec!["email".to_owned()],
+            sample_percent: 100,
+            to: at(30),
+            ..Counts::default()
+        };
+        counts.total.examined = 2;
+        let start = "0 of 2 examined records matched email, from 2026-01-01T00:10:00Z";
+        assert_eq!(counts.summary(), format!("{start} to 2026-01-01T00:30:00Z"));
+        counts.last_from = at(20);
+        assert_eq!(
+            counts.summary(),
+            format!("{start} (the last agent from 2026-01-01T00:20:00Z) to 2026-01-01T00:30:00Z")
+        );
     }
 }

@@ -106,6 +106,9 @@ function Overlay({ leaks }: { leaks: OverlayLeaks }) {
           <Link to={paths.overlay(name)}>{name}</Link> {version(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
           {patterns.join(', ')}.{' '}
           {total && total.toMs > 0n && `From ${timestamp(total.fromMs)} to ${timestamp(total.toMs)}. `}
+          {total &&
+            total.lastFromMs > total.fromMs &&
+            `The last agent's counts begin at ${timestamp(total.lastFromMs)}. `}
           {capitalize(leaks.limits)}.
         </>
       </Notice>
