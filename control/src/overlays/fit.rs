@@ -114,6 +114,19 @@ pub(super) fn warnings(
     findings.chain(impossible_checks(cx, plan)).collect()
 }
 
+/// Warns of the families that have no stable revision to compose and count.
+pub(super) fn not_previewed<'a>(
+    documents: &Documents,
+    families: impl Iterator<Item = &'a String>,
+) -> Option<Finding> {
+    let is_new = |name: &&String| documents.stable_revision(name).is_none();
+    let families = named(families.filter(is_new))?;
+    let message = format!(
+        "the counts and changes leave out {families}, still in a first rollout: this version follows when that completes"
+    );
+    Some(warning("", message))
+}
+
 /// Warns if this version leaves data unmasked that the stable one masks.
 pub(super) fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
     let masked = |it: &Overlay| {

@@ -99,3 +99,16 @@ async fn a_new_family_and_its_baseline_get_the_overlay() {
     scene.cli.ok(&["rollout", "rollback", &id]);
     runs("debug/baseline").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_names_a_family_in_its_first_rollout_that_it_cannot_count() {
+    let scene = three_families().await;
+    scene.apply(&overlay(PATTERN, ""));
+    let preview = || scene.cli.ok(&words("preview overlay/mask --plan fast"));
+    let warning = "leave out family spare, still in a first rollout";
+    scene.apply(&team(SPARE, &config("new")));
+    assert!(!preview().contains(warning));
+    start(&scene, SPARE, "--plan held");
+    let shown = preview();
+    assert!(shown.contains(warning), "{shown}");
+}
