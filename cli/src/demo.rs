@@ -96,7 +96,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
 
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
-        heading("More commands to try");
+        heading("More commands to try. One expected host has no collector, so `coverage` fails");
         for (command, code) in SUGGESTIONS {
             sandbox.run(command, code).await?;
         }
@@ -105,6 +105,7 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     sandbox.until_listed(UNHEALTHY, unhealthy).await?;
     let list_unhealthy = format!("agents list {UNHEALTHY}");
     if args.exit {
+        heading("A few collectors have just turned unhealthy");
         sandbox.run(&list_unhealthy, Code::Ok).await?;
     }
     // After the listing, because a collector that shuts down also reports itself unhealthy.

@@ -21,8 +21,10 @@ Exit codes:
   6    authentication failed or permission denied
   7    rollout did not complete (rollout watch, rollout start --wait, apply --wait)
   8    audit log or certificate verification failed
-  9    coverage has gaps, a test failed, an agent violates a policy or an overlay, sensitive data leaks, or an upgrade is blocked
-  10   partial result: unreadable partitions, agents that cannot be judged, an inconclusive test, or an incomplete export
+  9    coverage has gaps, a test failed, an agent violates a policy or an overlay,
+       sensitive data leaks, or an upgrade is blocked
+  10   partial result: unreadable partitions, agents that cannot be judged,
+       an inconclusive test, or an incomplete export
   130  interrupted";
 
 /// Scripts rely on these numbers, so a released one never changes its meaning. [`HELP`] describes them.

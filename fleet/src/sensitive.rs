@@ -143,7 +143,7 @@ pub fn limits(sensitive: &Sensitive, oldest: &Version) -> String {
         false => "not counted",
     };
     let mut sentence = format!(
-        "{verb} on collector {oldest} and newer: {}, and spellings that the patterns do not find",
+        "{}, and spellings that the patterns do not find are {verb}",
         all.join(", ")
     );
     if sensitive.masks && oldest.release() < FIRST_WITH_STRINGIFY {

@@ -72,10 +72,17 @@ impl Gateway {
             ready: Default::default(),
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };
-        if !tokens_required || socket.tls.is_none() {
+        let tls = socket.tls.is_some();
+        let missing = match (tls, tokens_required) {
+            (true, true) => None,
+            (true, false) => Some("token authentication"),
+            (false, true) => Some("TLS"),
+            (false, false) => Some("TLS and token authentication"),
+        };
+        if let Some(missing) = missing {
             tracing::warn!(
-                address = %socket.address, tls = socket.tls.is_some(), tokens = tokens_required,
-                "serving agents without TLS or without token authentication"
+                address = %socket.address, tls, tokens = tokens_required,
+                "serving agents without {missing}"
             );
         }
         Ok(Bound {

@@ -96,6 +96,8 @@ pub async fn listen<L: Link, A: Access + Clone>(
     let listener = options.listener(options.api_listen);
     let api = gateway::api::bind(&listener, limits, Arc::new(access), services)?;
     tracing::info!(opamp = %bound.address(), api = %api.address(), "muster is ready");
+    let scheme = options.tls_cert.as_ref().map_or("http", |_| "https");
+    tracing::info!("the console is at {scheme}://{}/", api.address());
     if !options.require_tokens {
         tracing::warn!(
             "no tokens are required by this process: unless a cluster node requires them, anyone who can connect has full access; use --require-tokens to enable authentication"

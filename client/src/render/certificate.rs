@@ -47,7 +47,7 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
         (
             "Leak tests",
             of_overlay(match summary.tests_passed {
-                0 => "none passed".to_owned(),
+                0 => "not verified".to_owned(),
                 passed => format!("{passed} passed"),
             }),
         ),
