@@ -85,14 +85,16 @@ mod tests {
         }
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_batch_gives_way_to_other_tasks_only_at_first() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let _clients = [(); 2].map(|()| std::net::TcpStream::connect(address).unwrap());
         let mut acceptor = Acceptor::new(listener).unwrap();
-        for (wait, gives_way) in [(Duration::ZERO, true), (INTERLEAVED, false)] {
-            tokio::time::advance(wait).await;
+        // In the future, so that a slow test cannot make it old.
+        let fresh = Instant::now() + Duration::from_secs(3600);
+        for (began, gives_way) in [(fresh, true), (Instant::now() - INTERLEAVED, false)] {
+            acceptor.batch_began = began;
             let other = tokio::spawn(async {});
             acceptor.accept().await.unwrap();
             assert_eq!(other.is_finished(), gives_way);
