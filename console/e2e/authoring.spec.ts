@@ -127,10 +127,60 @@ test("a family's share counts connected agents, and its roles' equal warnings ar
   const row = page.getByRole('row', { name: /^logs/ })
   await expect(link(row, '3')).toBeVisible()
   await expect(row).toContainText('100%')
+  await link(row, 'logs').click()
+  await expect(card(page, 'Agents')).toContainText(/Owned3Converged2Failed0(Shut down|Lost)1/)
 
   // No pipeline uses `batch`, in either role.
   const unused = (role: string) => family({ role, processors: '' })
   await server.apply(unused('agent') + unused('gateway').replace(/.*roles:\n/s, ''))
   await page.goto('/families/logs')
   await expect(page.locator('.notice').filter({ hasText: 'batch' })).toHaveText([/^Roles agent, gateway: /])
+})
+
+test("a role's view numbers problems by its own lines", async ({ page, server }) => {
+  await server.simulate({ agent: 1 })
+  await page.goto('/families/_new')
+  // No pipeline uses `batch`, in either role.
+  const unused = (role: string) => family({ role, processors: '' })
+  await typeManifest(page, unused('agent') + unused('gateway').replace(/.*roles:\n/s, ''))
+  const places = card(page, 'Validation').getByRole('listitem').filter({ hasText: 'batch' }).getByRole('button')
+  await expect(places).toHaveText(['Line 14', 'Line 30'])
+  await button(page, 'Role agent').click()
+  await expect(places).toHaveText(['Line 4', 'Show in the manifest'])
+  await places.first().click()
+  await expect(page.getByRole('textbox', { name: 'Config of role agent' }).locator('.cm-activeLine')).toContainText(
+    'batch',
+  )
+  await places.last().click()
+  await expect(places).toHaveText(['Line 14', 'Line 30'])
+})
+
+test('a family gets variables and a default row from the editor', async ({ page, server }) => {
+  await server.simulate({ agent: 2 })
+  await page.goto('/families/_new')
+  await typeManifest(page, family({ exporterSettings: '{sampling_initial: "${var:size}"}' }))
+  await act(page, 'Add variables', {
+    'Attribute that chooses the row': 'host.name',
+    'Key of the first row': 'agent-000000',
+    'Variable name': 'size',
+    'Value in that row': '1',
+  })
+  await page.getByLabel('size of the default row').fill('7')
+  await act(page, 'Save')
+  await link(page, 'Edit').click()
+  await button(page, 'Variables').click()
+  await expect(page.getByLabel('size of agent-000000')).toHaveValue('1')
+  await expect(page.getByLabel('size of the default row')).toHaveValue('7')
+})
+
+test('a preview can be started once the rollout that blocked it has ended', async ({ page, server }) => {
+  await server.simulate({ agent: 2 })
+  await server.apply(`${plan('held', '{size: 1, gate: {checks: [{person: sre}]}}')}---\n${family()}`)
+  const { id } = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'held' })
+  await server.apply(family({ processors: 'redaction, batch' }))
+  await page.goto('/families/logs')
+  await button(page, 'Preview r2').click()
+  await expect(button(page, 'Start rollout')).toBeDisabled()
+  await server.api(RolloutService).rollbackRollout({ id })
+  await expect(button(page, 'Start rollout')).toBeEnabled()
 })

@@ -21,7 +21,8 @@ test('one overlay takes two families from a violation to a certificate', async (
   await page.goto('/compliance')
   await signIn(page, await server.operatorToken('editor'))
   const facets = page.getByRole('complementary', { name: 'Facets' })
-  const unredacted = (agents: number) => facets.getByRole('link', { name: `Logs without redaction ${agents}` })
+  const unredacted = (agents: number) =>
+    facets.getByRole('link', { name: `Logs without the redaction processor ${agents}` })
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
 
   await test.step('find', async () => {

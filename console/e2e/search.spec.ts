@@ -7,7 +7,8 @@ test('logs without redaction are found, and fall to zero during a rollout', asyn
   await server.apply(`${plan('quick')}---\n${family()}`)
   await server.rollOut('logs', 'quick')
   const facets = page.getByRole('complementary', { name: 'Facets' })
-  const unredacted = (agents: number) => facets.getByRole('link', { name: `Logs without redaction ${agents}` })
+  const unredacted = (agents: number) =>
+    facets.getByRole('link', { name: `Logs without the redaction processor ${agents}` })
 
   await page.goto('/agents?selector=rolle+!%3D+gateway')
   await expect(page.getByText('No agent has the key rolle')).toBeVisible()

@@ -30,6 +30,7 @@ test('the versions page names what blocks an upgrade, and a rollout shows its do
   await loadAxe(page)
   await expect(card(page, 'What blocks the upgrade')).toContainText('<b>otlphttp</b>')
   await expect(stat('Behind')).toHaveText('5')
+  await expect(main).toContainText('of 5 checked collectors')
   await expect(stat('Ready to upgrade')).toHaveText('3')
   await expect(stat('Blocked')).toHaveText('2')
   await expectAccessible(page, 'versions')

@@ -1,6 +1,6 @@
 import { createContext, useContext } from 'react'
 import type { Caller } from '../gen/muster/v1/admin_pb'
-import type { Permission } from '../gen/muster/v1/types_pb'
+import { Permission } from '../gen/muster/v1/types_pb'
 
 export const CallerContext = createContext<Caller | undefined>(undefined)
 
@@ -14,14 +14,32 @@ export function useAuthorDenial(author: string | undefined): string | undefined 
   return isOwn ? 'You wrote this revision, so another operator must approve it.' : undefined
 }
 
-/** Why the caller lacks a permission, or `undefined` if they have it. The server enforces it regardless. */
-export function denial(caller: Caller | undefined, permission: Permission | undefined): string | undefined {
-  if (permission === undefined) return undefined
-  const grant = caller?.grants.find((candidate) => candidate.permission === permission)
-  return grant?.allowed ? undefined : grant?.reason || 'Your role does not allow this.'
+/** A grant does not say whether it holds outside a team, so these name the roles that have it. */
+const FLEET_ROLES: Partial<Record<Permission, string[]>> = {
+  [Permission.EDIT]: ['editor', 'admin'],
+  [Permission.MOVE_ROLLOUT]: ['editor', 'approver', 'admin'],
+  [Permission.APPROVE]: ['approver', 'admin'],
 }
 
-export const useDenial = (permission: Permission | undefined) => denial(useContext(CallerContext), permission)
+/**
+ * Why the caller lacks a permission, or `undefined` if they have it. The server enforces it regardless.
+ * With `wholeFleet`, a role that is limited to a team does not count.
+ */
+export function denial(caller: Caller | undefined, permission: Permission | undefined, wholeFleet = false) {
+  const grant = caller?.grants.find((candidate) => candidate.permission === permission)
+  if (permission !== undefined && !grant?.allowed) return grant?.reason || 'Your role does not allow this.'
+  const roles = caller?.roles ?? []
+  if (!wholeFleet || !roles.some((role) => role.includes('@'))) return undefined
+  const needed = permission === undefined ? undefined : FLEET_ROLES[permission]
+  if (roles.some((role) => needed?.includes(role) ?? !role.includes('@'))) return undefined
+  return 'This concerns the whole fleet. Ask an operator whose role is not limited to a team.'
+}
+
+export const useDenial = (permission: Permission | undefined, wholeFleet?: boolean) =>
+  denial(useContext(CallerContext), permission, wholeFleet)
+
+/** Why the caller cannot change overlays, policies and plans, which belong to no team. */
+export const useFleetEditDenial = () => useDenial(Permission.EDIT, true)
 
 /** The caller's teams, if every role is limited to one. Empty for a caller who can read the whole fleet. */
 export function teamsOf({ roles }: Pick<Caller, 'roles'>): string[] {
@@ -30,3 +48,5 @@ export function teamsOf({ roles }: Pick<Caller, 'roles'>): string[] {
 }
 
 export const useTeams = () => teamsOf(useContext(CallerContext) ?? { roles: [] })
+
+export const useReadsFleet = () => useTeams().length === 0

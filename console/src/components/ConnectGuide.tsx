@@ -1,11 +1,11 @@
 import { useState, type ReactNode } from 'react'
 import { Link } from 'react-router'
-import { useDenial } from '../api/caller'
+import { useDenial, useTeams } from '../api/caller'
 import { opampListener, rpc } from '../api/client'
 import { fleetPoll, namedQuery, POLL, useApi, usePolled } from '../api/query'
 import { session } from '../api/session'
 import { Permission } from '../gen/muster/v1/types_pb'
-import { connectSteps, isLoopback, PLATFORMS } from '../model/connect'
+import { connectSteps, isLoopback, PLATFORMS, TEST_LOG } from '../model/connect'
 import { plural } from '../model/format'
 import { paths } from '../paths'
 import { Badge } from '../ui/Badge'
@@ -47,6 +47,7 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
   const connected = agents.data?.total ?? 0n
   const families = useApi(rpc.listFamilies, { pageSize: 20 }).data?.families ?? []
   const [first] = families
+  const onOneHost = useTab('on', PLATFORMS) === 'host'
   const needsToken = session.token() !== null
   return (
     <ol className="steps">
@@ -81,6 +82,16 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
           preview it and start a rollout.
         </p>
       </Step>
+      {onOneHost && (
+        <Step title="Send a test log" done={false}>
+          <p className="muted">With a new family's config, run this on the collector's host.</p>
+          <Snippet label="test log command" text={TEST_LOG} />
+          <p className="muted">
+            The collector prints it: run <code>grep 'login by' supervisor/agent.log</code>. Once an overlay counts email
+            addresses, <Link to="/leaks">Leaks</Link> counts the logs that you send.
+          </p>
+        </Step>
+      )}
     </ol>
   )
 }
@@ -99,10 +110,18 @@ function Step({ title, done, children }: { title: string; done: boolean; childre
 
 function AgentToken() {
   const [issued, setIssued] = useState<Issued>()
+  const teams = useTeams()
   if (useDenial(Permission.MANAGE_TOKENS)) {
     return (
       <p className="muted">
         Ask an admin for an agent token, and set <code>MUSTER_AGENT_TOKEN</code> to it in your shell.
+        {teams.length > 0 && (
+          <>
+            {' '}
+            The token needs your team's name, as the label <code>team={teams[0]}</code>. Without it, you cannot see the
+            agent.
+          </>
+        )}
       </p>
     )
   }
@@ -149,7 +168,7 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
         </p>
       )}
       {steps.map(({ text, label, command }) => (
-        <div key={label} className="stack">
+        <div key={label} className="command">
           <p>{text}</p>
           <Snippet label={label} text={command} />
         </div>

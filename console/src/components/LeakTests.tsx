@@ -1,5 +1,5 @@
 import { TestOutcome, type LeakTestResult } from '../gen/muster/v1/overlay_types_pb'
-import { capitalize, count, shortHash } from '../model/format'
+import { capitalize, count, plural, shortHash } from '../model/format'
 import { testStatus } from '../model/status'
 import { Badge } from '../ui/Badge'
 import type { Column } from '../ui/DataTable'
@@ -21,7 +21,7 @@ const COLUMNS: Column<LeakTestResult>[] = [
       <>
         <code className="block">{value}</code>
         <small>
-          {keeps ? 'Always kept' : 'Never exported'}, by <RuleLink rule={origin} />
+          {keeps ? 'Must be kept' : 'Must not be exported'}, required by <RuleLink rule={origin} />
         </small>
       </>
     ),
@@ -41,14 +41,30 @@ export function LeakTests({ tests }: { tests: LeakTestResult[] }) {
   const binaries = new Set(
     tests.flatMap(({ binary }) => (binary ? [`${binary.version || binary.name} (${shortHash(binary.sha256)})`] : [])),
   )
+  const accepted = [...new Set(tests.flatMap((test) => test.accepted))]
+  const bypassed = [...new Set(tests.flatMap((test) => test.bypassed))]
+  const table = (
+    <LongTable
+      label="Leak tests"
+      rows={tests.toSorted((a, b) => WORST_FIRST.indexOf(a.outcome) - WORST_FIRST.indexOf(b.outcome))}
+      rowId={(_, index) => String(index)}
+      columns={COLUMNS}
+    />
+  )
   return (
     <Card title="Leak tests" aside={tally.filter(Boolean).join(', ')} flush>
-      <LongTable
-        label="Leak tests"
-        rows={tests.toSorted((a, b) => WORST_FIRST.indexOf(a.outcome) - WORST_FIRST.indexOf(b.outcome))}
-        rowId={(_, index) => String(index)}
-        columns={COLUMNS}
-      />
+      {passed < tests.length ? (
+        table
+      ) : (
+        <>
+          <details className="folded">
+            <summary>Show {plural(passed, 'passed test')}</summary>
+            {table}
+          </details>
+          {accepted.length > 0 && <p className="pager muted">Accepted leaks: {accepted.join(', ')}</p>}
+          {bypassed.length > 0 && <p className="pager muted">Not run: {bypassed.join(', ')}</p>}
+        </>
+      )}
       {binaries.size > 0 && <p className="pager muted">Tested with {[...binaries].join(', ')}.</p>}
     </Card>
   )

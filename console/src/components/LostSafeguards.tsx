@@ -1,9 +1,11 @@
+import { Code } from '@connectrpc/connect'
 import { call, rpc } from '../api/client'
-import { errorMessage } from '../api/errors'
+import { errorMessage, hasCode } from '../api/errors'
 import { namedQuery, POLL, usePolled } from '../api/query'
 import { plural } from '../model/format'
 import { safeguardsOf } from '../model/safeguards'
 import { tryParse } from '../model/yaml'
+import { Message } from '../ui/Message'
 import { Notice } from '../ui/Notice'
 import { FamilyLink } from './links'
 
@@ -32,6 +34,18 @@ export function LostSafeguards({ family, agents, taker }: Props) {
     namedQuery('safeguards', family, (signal) => loadSafeguards(family, signal)),
     { poll: POLL.never },
   )
+  if (hasCode(error, Code.PermissionDenied)) {
+    return (
+      <Notice
+        tone="warn"
+        title={`The family ${family} owns ${plural(agents, 'matching agent')} now, and is not your team's`}
+      >
+        {taker.precedence !== undefined && 'A takeover needs a higher precedence than that family has. '}
+        You confirm the takeover when you start the rollout, and it needs any approvals that the family requires. Your
+        role cannot read the family, so ask its owner which of its policies to keep.
+      </Notice>
+    )
+  }
   if (taker.precedence !== undefined && !error && !(data && taker.precedence > data.precedence)) return null
   const lost = [
     ...(data?.safeguards ?? []).filter((safeguard) => !taker.safeguards.includes(safeguard)),
@@ -42,7 +56,7 @@ export function LostSafeguards({ family, agents, taker }: Props) {
   return (
     <Notice tone={lost.length > 0 ? 'bad' : 'warn'}>
       This takes {plural(agents, 'agent')} from the family <FamilyLink name={family} />.
-      {error && ` Its policies could not be compared: ${errorMessage(error)}`}
+      {error && <Message text={` Its policies could not be compared: ${errorMessage(error)}`} />}
       {lost.length > 0 && ' They would no longer be covered by:'}
       {lost.map((safeguard, index) => (
         <code key={index} className="block">

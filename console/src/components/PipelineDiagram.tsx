@@ -20,6 +20,8 @@ const RATES = { height: 16, width: 150 }
 const CHARACTER_WIDTH = 7.3
 /** Below this, the text is too small to read. */
 const SCALE_MIN = 0.8
+/** The editor's column is narrow, and the names can be read in the text beside it. */
+const DRAFT_SCALE_MIN = 0.55
 const PADDING = 28
 
 function componentStatus(health: Health | undefined): Status {
@@ -91,7 +93,10 @@ function Diagram({ graph, components = [], draft = false }: Props) {
   const textX = draft ? 20 : 28
   return (
     <div ref={measure} className="pipelines" tabIndex={0} role="group" aria-label="Pipeline graph">
-      <svg viewBox={`-2 -2 ${width + 4} ${height + 4}`} style={{ maxWidth: width + 4, minWidth: width * SCALE_MIN }}>
+      <svg
+        viewBox={`-2 -2 ${width + 4} ${height + 4}`}
+        style={{ maxWidth: width + 4, minWidth: width * (draft ? DRAFT_SCALE_MIN : SCALE_MIN) }}
+      >
         {curves.map((path, index) => (
           <path key={index} d={path} />
         ))}

@@ -3,7 +3,7 @@ import { call, rpc } from '../api/client'
 import { session } from '../api/session'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { shortHash } from '../model/format'
-import { revisionOf } from '../model/overlay'
+import { overlayName, revisionOf } from '../model/overlay'
 import { Action } from '../ui/Action'
 import type { Variant } from '../ui/Button'
 import { TextField } from '../ui/fields'
@@ -29,6 +29,7 @@ export function Approve({
       title={`Approve ${name}`}
       description={`The approval covers revision hash ${shortHash(request.revisionHash)} with the plan ${request.plan || 'default'}. Editing either voids it.`}
       permission={Permission.APPROVE}
+      wholeFleet={overlayName(request.family) !== undefined}
       disabledReason={ownWork ?? disabledReason}
       run={async ({ value, idempotencyKey }) => {
         const { findings } = await call(rpc.approve, { ...request, reason: value('reason'), idempotencyKey })
@@ -56,6 +57,7 @@ export function Reject({ disabledReason, ...request }: Subject & { disabledReaso
       title={`Reject ${name}`}
       description="A rejected revision can never be rolled out. Its rollouts that await approval end."
       permission={Permission.APPROVE}
+      wholeFleet={overlayName(request.family) !== undefined}
       disabledReason={disabledReason}
       run={async ({ value, idempotencyKey }) => {
         await call(rpc.reject, { ...request, reason: value('reason'), idempotencyKey })

@@ -7,6 +7,7 @@ import { failureLabel } from '../model/revisions'
 import { paths } from '../paths'
 import { Message } from '../ui/Message'
 import { Notice } from '../ui/Notice'
+import { useReadsFamily } from './useReadsFamily'
 
 interface Props {
   family: string
@@ -18,6 +19,7 @@ interface Props {
 
 /** Why a revision's last rollout failed. Renders nothing if it did not. */
 export function FailureNotice({ family, revision: { number, failure }, tone = 'bad', action }: Props) {
+  const readable = useReadsFamily(family)
   if (!failure) return null
   const { agents, cause, error, rollout } = failure
   const failed = agents > 0n ? ` after it failed on ${plural(agents, 'agent')}` : ''
@@ -25,7 +27,7 @@ export function FailureNotice({ family, revision: { number, failure }, tone = 'b
     <Notice tone={tone} title={`${revisionOf(family, number)} was ${failureLabel(failure)}${failed}`} action={action}>
       {error && <code className="block">{printable(error)}</code>}
       <Message text={cause && `${cause.replace(/\.$/, '')}. `} />
-      <Link to={paths.rollout(rollout)}>See the rollout</Link>
+      {readable && <Link to={paths.rollout(rollout)}>See the rollout</Link>}
     </Notice>
   )
 }

@@ -1,6 +1,6 @@
 import type { MessageInitShape } from '@bufbuild/protobuf'
 import { useMutation } from '@tanstack/react-query'
-import { useNavigate } from 'react-router'
+import { useNavigate, type NavigateOptions } from 'react-router'
 import { call, rpc } from '../api/client'
 import { errorMessage } from '../api/errors'
 import type { PreviewRequestSchema } from '../gen/muster/v1/families_pb'
@@ -16,8 +16,8 @@ export function usePreview() {
   })
   return {
     // A callback given to `mutate` does not run once the user has left the page.
-    open: (request: Parameters<typeof mutate>[0]) =>
-      mutate(request, { onSuccess: ({ id }) => void navigate(paths.preview(id)) }),
+    open: (request: Parameters<typeof mutate>[0], options?: NavigateOptions) =>
+      mutate(request, { onSuccess: ({ id }) => void navigate(paths.preview(id), options) }),
     pending: isPending ? variables : undefined,
     busyReason: isPending ? 'Computing the preview.' : undefined,
   }

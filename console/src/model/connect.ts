@@ -51,7 +51,11 @@ function onOneHost(connection: Connection): Step[] {
       label: 'config command',
       command: generate(connection, options, 'supervisor.yaml'),
     },
-    { text: 'Start it.', label: 'start command', command: './opampsupervisor --config supervisor.yaml' },
+    {
+      text: 'Start it. Port 8888 must be free, so a host can run only one such collector. If the agent does not appear, supervisor/agent.log has the cause.',
+      label: 'start command',
+      command: './opampsupervisor --config supervisor.yaml',
+    },
   ]
 }
 
@@ -76,7 +80,8 @@ function inKubernetes(connection: Connection): Step[] {
     {
       text: 'Add them to your release of otelcol-contrib. The pods restart, and keep their config.',
       label: 'Helm command',
-      command: 'helm upgrade otel open-telemetry/opentelemetry-collector -n otel -f values.yaml -f muster.yaml --wait',
+      command:
+        'helm upgrade otel open-telemetry/opentelemetry-collector -n otel \\\n    -f values.yaml -f muster.yaml --wait',
     },
   ]
 }
@@ -92,6 +97,11 @@ function fromPackage(connection: Connection): Step[] {
     { text: 'Run it. The collector keeps its config.', label: 'start command', command: `sudo ${token}sh adopt.sh` },
   ]
 }
+
+/** For the config of a new family, which receives OTLP/HTTP on loopback and prints each record. */
+export const TEST_LOG = `curl -fsS http://localhost:4318/v1/logs -H 'Content-Type: application/json' -d '
+  {"resourceLogs": [{"scopeLogs": [{"logRecords": [
+    {"body": {"stringValue": "login by jane@example.com"}}]}]}]}'`
 
 export const connectSteps = (platform: Platform, connection: Connection): Step[] =>
   ({ host: onOneHost, kubernetes: inKubernetes, linux: fromPackage })[platform](connection)

@@ -13,15 +13,16 @@ export interface PaletteEntry {
   /** Names the action whose dialog opens at `to`. */
   command?: string
   permission?: Permission
+  wholeFleet?: boolean
 }
 
 export const COMMANDS: PaletteEntry[] = [
   { label: 'New family', to: paths.newFamily(), permission: Permission.EDIT },
-  { label: 'New overlay', to: paths.newOverlay(), permission: Permission.EDIT },
-  { label: 'New plan', to: paths.newPlan(), permission: Permission.EDIT },
-  { label: 'New policy', to: paths.newPolicy(), permission: Permission.EDIT },
+  { label: 'New overlay', to: paths.newOverlay(), permission: Permission.EDIT, wholeFleet: true },
+  { label: 'New plan', to: paths.newPlan(), permission: Permission.EDIT, wholeFleet: true },
+  { label: 'New policy', to: paths.newPolicy(), permission: Permission.EDIT, wholeFleet: true },
   { label: 'Set freeze', to: '/freezes', command: 'freeze', permission: Permission.FREEZE },
-  { label: 'Export the audit log', to: paths.audit(), command: 'export' },
+  { label: 'Export the audit log', to: paths.audit(), command: 'export', wholeFleet: true },
 ].map((entry) => ({ ...entry, note: 'Command' }))
 
 /** A rollout, and the verbs that its state allows. */
@@ -38,6 +39,7 @@ export function rolloutEntries(rollout: Rollout): PaletteEntry[] {
       to,
       command,
       permission: Permission.MOVE_ROLLOUT,
+      wholeFleet: rollout.overlay !== undefined,
     })),
   ]
 }

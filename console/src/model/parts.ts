@@ -5,9 +5,13 @@ type Path = (string | number)[]
 /** A piece of a manifest that has an editor of its own. */
 export type Part = { label: string; path: Path } & (
   | { kind: 'config'; text: string }
-  | { kind: 'variables'; by: string; rows: Map<string, Map<string, string>> }
+  // `defaults` is empty without a default row, and unset if a table cannot show that row.
+  | { kind: 'variables'; by: string; rows: Map<string, Map<string, string>>; defaults?: Map<string, string> }
   | { kind: 'sensitive'; settings: Record<string, unknown> }
 )
+
+export const VARIABLES = ['spec', 'variables']
+export const DEFAULT_ROW = [...VARIABLES, 'default']
 
 /** Values are kept as they were written, so `007` stays `007`. */
 const asWritten = (node: unknown) => (isScalar(node) ? (node.source ?? '') : undefined)
@@ -45,15 +49,33 @@ export function partsOf(text: string): Part[] {
     }
   }
   const path = ['spec', 'variables', 'values']
-  const rows = mapOf(at(...path), (row) => (isNode(row) && row.anchor ? undefined : mapOf(row, asWritten)))
+  const cellsOf = (row: unknown) => (isNode(row) && row.anchor ? undefined : mapOf(row, asWritten))
+  const rows = mapOf(at(...path), cellsOf)
+  const defaultRow = at(...DEFAULT_ROW)
+  const defaults = defaultRow === undefined ? new Map<string, string>() : cellsOf(defaultRow)
   const by = asWritten(at('spec', 'variables', 'by'))
-  if (rows && by) parts.push({ kind: 'variables', label: 'Variables', path, by, rows })
+  if (rows && by) parts.push({ kind: 'variables', label: 'Variables', path, by, rows, defaults })
   const sensitive = at('spec', 'sensitive')
   if (isMap(sensitive)) {
     const settings = sensitive.toJSON() as Record<string, unknown>
     parts.push({ kind: 'sensitive', label: 'Sensitive data', path: ['spec', 'sensitive'], settings })
   }
   return parts
+}
+
+export function canAddVariables(text: string): boolean {
+  const document = subject(text)
+  return isSeq(document?.getIn(['spec', 'roles'], true)) && !document.hasIn(VARIABLES)
+}
+
+/** Converts a line of the manifest to one of the config at `path`, or to `undefined` if it is not in that config. */
+export function lineWithin(text: string, path: Path): (line: number) => number | undefined {
+  const config = subject(text)?.getIn(path, true)
+  // Only a literal block keeps its line breaks.
+  if (!isScalar(config) || config.type !== Scalar.BLOCK_LITERAL) return () => undefined
+  const header = text.slice(0, config.range?.[0]).split('\n').length
+  const length = String(config.value).trimEnd().split('\n').length
+  return (line) => (line > header && line <= header + length ? line - header : undefined)
 }
 
 function render(key: string, value: unknown, inFlow: boolean): string {
@@ -72,14 +94,28 @@ function render(key: string, value: unknown, inFlow: boolean): string {
   return inFlow ? text.slice(1, -1) : text
 }
 
-/** Replaces the value of one key, and leaves the rest of the text as it was written. */
+/** Sets the value of one key, or removes the key for `undefined`. Leaves the rest of the text as it was written. */
 export function withValue(text: string, path: Path, value: unknown): string {
   const parent = subject(text)?.getIn(path.slice(0, -1), true)
+  if (!isMap(parent)) return text
   const key = String(path.at(-1))
-  const pair = isMap(parent) ? parent.items.find((it) => asWritten(it.key) === key) : undefined
-  const [start, end] = [(pair?.key as Node | undefined)?.range?.[0], (pair?.value as Node | undefined)?.range?.[1]]
-  if (!isMap(parent) || start === undefined || end === undefined) return text
+  const spans = parent.items.map((pair) => ({
+    start: (pair.key as Node | null)?.range?.[0],
+    end: text.slice(0, ((pair.value ?? pair.key) as Node | null)?.range?.[1]).trimEnd().length,
+  }))
+  const index = parent.items.findIndex((it) => asWritten(it.key) === key)
+  // A new key goes before the last one, whose indentation it takes.
+  const { start, end } = spans.at(index) ?? {}
+  if (start === undefined) return text
+  if (value === undefined) {
+    if (index < 0) return text
+    const next = spans[index + 1]?.start
+    return next
+      ? text.slice(0, start) + text.slice(next)
+      : text.slice(0, spans[index - 1]?.end ?? start) + text.slice(end)
+  }
   const indent = ' '.repeat(start - text.lastIndexOf('\n', start) - 1)
   const replacement = render(key, value, parent.flow === true).replace(/\n(?=.)/g, `\n${indent}`)
-  return text.slice(0, start) + replacement + text.slice(text.slice(0, end).trimEnd().length)
+  const rest = index < 0 ? (parent.flow ? ', ' : `\n${indent}`) + text.slice(start) : text.slice(end)
+  return text.slice(0, start) + replacement + rest
 }

@@ -53,6 +53,15 @@ export function pipelineGraph(configs: string[], health: Health | undefined): Pi
   return { nodes: [...nodes.values()], edges }
 }
 
+/** Leaves out the components that an overlay generates to count sensitive data. */
+export function withoutCounting({ nodes, edges }: PipelineGraph): PipelineGraph {
+  const kept = nodes.filter(
+    ({ name }) => !/^(forward|transform|filter|nop|logs|traces|metrics)\/muster\.count\./.test(name),
+  )
+  const ids = new Set(kept.map(({ id }) => id))
+  return { nodes: kept, edges: edges.filter((edge) => edge.every((id) => ids.has(id))) }
+}
+
 /** The leaves of a health tree, each with the names that lead to it. */
 export function healthLeaves(health: Health | undefined, path: string[] = []): { path: string[]; health: Health }[] {
   return (health?.components ?? []).flatMap((component) =>

@@ -31,10 +31,14 @@ spec:
             protocols:
               grpc:
                 endpoint: localhost:4317
+              http:
+                endpoint: localhost:4318
         processors:
           batch: {}
         exporters:
-          debug: {}
+          # Prints every record to the collector's log. Replace it before real data arrives.
+          debug:
+            verbosity: detailed
         service:
           pipelines:
             logs:
@@ -44,13 +48,24 @@ spec:
 `
 
 /** A copy of a family that outranks it for the agents that match `selector`, with its configs and safeguards. */
-export function narrowedFamily(yaml: string, selector: string, precedence: bigint): string {
+export function narrowedFamily(yaml: string, selector: string, precedence: bigint, name = 'my-family'): string {
   const document = parseDocument(yaml)
-  document.setIn(['metadata', 'name'], 'my-family')
+  document.setIn(['metadata', 'name'], name)
   document.setIn(['spec', 'precedence'], precedence)
   const roles = document.getIn(['spec', 'roles'])
   for (const role of isSeq(roles) ? roles.items : []) {
     if (isMap(role)) role.set('selector', addTerm(String(role.get('selector')), bareTerms(selector)))
+  }
+  return document.toString({ lineWidth: 0 })
+}
+
+/** An imported family as the server accepts it from a team's role. */
+export function ownedBy(yaml: string, team: string): string {
+  const document = parseDocument(yaml)
+  document.setIn(['metadata', 'owner'], team)
+  const roles = document.getIn(['spec', 'roles'])
+  for (const role of isSeq(roles) ? roles.items : []) {
+    if (isMap(role)) role.set('selector', ofTeam(String(role.get('selector')), team))
   }
   return document.toString({ lineWidth: 0 })
 }

@@ -14,6 +14,12 @@ export function toSheet(values: Values): Sheet {
   return { names, rows: [...values].map(([key, row]) => ({ key, cells: names.map((name) => row.get(name)) })) }
 }
 
+/** Adds an empty column for each name that the sheet lacks. */
+export function withColumns(sheet: Sheet, wanted: Iterable<string> = []): Sheet {
+  const names = [...new Set([...sheet.names, ...wanted])]
+  return { names, rows: sheet.rows.map(({ key, cells }) => ({ key, cells: names.map((_, index) => cells[index]) })) }
+}
+
 const duplicate = (items: string[]) => {
   const seen = new Set<string>()
   return items.find((item) => seen.size === seen.add(item).size)

@@ -1,4 +1,4 @@
-import { useDenial, useTeams } from '../api/caller'
+import { useFleetEditDenial, useReadsFleet } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { POLL, useApi } from '../api/query'
 import { WAVE_COLUMNS } from '../components/waveColumns'
@@ -23,7 +23,7 @@ export default function PlansPage() {
       title="Plans"
       description="A plan divides a rollout into waves and sets the gate that each must pass."
       actions={
-        <LinkButton variant="primary" to={paths.newPlan()} disabledReason={useDenial(Permission.EDIT)}>
+        <LinkButton variant="primary" to={paths.newPlan()} disabledReason={useFleetEditDenial()}>
           New plan
         </LinkButton>
       }
@@ -35,14 +35,14 @@ export default function PlansPage() {
             .map((plan) => <PlanCard key={plan.name} plan={plan} />)
         }
       </Loaded>
-      {useTeams().length === 0 && <Budget />}
+      {useReadsFleet() && <Budget />}
     </Page>
   )
 }
 
 function PlanCard({ plan }: { plan: Plan }) {
   const { name, builtIn, source } = plan
-  const denial = useDenial(Permission.EDIT)
+  const denial = useFleetEditDenial()
   const waves = plan.waveSpecs.map((spec, index) => ({ spec, number: index + 1 }))
   return (
     <Card
@@ -66,6 +66,7 @@ function PlanCard({ plan }: { plan: Plan }) {
                 title={`Delete the plan ${name}`}
                 description="Rollouts that have started keep their plan."
                 permission={Permission.EDIT}
+                wholeFleet
                 disabledReason={source ? `The source ${source} owns this plan.` : undefined}
                 run={async ({ value, idempotencyKey }) => {
                   await call(rpc.deletePlan, { name, reason: value('reason'), idempotencyKey })

@@ -4,7 +4,7 @@ import { POLL, useApi } from '../api/query'
 import { FamilyLink } from '../components/links'
 import { SelectorFilter } from '../components/SelectorFilter'
 import { Unreadable } from '../components/Unreadable'
-import type { RoleReadiness, UpgradeReadiness } from '../gen/muster/v1/upgrades_pb'
+import { Readiness, type RoleReadiness, type UpgradeReadiness } from '../gen/muster/v1/upgrades_pb'
 import { capitalize, count, plural, sum } from '../model/format'
 import { term } from '../model/selector'
 import { readinessStatus, type Status } from '../model/status'
@@ -31,10 +31,18 @@ interface Issue {
 
 const ofCollectors = (role: RoleReadiness, agents: bigint) => (role.bridge ? '–' : count(agents))
 
+/** "Ready" is kept for roles that have an agent to upgrade, as in the totals. */
+function roleStatus({ readiness, behind, bridge, versions }: RoleReadiness): Status {
+  const status = readinessStatus(readiness)
+  if (readiness !== Readiness.READY || behind > 0n) return status
+  const isCurrent = !bridge && versions.length > 0 && versions.every(({ version }) => version)
+  return { ...status, label: isCurrent ? 'up to date' : 'configs pass' }
+}
+
 const ROLE_COLUMNS: Column<RoleReadiness>[] = [
   { header: 'Family', cell: ({ family }) => <FamilyLink name={family} /> },
   { header: 'Role', cell: ({ role }) => role },
-  { header: 'Result', cell: ({ readiness }) => <Badge {...readinessStatus(readiness)} /> },
+  { header: 'Result', cell: (role) => <Badge {...roleStatus(role)} /> },
   { header: 'Version in manifest', cell: ({ collectorVersion }) => collectorVersion || '–' },
   { header: 'Running', layout: 'wrap', cell: (role) => <Running role={role} /> },
   { header: 'Behind', layout: 'number', cell: (role) => ofCollectors(role, role.behind) },
@@ -108,12 +116,13 @@ function Report({ report }: { report: UpgradeReadiness }) {
       {pending > 0n && <Notice tone="info">{`Still trying ${plural(pending, 'config')}.`}</Notice>}
       <div className="stats">
         <Stat label={candidate ? 'Candidate' : 'Newest running'} value={version || '–'} />
-        <Stat label="Behind" value={behind} tone="warn" note={`of ${plural(agents, 'connected agent')}`} />
-        <Stat label="Ready to upgrade" value={candidate ? ready : '–'} tone="ok" note="their role's configs pass" />
+        <Stat label="Behind" value={behind} tone="warn" note={`of ${plural(agents, 'checked collector')}`} />
+        <Stat label="Ready to upgrade" value={candidate ? ready : '–'} tone="ok" note="behind, and configs pass" />
         <Stat label="Blocked" value={candidate ? blocked : '–'} tone="bad" note="their config would break" />
         <Stat label="Unknown" value={candidate ? unknown : '–'} tone="warn" note="cannot be judged" />
         <Stat label="Not checked" value={unassigned} note="without a stable role" />
       </div>
+      <p className="muted">Only connected collectors are counted, without SDKs and bridges.</p>
       <Issues title="What blocks the upgrade" issues={problems} />
       <Card title="Roles" flush>
         <LongTable

@@ -51,7 +51,7 @@ export function GoTo({ onClose }: { onClose: () => void }) {
       permission: Permission.EDIT,
     })),
   ]
-  const allowed = named.filter(({ permission }) => !denial(caller, permission))
+  const allowed = named.filter(({ permission, wholeFleet }) => !denial(caller, permission, wholeFleet))
   const found = (settled === text ? (agents.data?.agents ?? []) : []).map(({ name, uid }) => ({
     label: name,
     to: paths.agent(uid),

@@ -20,7 +20,7 @@ import {
   Snowflake,
   type LucideIcon,
 } from 'lucide-react'
-import { denial, teamsOf } from '../api/caller'
+import { denial } from '../api/caller'
 import type { Caller } from '../gen/muster/v1/admin_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 
@@ -65,8 +65,7 @@ const SECTIONS: Record<string, Entry[]> = {
 
 /** The pages that the caller can read, by task. */
 export function navigation(caller: Caller | undefined) {
-  const isOfTeam = caller !== undefined && teamsOf(caller).length > 0
-  const canRead = ({ wholeFleet, permission }: Entry) => !(wholeFleet && isOfTeam) && !denial(caller, permission)
+  const canRead = ({ wholeFleet, permission }: Entry) => !denial(caller, permission, wholeFleet)
   return Object.entries(SECTIONS)
     .map(([section, pages]) => ({ section, pages: pages.filter(canRead) }))
     .filter(({ pages }) => pages.length > 0)

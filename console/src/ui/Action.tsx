@@ -23,6 +23,8 @@ export interface ActionProps {
   title: string
   description?: ReactNode
   permission?: Permission
+  /** A role that is limited to a team is refused. */
+  wholeFleet?: boolean
   disabledReason?: string
   variant?: Variant
   wide?: boolean
@@ -36,7 +38,7 @@ export interface ActionProps {
 /** A button that confirms a change in a dialog, with `children` as its form fields. */
 export function Action(props: ActionProps) {
   const [clicked, setClicked] = useState(false)
-  const blocker = useDenial(props.permission) ?? props.disabledReason
+  const blocker = useDenial(props.permission, props.wholeFleet) ?? props.disabledReason
   const location = useLocation()
   const navigate = useNavigate()
   // The command is history state and not part of the URL, so that no link can open a dialog.

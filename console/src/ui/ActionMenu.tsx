@@ -29,7 +29,7 @@ export function ActionMenu({ actions }: { actions: ActionProps[] }) {
 }
 
 function Item({ action, onChoose }: { action: ActionProps; onChoose: () => void }) {
-  const blocker = useDenial(action.permission) ?? action.disabledReason
+  const blocker = useDenial(action.permission, action.wholeFleet) ?? action.disabledReason
   return (
     <MenuItem textValue={action.label} data-variant={action.variant} isDisabled={Boolean(blocker)} onAction={onChoose}>
       <Text slot="label">{action.label}</Text>

@@ -85,7 +85,7 @@ export function AgentSummary({ agent, detail }: { agent: Agent; detail: AgentDet
                     <RevisionLink family={agent.family} number={agent.revision} />
                   </>
                 ),
-                Rollout: delivery?.rollout && <RolloutLink id={delivery.rollout} />,
+                Rollout: delivery?.rollout && <RolloutLink id={delivery.rollout} family={agent.family} />,
                 Conditions: agent.conditions.length > 0 && <Chips items={describeConditions(agent)} />,
                 Collector: [agent.service, agent.version].join(' ').trim(),
                 Platform: [agent.os, agent.arch].filter(Boolean).join('/'),

@@ -1,5 +1,6 @@
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
+import { useReadsFamily } from '../../components/useReadsFamily'
 import { NoUsageReason, UsageComponentKind, type AgentUsage, type ComponentUsage } from '../../gen/muster/v1/usage_pb'
 import { capitalize, plural } from '../../model/format'
 import { enumLabel } from '../../model/status'
@@ -59,6 +60,7 @@ export function AgentUsageTab({ uid }: { uid: string }) {
 }
 
 function NoUsage({ usage: { reason, reasonText, family } }: { usage: AgentUsage }) {
+  const readable = useReadsFamily(family)
   const broken = [NoUsageReason.NOT_ARRIVING, NoUsageReason.WRONG_TOKEN, NoUsageReason.OWN_INSTANCE_ID].includes(reason)
   return (
     <Notice
@@ -66,7 +68,8 @@ function NoUsage({ usage: { reason, reasonText, family } }: { usage: AgentUsage 
       title={`No current metrics: ${noUsageLabel(reason)}`}
       action={
         reason === NoUsageReason.NOT_CONFIGURED &&
-        family && <LinkButton to={paths.family(family)}>Open the family</LinkButton>
+        family &&
+        readable && <LinkButton to={paths.family(family)}>Open the family</LinkButton>
       }
     >
       {capitalize(reasonText)}

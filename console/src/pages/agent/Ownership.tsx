@@ -1,3 +1,4 @@
+import { useReadsFleet } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { FamilyLink } from '../../components/links'
@@ -15,7 +16,9 @@ export function Ownership({ agent, detail }: { agent: Agent; detail: AgentDetail
   const url = useUrlState()
   const families = useApi(rpc.listFamilies, { pageSize: 1000 }, { poll: POLL.never })
   const names = families.data?.families.map(({ name }) => name) ?? []
-  const why = url.get('why') || agent.family || names[0]
+  const readsFleet = useReadsFleet()
+  const owner = readsFleet || names.includes(agent.family) ? agent.family : ''
+  const why = url.get('why') || owner || names[0]
   const explained = useApi(rpc.getAgent, { uid: agent.uid, why }, { enabled: why !== undefined })
 
   return (
@@ -72,7 +75,9 @@ export function Ownership({ agent, detail }: { agent: Agent; detail: AgentDetail
             )}
           </Loaded>
         ) : (
-          <Loaded query={families}>{() => <Empty title="No families yet" />}</Loaded>
+          <Loaded query={families}>
+            {() => <Empty title={readsFleet ? 'No families yet' : 'Your team has no family yet'} />}
+          </Loaded>
         )}
       </Card>
     </>

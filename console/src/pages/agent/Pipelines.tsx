@@ -1,11 +1,11 @@
-import { useMemo } from 'react'
+import { useMemo, useState } from 'react'
 import { Link } from 'react-router'
 import { NODES_MAX, PipelineDiagram } from '../../components/PipelineDiagram'
 import type { AgentDetail } from '../../gen/muster/v1/agents_pb'
 import type { AgentUsageDetail } from '../../gen/muster/v1/usage_pb'
 import { inEffect } from '../../model/effective'
 import { printable } from '../../model/format'
-import { healthLeaves, pipelineGraph } from '../../model/pipeline'
+import { healthLeaves, pipelineGraph, withoutCounting } from '../../model/pipeline'
 import { noUsageLabel } from '../../model/usage'
 import { paths } from '../../paths'
 import { Dot } from '../../ui/Badge'
@@ -25,6 +25,8 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
       ),
     [files, health],
   )
+  const [showsCounting, setShowsCounting] = useState(false)
+  const own = useMemo(() => withoutCounting(graph), [graph])
   const unhealthy = healthLeaves(health)
     .filter((leaf) => !leaf.health.healthy)
     .slice(0, NODES_MAX)
@@ -48,7 +50,18 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
       {graph.nodes.length === 0 ? (
         <Empty title="No pipelines">The agent has not reported a config with pipelines.</Empty>
       ) : (
-        <PipelineDiagram graph={graph} components={summary?.current ? usage?.components : undefined} />
+        <PipelineDiagram
+          graph={showsCounting ? graph : own}
+          components={summary?.current ? usage?.components : undefined}
+        />
+      )}
+      {own.nodes.length < graph.nodes.length && (
+        <p className="pager muted">
+          Muster's branch that counts sensitive data is {showsCounting ? 'shown' : 'hidden'}.
+          <button type="button" className="link" onClick={() => setShowsCounting(!showsCounting)}>
+            {showsCounting ? 'Hide it' : 'Show it'}
+          </button>
+        </p>
       )}
       {unhealthy.length > 0 && (
         <DataTable

@@ -1,9 +1,8 @@
-import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
+import { AuditLink } from '../../components/links'
 import { capitalize, printable, timestamp } from '../../model/format'
 import { transitionTone } from '../../model/status'
-import { paths } from '../../paths'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { Empty } from '../../ui/Notice'
@@ -13,7 +12,7 @@ import { PAGE_SIZE, Pager } from '../../ui/Pager'
 export function Timeline({ uid }: { uid: string }) {
   const query = useApi(rpc.agentHistory, { uid, limit: PAGE_SIZE, pageToken: useUrlState().get('page') })
   return (
-    <Card title="Timeline" aside={<Link to={paths.audit({ object: `agent/${uid}` })}>Audit events</Link>} flush>
+    <Card title="Timeline" aside={<AuditLink object={`agent/${uid}`} />} flush>
       <Loaded query={query}>
         {({ transitions, nextPageToken }) => (
           <>

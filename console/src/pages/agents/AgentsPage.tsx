@@ -1,5 +1,5 @@
 import { X } from 'lucide-react'
-import { useDenial } from '../../api/caller'
+import { useDenial, useFleetEditDenial } from '../../api/caller'
 import { SelectorInput } from '../../components/SelectorInput'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { printable } from '../../model/format'
@@ -25,6 +25,7 @@ export default function AgentsPage() {
   const { filter, groupFilter } = useAgentFilter()
   const rowsPending = useRowsPending(filter) && view === 'list'
   const denial = useDenial(Permission.EDIT)
+  const overlayDenial = useFleetEditDenial()
   return (
     <Page
       title="Agents"
@@ -40,7 +41,7 @@ export default function AgentsPage() {
             <LinkButton
               variant="primary"
               to={paths.newOverlay({ lacks: filter.lacks, pipeline: filter.pipeline })}
-              disabledReason={denial}
+              disabledReason={overlayDenial}
             >
               Fix with an overlay
             </LinkButton>

@@ -11,8 +11,8 @@ import { useUrlState } from '../../ui/hooks'
 import { useRowsTotal } from './useAgentRows'
 
 const PRESETS: [label: string, search: AgentFilter][] = [
-  ['Logs without redaction', { lacks: 'processor:redaction', pipeline: 'logs' }],
-  ['Traces without redaction', { lacks: 'processor:redaction', pipeline: 'traces' }],
+  ['Logs without the redaction processor', { lacks: 'processor:redaction', pipeline: 'logs' }],
+  ['Traces without the redaction processor', { lacks: 'processor:redaction', pipeline: 'traces' }],
   ['Unknown config', { unknown: 'yes' }],
 ]
 

@@ -1,5 +1,5 @@
 import { Link } from 'react-router'
-import { useDenial } from '../../api/caller'
+import { useFleetEditDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
 import { GapGroups } from '../../components/GapGroups'
@@ -8,7 +8,6 @@ import { SelectorFilter } from '../../components/SelectorFilter'
 import { Unreadable } from '../../components/Unreadable'
 import type { AcceptedException } from '../../gen/muster/v1/overlay_types_pb'
 import type { Compliance, Violation } from '../../gen/muster/v1/overlays_pb'
-import { Permission } from '../../gen/muster/v1/types_pb'
 import { capitalize, count, percent, timestamp } from '../../model/format'
 import { overlayKey } from '../../model/overlay'
 import { causeStatus } from '../../model/status'
@@ -56,9 +55,9 @@ export default function CompliancePage() {
   return (
     <Page
       title="Compliance"
-      description="The effective configs of connected agents, judged by every policy and stable overlay."
+      description="The effective configs of running collectors, judged by every policy and stable overlay."
       actions={
-        <LinkButton variant="primary" to={paths.newPolicy()} disabledReason={useDenial(Permission.EDIT)}>
+        <LinkButton variant="primary" to={paths.newPolicy()} disabledReason={useFleetEditDenial()}>
           New policy
         </LinkButton>
       }
@@ -106,7 +105,7 @@ function Report({ compliance }: { compliance: Compliance }) {
       <Unreadable partitions={compliance.unreadable} />
       <div className="stats">
         <Stat label="Rules" value={BigInt(rules.length)} note="policies and overlays" />
-        <Stat label="Agents" value={agents} note="connected" />
+        <Stat label="Judged" value={agents} note="running collectors" />
         <Stat label="Compliant" value={compliant} tone="ok" note={percent(compliant, agents)} />
         <Stat label="Violating" value={violating} tone="bad" note="break a rule" />
         <Stat label="Unknown" value={unknown} tone="warn" note="cannot be judged" />
@@ -119,8 +118,8 @@ function Report({ compliance }: { compliance: Compliance }) {
         <Stat label="Absent" value={absent} note="lost or left, not judged" />
       </div>
       <p className="muted">
-        A collector that exports nothing breaks no rule, so this page can show 100% while a certificate lists that
-        collector as an exception for not having the overlay.
+        SDKs and stopped collectors are not judged. A collector that exports nothing breaks no rule, so this page can
+        show 100% while a certificate lists that collector as an exception for not having the overlay.
       </p>
       {groups.length > 0 && (
         <Card title="Causes" flush>

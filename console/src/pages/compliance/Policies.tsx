@@ -1,4 +1,4 @@
-import { useDenial } from '../../api/caller'
+import { useFleetEditDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { RuleLink } from '../../components/links'
@@ -69,7 +69,7 @@ function Actions({ policy: { name, source } }: { policy: Policy }) {
   const url = useUrlState()
   return (
     <div className="row end nowrap">
-      <LinkButton to={paths.editPolicy(name)} disabledReason={useDenial(Permission.EDIT)}>
+      <LinkButton to={paths.editPolicy(name)} disabledReason={useFleetEditDenial()}>
         Edit
       </LinkButton>
       <Action
@@ -78,6 +78,7 @@ function Actions({ policy: { name, source } }: { policy: Policy }) {
         title={`Delete the policy ${name}`}
         description="Its rules are no longer checked. No agent's config changes."
         permission={Permission.EDIT}
+        wholeFleet
         disabledReason={source ? `The source ${source} owns this policy.` : undefined}
         run={async ({ value, idempotencyKey }) => {
           await call(rpc.deletePolicy, { name, reason: value('reason'), idempotencyKey })

@@ -33,7 +33,7 @@ export function EditorPage({ kind }: { kind: Kind }) {
   const { list } = KINDS[kind]
   const lacks = kind === 'overlay' && url.get('lacks')
   const template = lacks ? (overlayAdding(lacks, url.get('pipeline')) ?? redactionTemplate) : KINDS[kind].template
-  if (!name) return <ManifestEditor title={`New ${kind}`} parent={list} initialText={template} />
+  if (!name) return <ManifestEditor title={`New ${kind}`} parent={list} initialText={template} wholeFleet />
   return <StoredEditor key={`${name} ${revision}`} kind={kind} name={name} revision={revision} />
 }
 
@@ -79,6 +79,7 @@ function StoredEditor(subject: Subject) {
           title={history ? 'Edit' : `Edit ${name}`}
           parent={history ? { label: key, to: paths.family(key) } : KINDS[kind].list}
           initialText={manifest.yaml}
+          wholeFleet={kind !== 'family'}
           stored={{ key, base, latest: latest.data ?? base, redacted: manifest.redacted }}
           failed={history?.revisions.find(({ number, failure }) => failure && number === history.from)}
         >

@@ -1,5 +1,5 @@
 import { keepPreviousData, useQuery } from '@tanstack/react-query'
-import { useMemo, useRef, type ReactNode } from 'react'
+import { useMemo, useRef, useState, type ReactNode } from 'react'
 import { useUnknownKeys } from '../../api/attributeKeys'
 import { useDenial } from '../../api/caller'
 import { namedQuery } from '../../api/query'
@@ -9,6 +9,7 @@ import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseUnified } from '../../model/diff'
 import { readManifest, type Problem } from '../../model/manifest'
 import { findConflicts } from '../../model/merge'
+import { lineWithin, type Part } from '../../model/parts'
 import { selectorKeys } from '../../model/selector'
 import { Button } from '../../ui/Button'
 import { DiffView } from '../../ui/DiffView'
@@ -42,13 +43,22 @@ interface Props {
   stored?: Stored
   /** The revision that `initialText` came from, if its rollout failed. */
   failed?: RevisionSummary
+  /** A role that is limited to a team cannot save it. */
+  wholeFleet?: boolean
   children?: ReactNode
 }
 
-export function ManifestEditor({ title, parent, initialText, stored, failed, children }: Props) {
+export function ManifestEditor({ title, parent, initialText, stored, failed, wholeFleet, children }: Props) {
   const editor = useRef<EditorHandle>(null)
   const { text, setText, start, expected, incoming } = useMerge(initialText, stored)
   const settled = useDebounced(text, DEBOUNCE_MS)
+  // A merge replaces the text that the open part was read from.
+  const [view, setView] = useState<{ part?: Part; merges: number }>()
+  const part = view?.merges === start.merges ? view.part : undefined
+  const shownLine = useMemo(
+    () => (part?.kind === 'config' ? lineWithin(settled, part.path) : undefined),
+    [settled, part],
+  )
   const families = useMemo(() => readManifest(settled).families, [settled])
   const roles = useMemo(() => families.flatMap((family) => family.roles), [families])
   const unknownKeys = useUnknownKeys([...new Set(roles.flatMap(({ selector }) => selectorKeys(selector)))])
@@ -61,7 +71,8 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
   ]
   const source = stored?.latest.source
   const readOnly =
-    useDenial(Permission.EDIT) ?? (stored?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
+    useDenial(Permission.EDIT, wholeFleet) ??
+    (stored?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
   const validation = useQuery({
     queryKey: ['validation', settled],
     queryFn: ({ signal }) => validate(settled, signal),
@@ -129,6 +140,9 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
           text={text}
           onChange={readOnly ? undefined : setText}
           problems={checked?.problems}
+          part={part}
+          setPart={(next) => setView({ part: next, merges: start.merges })}
+          shownLine={shownLine}
         />
         <div className="stack">
           {families.map((family, index) => (
@@ -145,6 +159,7 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, chi
                   <ValidationList
                     problems={[...warnings, ...problems]}
                     notChecked={notChecked}
+                    shownLine={shownLine}
                     onSelect={(line) => editor.current?.goToLine(line)}
                   />
                 )}

@@ -1,10 +1,10 @@
-import { useTeams } from '../../api/caller'
+import { useFleetEditDenial, useTeams } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { FamilyLink } from '../../components/links'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { plural } from '../../model/format'
-import { familyTemplate, narrowedFamily, nextPrecedence } from '../../model/templates'
+import { familyTemplate, narrowedFamily, nextPrecedence, ownedBy } from '../../model/templates'
 import { paths } from '../../paths'
 import { LinkButton } from '../../ui/Button'
 import { useUrlState } from '../../ui/hooks'
@@ -20,13 +20,16 @@ const ONCE = { poll: POLL.never, uncached: true }
 export default function NewFamilyPage() {
   const url = useUrlState()
   const agent = url.get('agent')
+  const [team] = useTeams()
   const imported = useApi(rpc.importFamily, { agent, name: url.get('name') }, { ...ONCE, enabled: agent !== '' })
   const existing = useApi(rpc.listFamilies, { pageSize: 1000 }, { ...ONCE, enabled: agent === '' })
 
   if (agent)
     return (
       <Loaded query={imported}>
-        {({ yaml }) => <ManifestEditor title="Import a family" parent={PARENT} initialText={yaml} />}
+        {({ yaml }) => (
+          <ManifestEditor title="Import a family" parent={PARENT} initialText={team ? ownedBy(yaml, team) : yaml} />
+        )}
       </Loaded>
     )
   return <Loaded query={existing}>{({ families }) => <FromSelector key={url.href({})} families={families} />}</Loaded>
@@ -57,7 +60,7 @@ function FromSelector({ families }: { families: Family[] }) {
               The config of {copy} has secrets that are hidden from you, so you cannot copy it.
             </Notice>
           ) : (
-            editor(narrowedFamily(yaml, selector, precedence))
+            editor(narrowedFamily(yaml, selector, precedence, team && `${copy}-copy`))
           )
         }
       </Loaded>
@@ -66,7 +69,8 @@ function FromSelector({ families }: { families: Family[] }) {
   return (
     <Loaded query={owners}>
       {({ groups }) => {
-        const owned = groups.filter(({ value }) => value !== '')
+        // A team can neither edit nor copy a family that is not its own.
+        const owned = groups.filter(({ value }) => (team ? families.some(({ name }) => name === value) : value !== ''))
         return owned.length > 0 ? (
           <Choice selector={selector} owners={owned} />
         ) : (
@@ -79,6 +83,8 @@ function FromSelector({ families }: { families: Family[] }) {
 
 function Choice({ selector, owners }: { selector: string; owners: { value: string; agents: bigint }[] }) {
   const url = useUrlState()
+  // A canary stores a plan.
+  const canaryDenial = useFleetEditDenial()
   return (
     <Page
       title="Change these agents"
@@ -96,7 +102,11 @@ function Choice({ selector, owners }: { selector: string; owners: { value: strin
                 policies, and the rest of each role follows when you pass the canary.
               </p>
               <div>
-                <LinkButton variant="primary" to={paths.editFamily(family, { canary: selector })}>
+                <LinkButton
+                  variant="primary"
+                  to={paths.editFamily(family, { canary: selector })}
+                  disabledReason={canaryDenial}
+                >
                   Canary on these agents
                 </LinkButton>
               </div>

@@ -6,10 +6,13 @@ import type { Validation } from './validate'
 const PROBLEMS_SHOWN = 50
 
 interface Props extends Pick<Validation, 'problems' | 'notChecked'> {
+  /** The line at which the open view shows a line of the manifest, if it does. */
+  shownLine?: (line: number) => number | undefined
   onSelect: (line: number) => void
 }
 
-export function ValidationList({ problems, notChecked, onSelect }: Props) {
+export function ValidationList({ problems, notChecked, shownLine = (line) => line, onSelect }: Props) {
+  const place = (line?: number) => (line ? `Line ${line}` : 'Show in the manifest')
   return (
     <ul className="list" aria-live="polite">
       {problems.length === 0 && (
@@ -25,7 +28,7 @@ export function ValidationList({ problems, notChecked, onSelect }: Props) {
             <span className="sr-only">{severity}: </span>
             {line !== undefined && (
               <button type="button" className="link" onClick={() => onSelect(line)}>
-                Line {line}
+                {place(shownLine(line))}
               </button>
             )}
             <span className="block">

@@ -22,6 +22,7 @@ export function CanaryPreview({ family, revision, selector }: { family: string; 
       title="Preview with a canary plan"
       description="Saves this plan. In each role it updates the chosen agents first, then waits until an operator passes the check. A role with none of them does not wait."
       permission={Permission.EDIT}
+      wholeFleet
       run={async ({ idempotencyKey }) => {
         const manifests = [{ path: 'plan.yaml', yaml }]
         await call(rpc.apply, { manifests, idempotencyKey, ...expectations([{ kind: 'plan', name }]) })

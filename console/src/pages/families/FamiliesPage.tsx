@@ -47,7 +47,7 @@ const COLUMNS: Column<Family>[] = [
     header: 'Converged',
     cell: (family) => <Converged family={family} />,
   },
-  { header: 'Open rollout', cell: ({ rollout }) => rollout && <RolloutLink id={rollout} /> },
+  { header: 'Open rollout', cell: ({ name, rollout }) => rollout && <RolloutLink id={rollout} family={name} /> },
 ]
 
 /** Pods that have gone stay in the inventory for a while, so the share is of the connected agents. */

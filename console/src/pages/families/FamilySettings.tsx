@@ -1,8 +1,8 @@
-import { Link, useNavigate } from 'react-router'
+import { useNavigate } from 'react-router'
 import { call, rpc } from '../../api/client'
+import { AuditLink } from '../../components/links'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
 import { Card, Facts } from '../../ui/Page'
@@ -18,7 +18,7 @@ export function FamilySettings({ family }: { family: Family }) {
   const reason = <TextField label="Reason" name="reason" required autoFocus />
   return (
     <>
-      <Card title="Settings" aside={<Link to={paths.audit({ object: `family/${name}` })}>Audit events</Link>}>
+      <Card title="Settings" aside={<AuditLink object={`family/${name}`} />}>
         <Facts
           facts={{
             Team: family.owner,

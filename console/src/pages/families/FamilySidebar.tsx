@@ -1,8 +1,10 @@
+import { rpc } from '../../api/client'
+import { fleetPoll, useApi } from '../../api/query'
 import { AgentCount } from '../../components/links'
 import { RevisionList } from '../../components/RevisionList'
 import type { Family, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
-import { capitalize } from '../../model/format'
+import { capitalize, count } from '../../model/format'
 import { term } from '../../model/selector'
 import { enumLabel } from '../../model/status'
 import { paths } from '../../paths'
@@ -23,6 +25,10 @@ export function FamilySidebar({
 }) {
   const url = useUrlState()
   const agents = (value: bigint, state?: string) => <AgentCount value={value} filter={{ family: family.name, state }} />
+  const links = useApi(rpc.groupAgents, { family: family.name, by: 'link' }, { poll: fleetPoll(family.owned) }).data
+  const linked = (link: string) => links?.groups.find(({ value }) => value === link)?.agents ?? 0n
+  const [lost, left] = [linked('lost'), linked('left')]
+  const others = linked('connected') - family.converged - family.failed
   const drift = family.drift.map(({ driftKind, agents: value }) => {
     const state = `${enumLabel(DriftKind, driftKind)} drift`
     return [capitalize(state), agents(value, state)] as const
@@ -43,6 +49,9 @@ export function FamilySidebar({
             Owned: agents(family.owned),
             Converged: agents(family.converged, 'converged'),
             Failed: agents(family.failed, 'failing'),
+            'Other connected': others > 0n && count(others),
+            Lost: lost > 0n && agents(lost, 'lost'),
+            'Shut down': left > 0n && agents(left, 'left'),
             ...Object.fromEntries(drift),
           }}
         />

@@ -1,5 +1,6 @@
 import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
+import { POLL, useApi } from '../../api/query'
 import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
 import { OverlayLinks, RevisionLink } from '../../components/links'
@@ -60,18 +61,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             Commit: revision.commit && <code>{revision.commit}</code>,
             'Composed from': revision.original > 0n && <RevisionLink family={family.name} number={revision.original} />,
             Overlays: revision.overlays.length > 0 && <OverlayLinks overlays={revision.overlays} />,
-            Telemetry:
-              revision.telemetryIntervalMs > 0n ? (
-                <>
-                  On, every {duration(revision.telemetryIntervalMs)}. See the{' '}
-                  <Link to={paths.usage({ family: family.name })}>usage</Link>.
-                </>
-              ) : (
-                <>
-                  Off. For usage charts and the flow check, set <code>telemetry: true</code> under <code>spec</code> and
-                  roll out the new revision.
-                </>
-              ),
+            Telemetry: <Telemetry family={family} revision={revision} />,
             Approvals: (
               <span className="prewrap">
                 {[revision.approvals > 0 ? `${revision.approvals} required` : 'None required', ...approvals].join('\n')}
@@ -106,6 +96,32 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
           />
         </Card>
       ))}
+    </>
+  )
+}
+
+/** The API reports only the family's own setting, so an overlay's shows in the file that it generates. */
+const overlayAddsTelemetry = ({ roles }: Revision) =>
+  roles.some(({ config }) => config.some(({ name, body }) => name === GENERATED_FILE && /\bperiodic"?:/.test(body)))
+
+function Telemetry({ family: { name, stable }, revision }: { family: Family; revision: Revision }) {
+  const interval = revision.telemetryIntervalMs
+  // A revision without overlays gets those of the stable one when it is rolled out.
+  const inherits = interval === 0n && stable > 0n && revision.overlays.length === 0
+  const running = useApi(rpc.getFamily, { name, revision: stable }, { poll: POLL.never, enabled: inherits })
+  const composed = (inherits && running.data?.revision) || revision
+  if (interval === 0n && !overlayAddsTelemetry(composed)) {
+    return (
+      <>
+        Off. For usage charts and the flow check, set <code>telemetry: true</code> under <code>spec</code> and roll out
+        the new revision.
+      </>
+    )
+  }
+  return (
+    <>
+      On, {interval > 0n ? `every ${duration(interval)}` : 'through an overlay'}. See the{' '}
+      <Link to={paths.usage({ family: name })}>usage</Link>.
     </>
   )
 }

@@ -1,4 +1,5 @@
 import { Link } from 'react-router'
+import { useReadsFleet } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { SyncState, type Family } from '../../gen/muster/v1/families_pb'
@@ -17,7 +18,8 @@ const TONES: Partial<Record<SyncState, Tone>> = {
 
 /** The family's own state, since its source can be out of sync because of another family. */
 function useSync({ name, source: sourceName }: Family) {
-  const source = useApi(rpc.listSources, {}).data?.sources.find((candidate) => candidate.name === sourceName)
+  const query = useApi(rpc.listSources, {}, { enabled: useReadsFleet() })
+  const source = query.data?.sources.find((candidate) => candidate.name === sourceName)
   if (!source || source.sync === SyncState.UNSPECIFIED) return undefined
   const detail = source.notSynced.find(({ family }) => family === name)
   return { source, detail, state: detail?.state ?? SyncState.SYNCED }

@@ -29,6 +29,7 @@ export function StartCounting() {
       title="Count sensitive data in every family"
       description="This saves an overlay that counts matches and changes no data. You then preview its rollout."
       permission={Permission.EDIT}
+      wholeFleet
       run={({ value, idempotencyKey }) => {
         const patterns = value('patterns')
           .split(/[\s,]+/)
@@ -58,6 +59,7 @@ export function StartMasking({ name, patterns }: { name: string; patterns: strin
       title={`Mask ${patterns.join(', ')}`}
       description={`This saves a version of ${name} that replaces each match with ****. You then preview its rollout.`}
       permission={Permission.EDIT}
+      wholeFleet
       run={async ({ idempotencyKey }) => {
         const { yaml, latestRevision } = await call(rpc.getManifest, { object: { case: 'overlay', value: name } })
         return save(name, latestRevision, withAction(yaml, 'mask'), idempotencyKey)

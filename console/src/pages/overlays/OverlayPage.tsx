@@ -1,5 +1,5 @@
-import { useParams } from 'react-router'
-import { useDenial } from '../../api/caller'
+import { Link, useParams } from 'react-router'
+import { useDenial, useFleetEditDenial, useReadsFleet } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { FamilyLink } from '../../components/links'
@@ -31,7 +31,9 @@ export default function OverlayPage() {
   const url = useUrlState()
   const requested = parseRevision(url.get('version'))
   const query = useApi(rpc.getOverlay, { name, version: requested }, { keepPrevious: true })
-  const last = useApi(rpc.listRollouts, { family: overlayKey(name), pageSize: 1 }).data?.rollouts[0]
+  const readsFleet = useReadsFleet()
+  const last = useApi(rpc.listRollouts, { family: overlayKey(name), pageSize: 1 }, { enabled: readsFleet }).data
+    ?.rollouts[0]
   const overlay = query.data?.overlay
   const number = requested || (overlay?.latest ?? 0n)
   const rollout = overlay?.rollout || last?.id
@@ -65,7 +67,12 @@ export default function OverlayPage() {
                   Families keep the overlay until you preview and roll out {version(overlay.latest)}.
                 </Notice>
               )}
-              {rollout && <LastRollout id={rollout} />}
+              {rollout && readsFleet && <LastRollout id={rollout} />}
+              {rollout && !readsFleet && (
+                <Notice tone="info" title="This overlay has an open rollout">
+                  When it reaches one of your families, that part appears under <Link to="/rollouts">Rollouts</Link>.
+                </Notice>
+              )}
               {shown && <VersionView name={name} summary={shown} detail={detail} />}
             </div>
             <div className="stack">
@@ -100,6 +107,7 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
         title={`Delete the overlay ${name}`}
         description="Stores a version that selects no family. Families keep the overlay until you roll that version out."
         permission={Permission.EDIT}
+        wholeFleet
         disabledReason={source ? `The source ${source} owns this overlay.` : (removed ?? open)}
         run={async ({ value, idempotencyKey }) => {
           await call(rpc.deleteOverlay, { name, reason: value('reason'), idempotencyKey })
@@ -109,12 +117,12 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
       >
         <TextField label="Reason" name="reason" required autoFocus />
       </Action>
-      <LinkButton to={paths.editOverlay(name)} disabledReason={useDenial(Permission.EDIT) ?? removed}>
+      <LinkButton to={paths.editOverlay(name)} disabledReason={useFleetEditDenial() ?? removed}>
         Edit
       </LinkButton>
       <Button
         variant="primary"
-        disabledReason={preview.busyReason}
+        disabledReason={useDenial(undefined, true) ?? preview.busyReason}
         onClick={() => preview.open({ family: overlayKey(name), revision: shown, back })}
       >
         {back ? 'Preview rollback to' : 'Preview'} {version(shown)}

@@ -162,6 +162,7 @@ function Skip({ id, family }: { id: string; family: string }) {
       title={`Skip the family ${family}`}
       description="The rollout goes on without this family, and the certificate names it as an exception. If it has begun, it is rolled back."
       permission={Permission.MOVE_ROLLOUT}
+      wholeFleet
       run={async ({ value, idempotencyKey }) => {
         await call(rpc.skipFamilies, { id, families: [family], reason: value('reason'), idempotencyKey })
         return `Skipped ${family}.`

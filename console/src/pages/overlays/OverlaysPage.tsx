@@ -1,10 +1,9 @@
 import { Link } from 'react-router'
-import { useDenial } from '../../api/caller'
+import { useFleetEditDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { RolloutLink } from '../../components/links'
 import type { Overlay } from '../../gen/muster/v1/overlays_pb'
-import { Permission } from '../../gen/muster/v1/types_pb'
 import { count } from '../../model/format'
 import { version } from '../../model/overlay'
 import { paths } from '../../paths'
@@ -41,7 +40,7 @@ export default function OverlaysPage() {
       title="Overlays"
       description="An overlay adds components to many families. Their teams cannot remove it."
       actions={
-        <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={useDenial(Permission.EDIT)}>
+        <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={useFleetEditDenial()}>
           New overlay
         </LinkButton>
       }

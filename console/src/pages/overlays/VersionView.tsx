@@ -1,6 +1,7 @@
 import { useState } from 'react'
 import { Link } from 'react-router'
 import { Findings } from '../../components/Findings'
+import { AuditLink } from '../../components/links'
 import { FailureNotice } from '../../components/RevisionFailure'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import type { OverlayDetail } from '../../gen/muster/v1/overlays_pb'
@@ -19,7 +20,7 @@ interface Props {
   detail: OverlayDetail
 }
 
-export function VersionView({ name, summary, detail: { manifest, generated, outdated } }: Props) {
+export function VersionView({ name, summary, detail: { overlay, manifest, generated, outdated } }: Props) {
   const [showsGenerated, setShowsGenerated] = useState(false)
   const given = summary.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
   const required = `${summary.approvals || 'None'} required by the overlay. Its families can require more`
@@ -43,8 +44,8 @@ export function VersionView({ name, summary, detail: { manifest, generated, outd
         aside={
           <>
             <Badge {...revisionBadge(summary)} />
-            <Link to={paths.compliance({ rule: overlayKey(name) })}>Compliance</Link>
-            <Link to={paths.audit({ object: overlayKey(name) })}>Audit events</Link>
+            {Boolean(overlay?.stable) && <Link to={paths.compliance({ rule: overlayKey(name) })}>Compliance</Link>}
+            <AuditLink object={overlayKey(name)} />
           </>
         }
       >

@@ -1,7 +1,8 @@
-import { useNavigate } from 'react-router'
+import { useEffect, useEffectEvent } from 'react'
+import { useLocation, useNavigate } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { namedQuery, POLL, useApi, usePolled } from '../../api/query'
 import { Approve, Reject } from '../../components/ReviewActions'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { usePreview } from '../../components/usePreview'
@@ -27,9 +28,31 @@ function requestOf({ family, revision, request }: PreviewResponse) {
 
 const planName = ({ plan, back }: { plan?: string; back?: boolean }) => plan || (back ? 'rollback' : 'default')
 
+const REFRESHED = 'refreshed'
+
+/** Replaces a preview that an open rollout blocks, once that rollout has ended. */
+function useRefreshWhenFree(preview: PreviewResponse, next: ReturnType<typeof usePreview>) {
+  const request = requestOf(preview)
+  // A replacement is not replaced in turn, so this cannot loop.
+  const isReplacement = useLocation().state === REFRESHED
+  const waits = requires(preview, RequirementKind.OPEN_ROLLOUT) && !request.supersede && !isReplacement
+  const open = usePolled(
+    namedQuery('blocking rollout', preview.id, (signal) =>
+      call(rpc.listRollouts, { family: preview.family, openOnly: true, pageSize: 1 }, signal),
+    ),
+    { enabled: waits, uncached: true },
+  )
+  const isFree = waits && open.data?.rollouts.length === 0
+  const refresh = useEffectEvent(() => next.open(request, { replace: true, state: REFRESHED }))
+  useEffect(() => {
+    if (isFree) refresh()
+  }, [isFree])
+}
+
 /** A preview is immutable, so changing an option makes a new one. */
 export function PreviewOptions({ preview }: { preview: PreviewResponse }) {
   const next = usePreview()
+  useRefreshWhenFree(preview, next)
   const request = requestOf(preview)
   const shown = next.pending ?? request
   const plans = useApi(rpc.listPlans, {}, { poll: POLL.never }).data?.plans ?? []
@@ -88,6 +111,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
         title={`Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`}
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}
+        wholeFleet={preview.overlay !== undefined}
         disabledReason={startBlocker(preview)}
         run={async ({ value, idempotencyKey }) => {
           const { id } = await call(rpc.startRollout, {

@@ -132,7 +132,7 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
           'Approved by': rollout.approvals.map(({ by }) => by).join(', '),
           Families: summary.families > 0 && count(summary.families),
           'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
-          'Live traffic': summary.counts && capitalize(summary.counts.summary),
+          'Live traffic': summary.counts && <WithTimes text={capitalize(summary.counts.summary)} />,
           'Not members': others.filter(Boolean).join(', '),
         }}
       />
@@ -140,6 +140,19 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
         <small key={note}>{note}</small>
       ))}
     </div>
+  )
+}
+
+/** Shows the RFC 3339 times in a server's text like every other time, each on one line. */
+function WithTimes({ text }: { text: string }) {
+  return text.split(/(\d{4}-\d\d-\d\dT[\d:.]+Z)/).map((part, index) =>
+    index % 2 === 1 ? (
+      <time key={index} dateTime={part}>
+        {timestamp(Date.parse(part))}
+      </time>
+    ) : (
+      part
+    ),
   )
 }
 

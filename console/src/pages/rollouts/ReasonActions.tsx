@@ -1,3 +1,4 @@
+import { useReadsFleet } from '../../api/caller'
 import { usePreview } from '../../components/usePreview'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { ReasonKind, type Reason } from '../../gen/muster/v1/types_pb'
@@ -10,6 +11,7 @@ import { VerbAction } from './RolloutActions'
 /** The buttons that resolve a reason, or lead to the page that does. */
 export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Rollout; reason: Reason }) {
   const { id, family } = rollout
+  const readsFleet = useReadsFleet()
   const agents = !rollout.overlay && <LinkButton to={paths.agents({ rollout: id })}>Show agents</LinkButton>
   const rollBack = <VerbAction rollout={rollout} verb="rollback" label="Roll back now" />
   const resume = <VerbAction rollout={rollout} verb="resume" label="Resume now" />
@@ -53,10 +55,10 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
       return <LinkButton to="/freezes">Show freezes</LinkButton>
     case ReasonKind.QUOTA:
     case ReasonKind.STALLED:
-      return <LinkButton to="/plans">Show the budget</LinkButton>
+      return readsFleet && <LinkButton to="/plans">Show the budget</LinkButton>
     case ReasonKind.STATUS_UNAVAILABLE:
     case ReasonKind.UNSUPPORTED:
-      return <LinkButton to="/cluster">Show the cluster</LinkButton>
+      return readsFleet && <LinkButton to="/cluster">Show the cluster</LinkButton>
     case ReasonKind.TELEMETRY_OFF:
       return !rollout.overlay && <LinkButton to={paths.editFamily(family)}>Edit the family</LinkButton>
     default:

@@ -42,6 +42,7 @@ export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: V
       title={`${name} ${rolloutTitle(rollout)}`}
       description={rollout.parent ? "Halts the overlay's rollout in every family." : description}
       permission={Permission.MOVE_ROLLOUT}
+      wholeFleet={rollout.overlay !== undefined}
       disabledReason={verbBlocker(rollout, verb)}
       run={async ({ value, idempotencyKey }) => {
         const { rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })

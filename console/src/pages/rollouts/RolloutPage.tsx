@@ -1,7 +1,8 @@
 import { Link, useParams } from 'react-router'
+import { useDenial } from '../../api/caller'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { RolloutState } from '../../gen/muster/v1/types_pb'
+import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, plural } from '../../model/format'
 import { onStopLabel } from '../../model/plan'
 import { buckets, headline, isOpen, rolloutTitle } from '../../model/rollout'
@@ -29,6 +30,7 @@ export default function RolloutPage() {
   const { id = '' } = useParams()
   const query = useRollout(id)
   const { data } = query
+  const movesParent = useDenial(Permission.MOVE_ROLLOUT, true) === undefined
   return (
     <Page
       title={data ? rolloutTitle(data) : id}
@@ -42,7 +44,10 @@ export default function RolloutPage() {
           <>
             {rollout.parent && (
               <Notice tone="info">
-                Part of the overlay rollout <RolloutLink id={rollout.parent} />. Pause, resume or roll it back there.
+                Part of the overlay rollout <RolloutLink id={rollout.parent} />.{' '}
+                {movesParent
+                  ? 'Pause, resume or roll it back there.'
+                  : 'Your role cannot pause, resume or roll it back.'}
               </Notice>
             )}
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
@@ -149,7 +154,7 @@ function Details({ rollout }: { rollout: Rollout }) {
           Ended: endedMs > 0n && <Time ms={endedMs} />,
           Duration: startedMs > 0n && endedMs > startedMs && duration(endedMs - startedMs),
           'If a gate fails': onStopLabel(rollout.stopAction),
-          Replaces: rollout.supersedes && <RolloutLink id={rollout.supersedes} />,
+          Replaces: rollout.supersedes && <RolloutLink id={rollout.supersedes} family={family} />,
           Absent: !certified && rollout.absent > 0n && (
             <AgentCount value={rollout.absent} filter={listed ? { rollout: id, bucket: 'absent' } : undefined} />
           ),

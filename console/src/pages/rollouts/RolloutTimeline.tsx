@@ -1,14 +1,13 @@
 import { Code } from '@connectrpc/connect'
 import { useState } from 'react'
-import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
 import { namedQuery, POLL, usePolled } from '../../api/query'
+import { AuditLink } from '../../components/links'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { count, timestamp } from '../../model/format'
 import { isOpen } from '../../model/rollout'
 import { timeline } from '../../model/timeline'
-import { paths } from '../../paths'
 import { Button } from '../../ui/Button'
 import { Skeleton } from '../../ui/Loaded'
 import { Message } from '../../ui/Message'
@@ -37,7 +36,7 @@ export function RolloutTimeline({ rollout }: { rollout: Rollout }) {
       ? `Steps may be missing. ${errorMessage(error)}`
       : data?.nextPageToken && `Steps before the last ${count(ENTRIES_MAX)} are in the audit log.`
   return (
-    <Card title="Timeline" aside={!denied && <Link to={paths.audit({ object })}>Audit events</Link>} flush>
+    <Card title="Timeline" aside={<AuditLink object={object} />} flush>
       {isPending ? (
         <Skeleton />
       ) : (
