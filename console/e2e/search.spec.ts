@@ -12,7 +12,7 @@ test('logs without redaction are found, and fall to zero during a rollout', asyn
 
   await page.goto('/agents?selector=rolle+!%3D+gateway')
   await expect(page.getByText('No agent has the key rolle')).toBeVisible()
-  await expect(facets.getByRole('link', { name: 'Traces without redaction 0' })).toBeVisible()
+  await expect(facets.getByRole('link', { name: 'Traces without the redaction processor 0' })).toBeVisible()
   await unredacted(3).click()
   await expect(page).toHaveURL(/lacks=processor%3Aredaction&pipeline=logs/)
   await expect(heading(page, '3 agents')).toBeVisible()

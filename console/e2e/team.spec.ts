@@ -139,7 +139,7 @@ test("a team's editor is offered nothing that the server refuses", async ({ page
   const token = await server
     .api(AdminService)
     .createToken({ name: 'ci', kind: 'operator', teamRole: 'editor@payments' })
-  await page.goto('/families/payments-logs')
+  await page.goto('/families/payments-logs?revision=3')
   await signIn(page, token.secret)
   await expect(main).toContainText('On, through an overlay')
 

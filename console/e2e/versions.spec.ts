@@ -18,7 +18,11 @@ const PACKAGES = ['linux', 'windows'].flatMap((os) =>
 
 test('the versions page names what blocks an upgrade, and a rollout shows its downloads', async ({ page, server }) => {
   const main = page.getByRole('main')
-  const stat = (label: string) => page.locator('.stat').filter({ hasText: label }).locator('b')
+  const stat = (label: string) =>
+    page
+      .locator('.stat')
+      .filter({ hasText: new RegExp(`^${label}`) })
+      .locator('b')
   await server.kill()
   await server.start({ candidate: CANDIDATE })
   await server.simulate({ agent: 3, gateway: 2 }, 'agents: [{does: [{installs_packages: {after: 1h}}]}]')

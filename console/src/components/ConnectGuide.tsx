@@ -87,8 +87,8 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
           <p className="muted">With a new family's config, run this on the collector's host.</p>
           <Snippet label="test log command" text={TEST_LOG} />
           <p className="muted">
-            The collector prints it: run <code>grep 'login by' supervisor/agent.log</code>. Once an overlay counts email
-            addresses, <Link to="/leaks">Leaks</Link> counts the logs that you send.
+            The collector prints it: run <code>grep -o 'login by [^)]*' supervisor/agent.log</code>. Once an overlay
+            counts email addresses, <Link to="/leaks">Leaks</Link> counts the logs that you send.
           </p>
         </Step>
       )}

@@ -36,7 +36,7 @@ spec:
         processors:
           batch: {}
         exporters:
-          # Prints every record to the collector's log. Replace it before real data arrives.
+          # Logs every record. Replace it before real data arrives.
           debug:
             verbosity: detailed
         service:
