@@ -18,7 +18,11 @@ const PACKAGES = ['linux', 'windows'].flatMap((os) =>
 
 test('the versions page names what blocks an upgrade, and a rollout shows its downloads', async ({ page, server }) => {
   const main = page.getByRole('main')
-  const stat = (label: string) => page.locator('.stat').filter({ hasText: label }).locator('b')
+  const stat = (label: string) =>
+    page
+      .locator('.stat')
+      .filter({ hasText: new RegExp(`^${label}`) })
+      .locator('b')
   await server.kill()
   await server.start({ candidate: CANDIDATE })
   await server.simulate({ agent: 3, gateway: 2 }, 'agents: [{does: [{installs_packages: {after: 1h}}]}]')
@@ -30,6 +34,7 @@ test('the versions page names what blocks an upgrade, and a rollout shows its do
   await loadAxe(page)
   await expect(card(page, 'What blocks the upgrade')).toContainText('<b>otlphttp</b>')
   await expect(stat('Behind')).toHaveText('5')
+  await expect(main).toContainText('of 5 checked collectors')
   await expect(stat('Ready to upgrade')).toHaveText('3')
   await expect(stat('Blocked')).toHaveText('2')
   await expectAccessible(page, 'versions')
