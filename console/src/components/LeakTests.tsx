@@ -21,7 +21,9 @@ const COLUMNS: Column<LeakTestResult>[] = [
       <>
         <code className="block">{value}</code>
         <small>
-          {keeps ? 'Must be kept' : 'Must not be exported'}, required by <RuleLink rule={origin} />
+          {keeps ? 'Must be kept' : 'Must not be exported'}, required by{' '}
+          {/* Compliance does not know a policy that has only tests. */}
+          {origin.startsWith('policy/') ? origin : <RuleLink rule={origin} />}
         </small>
       </>
     ),

@@ -160,7 +160,7 @@ function Adoptions({ families }: { families: Adoption[] }) {
         label="Adoption"
         rows={families.toSorted((a, b) => Number(a.version - b.version))}
         rowId={({ family }) => family}
-        empty={<Empty title="It selects no family" />}
+        empty={<Empty title="It selects no family with a stable revision" />}
         columns={[
           { header: 'Family', layout: 'wrap', cell: ({ family }) => <FamilyLink name={family} /> },
           { header: 'Version', cell: (family) => version(family.version) },

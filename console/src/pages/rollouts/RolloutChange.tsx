@@ -67,7 +67,9 @@ function OverlayChange({ preview, families }: { preview: PreviewResponse; famili
           <p className="pager muted">The preview has {plural(roles.length - ROLES_SHOWN, 'more role')}.</p>
         )}
         {roles.length === 0 && (
-          <Empty title={preview.truncated ? 'The diffs were too large to store' : 'No pipeline changes'} />
+          <Empty
+            title={preview.truncated ? 'The diffs were too large to store' : 'The preview showed no pipeline changes'}
+          />
         )}
       </Card>
     </>
