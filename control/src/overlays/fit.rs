@@ -115,12 +115,12 @@ pub(super) fn warnings(
 }
 
 /// Warns of the families that have no stable revision to compose and count.
-pub(super) fn not_previewed<'a>(
+pub(super) fn not_previewed(
     documents: &Documents,
-    families: impl Iterator<Item = &'a String>,
+    families: &[store::OverlayFamily],
 ) -> Option<Finding> {
     let is_new = |name: &&String| documents.stable_revision(name).is_none();
-    let families = named(families.filter(is_new))?;
+    let families = named(families.iter().map(|it| &it.family).filter(is_new))?;
     let message = format!(
         "the counts and changes leave out {families}, still in a first rollout: this version follows when that completes"
     );

@@ -57,8 +57,7 @@ pub(crate) fn compute(
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
-    let names = families.iter().map(|it| &it.stored.family);
-    findings.extend(fit::not_previewed(documents, names));
+    findings.extend(fit::not_previewed(documents, &progress.families()));
     let (oldest, mut effects) = (fit::oldest(&overlay, &reach), typed::Effects::default());
     for family in &mut families {
         family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
