@@ -1,6 +1,7 @@
 import type { Page } from '@playwright/test'
 import { AdminService } from '../src/gen/muster/v1/admin_pb'
 import { AgentService } from '../src/gen/muster/v1/agents_pb'
+import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { expectAccessible, loadAxe, open } from './support/axe'
 import { act, button, card, goTo, heading, link, signIn, typeManifest } from './support/console'
@@ -139,6 +140,8 @@ test("a team's editor is offered nothing that the server refuses", async ({ page
   const token = await server
     .api(AdminService)
     .createToken({ name: 'ci', kind: 'operator', teamRole: 'editor@payments' })
+  // The overlay's rollout composes it a moment after the start.
+  await expect(() => server.api(FamilyService).getFamily({ name: 'payments-logs', revision: 3n })).toPass()
   await page.goto('/families/payments-logs?revision=3')
   await signIn(page, token.secret)
   await expect(main).toContainText('On, through an overlay')

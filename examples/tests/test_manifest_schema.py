@@ -243,7 +243,7 @@ def dry_run(manifest: dict[str, Any]) -> subprocess.CompletedProcess[str]:
         Path(directory, "manifest.json").write_text(json.dumps(manifest))
         Path(directory, "collector.yaml").write_text(CONFIG)
         # A case with a mistake is refused before the collector is run.
-        words = ["test", "--otelcol=/bin/true"] if manifest["kind"] == "Test" else ["apply", "--dry-run"]
+        words = ["test", "--otelcol=/bin/true"] if manifest.get("kind") == "Test" else ["apply", "--dry-run"]
         command = [os.environ["MUSTER_BIN"], *words, "-f", "manifest.json"]
         return subprocess.run(command, cwd=directory, capture_output=True, text=True, timeout=120)
 
