@@ -11,10 +11,10 @@ use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-/// The pause between polls, and so the longest extra wait of a new connection.
+/// The pause between polls.
 const BATCH: Duration = Duration::from_millis(5);
-/// Open connections are served between the new ones of a batch, but only for this long. On a saturated server, each such
-/// turn takes milliseconds, and the backlog would overflow.
+/// For this long after a poll, open connections get a turn before each new one is accepted. It is limited because a turn
+/// takes milliseconds on a saturated server, and the backlog would overflow.
 const INTERLEAVED: Duration = Duration::from_millis(20);
 
 pub struct Acceptor {

@@ -50,7 +50,7 @@ impl Signal {
     }
 }
 
-/// In one process, a flush records its samples on a thread that also serves agents. Small ones delay those less.
+/// In `muster serve`, a flush records its samples on a thread that also serves agents, so a large one delays check-ins.
 const FLUSH_EVERY: Duration = Duration::from_millis(25);
 /// Samples that wait for the next flush.
 const QUEUED_MAX: usize = 8192;
