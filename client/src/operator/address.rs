@@ -85,12 +85,8 @@ pub fn read(path: &Path, what: &str) -> Result<String, Failure> {
     })
 }
 
-pub fn is_loopback(endpoint: &Endpoint) -> bool {
-    let host = endpoint
-        .uri()
-        .host()
-        .unwrap_or_default()
-        .trim_matches(['[', ']']);
+pub fn is_loopback(uri: &http::Uri) -> bool {
+    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost"
         || host
             .parse::<std::net::IpAddr>()
@@ -131,7 +127,7 @@ mod tests {
             ("http://10.0.0.1:1", false),
         ] {
             let endpoint = Endpoint::from_shared(server.to_owned()).unwrap();
-            assert_eq!(is_loopback(&endpoint), loopback, "{server}");
+            assert_eq!(is_loopback(endpoint.uri()), loopback, "{server}");
         }
     }
 }

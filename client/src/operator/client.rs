@@ -119,7 +119,7 @@ impl Client {
         }
         if credentials.authorization().is_some()
             && endpoint.uri().scheme_str() == Some("http")
-            && !is_loopback(&endpoint)
+            && !is_loopback(endpoint.uri())
         {
             notice("warning: the token is sent unencrypted; use an https address");
         }

@@ -40,7 +40,7 @@ fn failed(error: &sso::Error) -> Failure {
 async fn settings(connection: &Connection) -> Result<SignIn, Failure> {
     let server = connection.server().trim_end_matches('/');
     let endpoint = address::endpoint(connection)?;
-    if endpoint.uri().scheme_str() == Some("http") && !address::is_loopback(&endpoint) {
+    if endpoint.uri().scheme_str() == Some("http") && !address::is_loopback(endpoint.uri()) {
         return Err(Failure::usage(format!(
             "cannot sign in: `{server}` must use https, unless it is on loopback"
         )));

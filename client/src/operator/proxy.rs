@@ -10,7 +10,7 @@ use crate::output::notice;
 
 /// Only an https server is reached through a proxy, which therefore never sees a token.
 pub async fn connect(endpoint: &Endpoint) -> Result<Channel, Error> {
-    match endpoint.uri().scheme_str() == Some("https") && !is_loopback(endpoint) {
+    match endpoint.uri().scheme_str() == Some("https") && !is_loopback(endpoint.uri()) {
         true => through(endpoint, &Matcher::from_env()).await,
         false => endpoint.connect().await,
     }

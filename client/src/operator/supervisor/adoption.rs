@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 
 use super::{EXECUTABLE, STORAGE, SupervisorArgs, config};
 use crate::exit::Failure;
+use crate::operator::address::is_loopback;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -40,9 +41,7 @@ enum Target {
 }
 
 fn is_local(endpoint: &str) -> bool {
-    let is_loopback =
-        |uri: http::Uri| matches!(uri.host(), Some("127.0.0.1" | "localhost" | "[::1]"));
-    endpoint.parse().is_ok_and(is_loopback)
+    endpoint.parse().is_ok_and(|uri| is_loopback(&uri))
 }
 
 pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
@@ -240,7 +239,7 @@ mod tests {
 
     #[test]
     fn pods_cannot_use_a_loopback_endpoint() {
-        let hosts = ["127.0.0.1", "localhost", "[::1]", "localhost.example.com"];
+        let hosts = ["127.0.1.1", "localhost", "[::1]", "localhost.example.com"];
         let local = hosts.map(|host| is_local(&format!("ws://{host}:4320/v1/opamp")));
         assert_eq!(local, [true, true, true, false]);
     }
