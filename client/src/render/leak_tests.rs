@@ -49,10 +49,10 @@ pub fn results(results: &[LeakTestResult], style: &Style) -> String {
             outcome(same[0].outcome()).1
         );
     }
-    for result in shown {
-        text += &explanation(result, style);
-    }
-    text + &scope(results, style)
+    // The values of one test often have the same explanation.
+    let mut explanations = Vec::from_iter(shown.iter().map(|it| explanation(it, style)));
+    explanations.dedup();
+    text + &explanations.concat() + &scope(results, style)
 }
 
 /// Its rank, name and colour.
@@ -167,5 +167,19 @@ mod tests {
             assert!(text.contains(part), "{part} in {text}");
         }
         assert!(!text.contains('\x1b'), "{text:?}");
+    }
+
+    #[test]
+    fn values_with_one_explanation_share_it() {
+        let result = |(family, value): (&str, &str)| LeakTestResult {
+            family: family.into(),
+            value: value.into(),
+            outcome: TestOutcome::Inconclusive.into(),
+            detail: "Nothing arrived".into(),
+            ..LeakTestResult::default()
+        };
+        let all = [("web", "a"), ("web", "b"), ("shop", "a")].map(result);
+        let text = results(&all, &Style::default());
+        assert_eq!(text.matches("Nothing arrived").count(), 2, "{text}");
     }
 }
