@@ -393,9 +393,9 @@ fn slow_each_awkward_agent_gets_a_true_line() {
         ),
         (
             "bare",
-            "exception unassigned",
+            "exception report only",
             "uncounted",
-            "it accepts no remote config",
+            "it only reports",
         ),
         ("idle", "member applied", "idle", "no record was examined"),
         ("pods-a", "member applied", "clean", ""),
