@@ -1,5 +1,8 @@
-//! Seeded tests of the flow and resource checks.
+//! Tests of the domain through its public interface.
 
 mod evidence;
+mod exceptions;
+mod leaks;
 mod random;
 mod seeds;
+mod sharing;
