@@ -440,6 +440,8 @@ fn a_backup_has_what_was_acknowledged_by_a_leader_that_its_node_has_not_heard() 
         let file = scene.file("prod.bak");
         let refused = scene.cli.run(&["backup", &file]);
         assert!(refused.stderr.contains("cannot be read"), "{refused:?}");
+        let retries = refused.stderr.matches("retrying the backup").count();
+        assert_eq!((refused.code, retries), (5, 2), "{refused:?}");
         scene.network.heal(control, other);
         scene.network.heal(other, control);
         eventually(PATIENCE, "a backup to be made", async || {

@@ -23,7 +23,7 @@ use crate::render::backup as render;
 use crate::render::backup::{Group, Report};
 use crate::render::text::thousands;
 
-/// The server aborts a backup if a rollout starts meanwhile. This limits the attempts.
+/// A backup ends early if a rollout starts or a leader changes meanwhile. This limits the attempts.
 const ATTEMPTS_MAX: usize = 3;
 
 const EXAMPLES: &str = "\
@@ -246,12 +246,16 @@ async fn write_verified(
         attempts += 1;
         match receive(partial, key, client).await? {
             Ok(()) => return check(partial, key),
-            Err(status) if status.code() == tonic::Code::Aborted && attempts < ATTEMPTS_MAX => {
+            Err(status) if is_transient(&status) && attempts < ATTEMPTS_MAX => {
                 notice(format!("retrying the backup: {}", status.message()));
             }
             Err(status) => return Err(client.failure("create the backup", &status)),
         }
     }
+}
+
+fn is_transient(status: &Status) -> bool {
+    [tonic::Code::Aborted, tonic::Code::Unavailable].contains(&status.code())
 }
 
 fn create(partial: &Path) -> Result<BufWriter<File>, Failure> {
