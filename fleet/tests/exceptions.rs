@@ -1,4 +1,4 @@
-//! Whom an exception covers, and until when.
+//! Tests of an exception's scope and expiry.
 
 use std::collections::BTreeMap;
 
