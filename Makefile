@@ -12,7 +12,7 @@ export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The releases whose API and stored data must keep working.
-RELEASED := 66291bb 4d866a5 5798b93
+RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
