@@ -27,9 +27,11 @@ receivers:
   # configuration.
   - gomod: go.opentelemetry.io/collector/receiver/nopreceiver v0.156.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/receiver/hostmetricsreceiver v0.158.0
+  - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/receiver/filelogreceiver v0.158.0
 
 processors:
   - gomod: go.opentelemetry.io/collector/processor/batchprocessor v0.158.0
+  - gomod: go.opentelemetry.io/collector/processor/memorylimiterprocessor v0.158.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/attributesprocessor v0.158.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/groupbyattrsprocessor v0.158.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/metricstransformprocessor v0.158.0
@@ -40,6 +42,7 @@ processors:
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/transformprocessor v0.158.0
 
 exporters:
+  - gomod: go.opentelemetry.io/collector/exporter/otlpexporter v0.158.0
   - gomod: go.opentelemetry.io/collector/exporter/otlphttpexporter v0.158.0
   - gomod: go.opentelemetry.io/collector/exporter/debugexporter v0.158.0
   - gomod: go.opentelemetry.io/collector/exporter/nopexporter v0.158.0

@@ -24,7 +24,7 @@ spec:
 
 
 def copy_starter(directory: Path) -> Path:
-    """The test collector lacks memory_limiter, k8s_attributes and k8s_cluster. The rest of the family is unchanged."""
+    """Removes memory_limiter, k8s_attributes and k8s_cluster. The rest of the family is unchanged."""
     shutil.copytree(DEPLOY / "helm/muster-collectors/starter", directory)
     for role in ROLES:
         path = directory / f"{role}.yaml"
