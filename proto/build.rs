@@ -53,6 +53,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".muster.store.v1.Agent.bridge")
         .boxed(".muster.store.v1.Agent.package")
         .boxed(".muster.store.v1.Delivery.package")
+        .boxed(".muster.store.v1.Agent.drain")
+        .boxed(".muster.store.v1.RestartLoss.pending")
         // `-o json` prints what the API answers.
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;

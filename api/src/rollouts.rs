@@ -130,6 +130,7 @@ impl Api {
             window: (stored.prepared && !is_parent).then(|| window::view(&self.node, stored)),
             back: stored.back,
             absent: stored.absent,
+            queue_loss: control::controller::queue_loss::view(&self.node, stored),
             late: match domain.state.is_final() {
                 true => stored.late,
                 false => self.node.late(&stored.id),

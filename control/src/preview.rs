@@ -3,6 +3,7 @@
 //! A rollout is started against a preview, and is refused if the fleet has changed too much since.
 
 mod assignment;
+pub(crate) mod backlog;
 mod baseline;
 mod changes;
 mod findings;

@@ -174,7 +174,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::EarlierWave { .. } => Kind::Wave,
         Waiting::Freeze { .. } => Kind::Freeze,
         Waiting::Converging { .. } | Waiting::Families { .. } => Kind::Members,
-        Waiting::Quota { .. } => Kind::Quota,
+        Waiting::Quota { .. } | Waiting::Backlog { .. } => Kind::Quota,
         Waiting::Unreachable { .. } => Kind::Unreachable,
         Waiting::Soak { .. } => Kind::Soak,
         Waiting::Remainder { .. } => Kind::Remainder,

@@ -156,6 +156,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Plan.spec.onStop", ["hold", "roll back the wave", "roll back all", "roll-back-wave", "roll-back-all"], ["stop"]),
     ("Plan.spec.interleave", [True, "False"], ["yes", 1]),
     ("Plan.spec.urgent", [True], []),
+    ("Plan.spec.drainTimeout", [0, "90s"], [30, "soon"]),
     (f"{WAVE}.size", ["5", "0.5%", "10 %"], [0, "0%", "101%", 1.5, "half", ABSENT]),
     (f"{WAVE}.soak", [0, "0", "1.5h", "1h 30m", "90 minutes", "1w"], [30, "30", "1M", "-1h", "soon"]),
     (f"{WAVE}.groupBy", ["k8s.cluster.name", "label:site"], ["a = b", "label:", ["a"]]),

@@ -8,14 +8,17 @@
 
 mod flow;
 pub mod leaks;
+mod losing;
 mod resources;
 
 pub use flow::flow;
+pub use losing::{KnownLosses, known_losses};
 pub use resources::resources;
 
 use crate::reasons::{Waiting, describe_samples};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
+use crate::usage::loss::Losses;
 
 /// Members of a wave that are sampled.
 pub const MEMBERS_MAX: usize = 64;
@@ -71,7 +74,7 @@ pub struct Baseline {
     pub lag: u32,
     /// It accepted data in every interval.
     pub steady: bool,
-    /// The most exporters that were stalled for two intervals in a row.
+    /// How many exporters were stalled in every interval.
     #[serde(default)]
     pub stalled: u32,
 }
@@ -84,6 +87,12 @@ pub struct Agent {
     pub progress: Progress,
     /// Oldest first, of any of its processes.
     pub usage: Vec<Usage>,
+    /// `None` from a node of an older release.
+    #[serde(default)]
+    pub losses: Option<Losses>,
+    /// From when its wave opened.
+    #[serde(default)]
+    pub known_losses: KnownLosses,
 }
 
 /// Whether an agent runs the config that it is sampled for: the revision, or for the control group what it had.
@@ -111,6 +120,8 @@ pub struct Wave {
     pub may_drop: f64,
     /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
     pub watched_ms: u64,
+    /// The wave has passed. Its baselines are out of date, so only lost data counts.
+    pub has_passed: bool,
     pub now_ms: u64,
 }
 
@@ -129,11 +140,21 @@ pub enum Symptom {
     Leaking,
 }
 
+impl Symptom {
+    /// Whether it comes from the rule for losing data, and not from a comparison with the baseline.
+    fn is_loss(self) -> bool {
+        matches!(self, Symptom::Failing | Symptom::Stalled)
+    }
+}
+
 /// What one member's samples show.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Status {
     Passed,
     Failed(Symptom),
+    /// It keeps its wave from passing, but is no reason to roll back.
+    Held(Symptom),
+    WasLosing,
     Idle,
     Pending,
     Collecting,
@@ -153,6 +174,9 @@ pub struct Tally {
     pub collecting: u32,
     pub no_baseline: u32,
     pub no_samples: u32,
+    /// They lose data as they did before the update.
+    #[serde(default)]
+    pub was_losing: u32,
 }
 
 /// A member that failed.
@@ -295,11 +319,7 @@ impl Baseline {
             steady: usage.len() > 1
                 && items >= ITEMS_MIN
                 && usage.iter().all(|usage| usage.accepted > 0.0),
-            stalled: (usage
-                .windows(2)
-                .map(|pair| pair[0].stalled.min(pair[1].stalled)))
-            .max()
-            .unwrap_or(last.stalled),
+            stalled: usage.iter().map(|usage| usage.stalled).min()?,
         })
     }
 }
@@ -362,7 +382,7 @@ impl Wave {
     fn report(&self, statuses: &[Status]) -> Report {
         let of = |wanted: Status| count(statuses.iter().filter(|status| **status == wanted));
         let example = |(member, status): (&Agent, &Status)| match status {
-            Status::Failed(symptom) => Some(Example {
+            Status::Failed(symptom) | Status::Held(symptom) => Some(Example {
                 uid: member.uid,
                 symptom: *symptom,
                 before: member.baseline.map(|baseline| baseline.mean),
@@ -370,15 +390,18 @@ impl Wave {
             }),
             _ => None,
         };
-        let failed = || self.members.iter().zip(statuses).filter_map(example);
+        let failed = self.members.iter().zip(statuses).filter_map(example);
+        let mut failed: Vec<Example> = failed.collect();
+        failed.sort_by_key(|it| !it.symptom.is_loss());
         let tally = Tally {
             passed: of(Status::Passed),
-            failed: count(failed()),
+            failed: count(failed.iter()),
             idle: of(Status::Idle),
             pending: of(Status::Pending),
             collecting: of(Status::Collecting),
             no_baseline: of(Status::NoBaseline),
             no_samples: of(Status::NoSamples),
+            was_losing: of(Status::WasLosing),
         };
         let waits = tally.waits();
         let agents = (tally.pending + tally.collecting).into();
@@ -400,7 +423,7 @@ impl Wave {
                     .filter(|agent| !agent.current().is_empty()),
             ),
             control_affected: 0,
-            examples: failed().take(EXAMPLES_MAX).collect(),
+            examples: failed.into_iter().take(EXAMPLES_MAX).collect(),
         }
     }
 }
@@ -425,6 +448,7 @@ impl Tally {
             + self.collecting
             + self.no_baseline
             + self.no_samples
+            + self.was_losing
     }
 }
 

@@ -47,6 +47,7 @@ pub mod bucket;
 pub mod budget;
 pub mod churn;
 pub mod membership;
+pub mod queues;
 pub mod reasons;
 pub mod rollout;
 pub mod waves;

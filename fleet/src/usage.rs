@@ -3,6 +3,8 @@
 pub mod components;
 pub mod counts;
 pub mod errors;
+pub mod exits;
+pub mod loss;
 pub mod outliers;
 pub mod series;
 

@@ -1,10 +1,14 @@
 //! The flow and resource checks: single cases, and seeded rollouts over simulated fleets with uneven, bursty load.
 
+mod losing;
 mod seeded;
 
-use fleet::evidence::{Agent, Baseline, Progress, Report, Symptom, Wave, flow, resources};
+use fleet::evidence::{
+    Agent, Baseline, Progress, Report, Symptom, Wave, flow, known_losses, resources,
+};
 use fleet::rollout::CheckResult;
 use fleet::usage::Usage;
+use fleet::usage::loss::Losses;
 
 const MINUTE: u64 = 60_000;
 const OFFERED: u64 = 8 * MINUTE;
@@ -48,6 +52,8 @@ fn member(before: Usage, after: &[Usage]) -> Agent {
     let before = process(0, &[before; 8]);
     Agent {
         uid: [1; 16],
+        losses: None,
+        known_losses: known_losses(&Losses::of_totals(&before).current),
         baseline: Baseline::of(&before, 0, OFFERED),
         progress: Progress::Running {
             offered_ms: OFFERED,
@@ -268,10 +274,7 @@ fn a_member_without_a_baseline_is_compared_with_its_peers_if_there_are_any() {
     };
     assert!(failure(&flow(&wave(vec![new.clone()], vec![peer(&[WELL; 4])]))).is_some());
     let first = flow(&wave(vec![new], vec![]));
-    assert_eq!(
-        (first.answer, first.tally.no_baseline),
-        (CheckResult::Pass, 1)
-    );
+    assert_eq!((first.answer, first.tally.idle), (CheckResult::Pass, 1));
 }
 
 #[test]

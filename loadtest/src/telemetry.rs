@@ -187,15 +187,22 @@ pub(crate) struct Exporter {
     started: Duration,
     /// None while the machine is suspended.
     condition: watch::Sender<Option<Condition>>,
-    task: AbortHandle,
+    /// `None` once the task ends by itself.
+    task: Option<AbortHandle>,
 }
 
 impl Exporter {
+    /// Lets the process export once more, as a collector does when it stops.
+    fn stop(exporter: &mut Option<Exporter>) {
+        if let Some(mut exporter) = exporter.take() {
+            exporter.task = None;
+        }
+    }
+
     /// Starts, updates or ends an agent's exports to match its collector.
     pub fn follow(exporter: &mut Option<Exporter>, agent: &SimAgent, route: &Route, awake: bool) {
         let (Some(reader), Some(started)) = (agent.config().reader(), agent.running_since()) else {
-            *exporter = None;
-            return;
+            return Exporter::stop(exporter);
         };
         let condition = awake.then(|| agent.condition());
         match exporter {
@@ -203,6 +210,7 @@ impl Exporter {
                 exporter.condition.send_replace(condition);
             }
             _ => {
+                Exporter::stop(exporter);
                 let meter = Meter::new(
                     agent.identity(),
                     agent.uid(),
@@ -215,7 +223,7 @@ impl Exporter {
                 *exporter = Some(Exporter {
                     started,
                     condition: sender,
-                    task: tokio::spawn(task).abort_handle(),
+                    task: Some(tokio::spawn(task).abort_handle()),
                 });
             }
         }
@@ -224,7 +232,7 @@ impl Exporter {
 
 impl Drop for Exporter {
     fn drop(&mut self) {
-        self.task.abort();
+        self.task.iter().for_each(AbortHandle::abort);
     }
 }
 
@@ -232,7 +240,7 @@ async fn export_every(
     interval: Duration,
     mut meter: Meter,
     client: Result<Client, crate::transport::Error>,
-    condition: watch::Receiver<Option<Condition>>,
+    mut condition: watch::Receiver<Option<Condition>>,
 ) {
     let mut client = match client {
         Ok(client) => client,
@@ -240,8 +248,9 @@ async fn export_every(
     };
     let mut ticks = tokio::time::interval_at(Instant::now() + interval, interval);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        ticks.tick().await;
+    while !meter.has_stopped {
+        let stopped = async { while condition.changed().await.is_ok() {} };
+        meter.has_stopped = tokio::select! { _ = ticks.tick() => false, () = stopped => true };
         let Some(condition) = *condition.borrow() else {
             continue;
         };

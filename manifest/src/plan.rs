@@ -18,7 +18,11 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
     reader.metadata(metadata, &["name"]);
-    reader.known(spec, "spec", &["waves", "onStop", "interleave", "urgent"]);
+    reader.known(
+        spec,
+        "spec",
+        &["waves", "onStop", "interleave", "urgent", "drainTimeout"],
+    );
     let name = reader.text(metadata, "metadata", "name")?;
     if let Err(error) = check_name("plan", &name) {
         reader.mistake(error.to_string());
@@ -51,7 +55,11 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
         on_stop,
         interleave: flag(spec, "spec", "interleave", reader),
         urgent: flag(spec, "spec", "urgent", reader),
+        drain_timeout_ms: duration(spec, "spec", "drainTimeout", reader),
     };
+    if plan.urgent && plan.drain_timeout_ms > Some(0) {
+        reader.mistake("spec.drainTimeout is set, but an urgent plan never waits for a backlog: remove one of the two".to_owned());
+    }
     for error in plan.check() {
         reader.mistake(format!("spec.waves: {error}"));
     }

@@ -256,6 +256,7 @@ fn plan(spec: &PlanSpec) -> Map {
         on_stop,
         interleave,
         urgent,
+        drain_timeout_ms,
     } = spec;
     let waves = waves.iter().map(wave).collect();
     let mut fields = map([("waves", Value::List(waves))]);
@@ -267,6 +268,9 @@ fn plan(spec: &PlanSpec) -> Map {
     };
     if let Some(on_stop) = on_stop {
         fields.insert("onStop".to_owned(), text(on_stop));
+    }
+    if let Some(ms) = drain_timeout_ms {
+        fields.insert("drainTimeout".to_owned(), text(&duration_text(*ms)));
     }
     for (key, flag) in [("interleave", *interleave), ("urgent", *urgent)] {
         if flag {

@@ -188,6 +188,7 @@ fn delivery() -> store::Delivery {
         package: None,
         previous_owner: None,
         crashed_epoch: 0,
+        loss: None,
     }
 }
 
@@ -265,6 +266,7 @@ fn agent() -> store::Agent {
         reassigned_hosts: vec![],
         reassigned_ms: 0,
         starting_since_ms: 0,
+        drain: None,
         predecessor: vec![],
         successor: vec![],
         bridge: None,
@@ -668,6 +670,7 @@ fn plan() -> store::Plan {
         waves: vec![wave],
         on_stop: text("roll-back-wave"),
         interleave: true,
+        drain_timeout_ms: None,
         urgent: true,
         source: text("git"),
     }
@@ -779,6 +782,7 @@ fn rollouts_are_frozen() {
         late: 0,
         absent: 0,
         departures_since_ms: 0,
+        queue_loss: None,
         flow_by_default: false,
         checks_leaks: false,
         samples: vec![],
@@ -883,6 +887,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
     };
     let agent = |uid, baseline| {
         vec![store::SampledAgent {
+            known_losses: Default::default(),
             uid: vec![uid],
             baseline,
         }]
@@ -897,6 +902,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
         flow_accepted: true,
         resources_accepted: true,
         leaks_accepted: false,
+        passed: false,
     };
     let rollout = store::Rollout {
         flow_by_default: true,

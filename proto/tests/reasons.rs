@@ -80,6 +80,8 @@ fn waiting() -> Vec<Reason> {
         Metrics { agents: 1 };
         TelemetryOff { name: "flow" };
         SharedRegression { agents: 1, peers: 20, total: 27 };
+        Backlog { agents: 2, duration_ms: 240_000 };
+        Undelivered { agents: 1 };
         CheckPending { name: "promql `up == 1`", duration_ms: 0 };
         CheckPending { name: "promql `up == 1`", duration_ms: 600_000 };
         CheckInconclusive { name: "promql `up == 1`", detail: "no response within 5 s" };
@@ -95,7 +97,7 @@ fn waiting() -> Vec<Reason> {
 }
 
 fn causes() -> Vec<Reason> {
-    let flow = "Data is lost or refused on 1 of 1 updated agent (0.0 failed/s before, 295.8 failed/s now). \
+    let flow = "Data is lost on 1 of 1 updated agent: exporter otlp (logs) drops 100% of its data. \
                 The same happens on 0 of 27 agents not yet updated";
     let memory = "Memory use has grown on 2 of 3 updated agents (e.g. 80 MiB before, 240 MiB now)";
     examples! { Cause:
@@ -166,7 +168,7 @@ fn conditions() -> Vec<Reason> {
         UnvalidatedVersion { revision: 2 };
         Upgrading { name: "0.160.0", detail: "downloading (40%)" };
         NotUpgraded { name: "0.160.0", detail: "it reports 0.158.0 and does not accept packages" };
-        LosingData { limit: 3 };
+        LosingData { name: "exporter otlp (logs)", limit: 3 };
     }
 }
 

@@ -133,12 +133,13 @@ service:
         self.cli.apply(&self.server.write("family.yaml", &manifest));
     }
 
-    /// Turns telemetry on with a first rollout, which has no baseline, and starts the traffic.
+    /// Turns telemetry on with a first rollout, which has no data to judge, and starts the traffic.
     fn turn_on(&self, telemetry: &str) -> Stream {
         self.apply(self.backend, "batch", telemetry);
         let first = fleet::roll_out(&self.cli, "quick");
         first.completed();
-        assert_eq!(flow(&first, 0)["no_baseline"], 1, "{first:#?}");
+        let count = |name: &str| flow(&first, 0)[name].as_u64().unwrap();
+        assert_eq!(count("idle") + count("no_samples"), 1, "{first:#?}");
         Stream::start(
             self.agents
                 .iter()
@@ -281,7 +282,7 @@ fn is_stopped_with(backend: Option<SocketAddr>, processor: &str, exporters: &str
 
 #[test]
 fn an_exporter_to_a_closed_port_is_stopped_at_the_canary() {
-    is_stopped_at_the_canary(Some(free_address()), "batch", "SYMPTOM_QUEUE_GROWING");
+    is_stopped_at_the_canary(Some(free_address()), "batch", "SYMPTOM_STALLED");
 }
 
 #[test]
@@ -297,7 +298,7 @@ fn a_pipeline_that_is_left_with_only_debug_is_stopped_at_the_canary() {
 
 #[test]
 fn a_backend_that_answers_503_is_stopped_at_the_canary() {
-    is_stopped_at_the_canary(Some(backend(503)), "batch", "SYMPTOM_QUEUE_GROWING");
+    is_stopped_at_the_canary(Some(backend(503)), "batch", "SYMPTOM_STALLED");
 }
 
 #[test]

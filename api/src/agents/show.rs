@@ -4,7 +4,7 @@ use control::typed;
 use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
 use fleet::selector::Facts;
-use fleet::usage::series::LOSING_INTERVALS;
+use fleet::usage::loss::LOSING_INTERVALS;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
@@ -123,7 +123,7 @@ impl Query for Describe {
         let snapshot = partition.snapshot();
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
-        let is_losing = partition.usages().is_losing_data(uid, now_ms());
+        let losing = partition.usages().losing_component(uid, now_ms());
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
@@ -137,9 +137,9 @@ impl Query for Describe {
         );
         let desired = desired_of(row, assignment, &snapshot);
         let mut line = view(row, &desired, beside);
-        if is_losing && row.link == Link::Connected {
-            let limit = LOSING_INTERVALS as u64;
-            line.add_conditions([AgentCondition::LosingData { limit }]);
+        if let Some(name) = losing.filter(|_| row.link == Link::Connected) {
+            let limit = LOSING_INTERVALS.into();
+            line.add_conditions([AgentCondition::LosingData { name, limit }]);
         }
         line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);

@@ -344,6 +344,7 @@ fn plan_view(name: &str, plan: &PlanSpec, source: &str) -> api::Plan {
             .collect(),
         built_in: BUILT_IN_PLANS.contains(&name),
         interleave: plan.interleave,
+        drain_timeout_ms: plan.drain_ms(),
         urgent: plan.urgent,
         source: source.to_owned(),
         hash: plan.hash().to_hex(),

@@ -3,6 +3,7 @@
 pub mod commands;
 pub mod evidence;
 
+use fleet::queues::QueueLoss;
 use proto::api::{
     CheckAnswer, CheckKind, Debt, Outcome, Reason, Rollout, RolloutState, WaveRollout, WaveState,
     Window,
@@ -45,6 +46,7 @@ pub fn origin(rollout: &Rollout, style: &Style) -> Vec<String> {
 pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
     lines.extend(remaining(rollout, style).map(|it| style.paint(Tone::Bad, &it).to_string()));
+    lines.extend(queue_loss(rollout, style));
     lines.extend(past_failures(rollout));
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
@@ -81,6 +83,19 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
         lines.extend(rollout.schedule.iter().map(|line| clean(line)));
     }
     lines
+}
+
+/// What its restarts have dropped, unless that is known to be nothing.
+pub fn queue_loss(rollout: &Rollout, style: &Style) -> Option<String> {
+    let loss = rollout.queue_loss.map(|it| QueueLoss {
+        records: it.records,
+        agents: it.agents,
+        unknown_agents: it.unknown_agents,
+    });
+    loss.filter(|it| !it.is_none()).map(|it| match it.records {
+        0 => format!("data loss unknown: {it}"),
+        _ => style.paint(Tone::Bad, &format!("data lost: {it}")),
+    })
 }
 
 /// `2 agents may still run r3: web-1, web-7`

@@ -40,6 +40,10 @@ pub fn plan(plan: &api::Plan, style: &Style) -> String {
         text += ", urgent";
     }
     text += &format!("\nroles are updated {}\n", roles(plan.interleave));
+    if plan.drain_timeout_ms > 0 {
+        let timeout = fleet::duration::duration_text(plan.drain_timeout_ms);
+        text += &format!("an offer waits up to {timeout} for a backlog to drain\n");
+    }
     for (index, wave) in waves(plan).iter().enumerate() {
         let gate = plan.gates.get(index).map(|gate| clean(gate));
         let gate = gate.unwrap_or_default();

@@ -50,7 +50,7 @@ export const sampleSegments = (evidence: CheckEvidence): (Status & { value: bigi
   { label: 'failed', tone: 'bad', value: BigInt(evidence.failed) },
   { label: 'waiting', tone: 'info', value: BigInt(evidence.waiting) },
   { label: 'without samples', tone: 'warn', value: BigInt(evidence.noSamples) },
-  { label: 'without a baseline', tone: 'muted', value: BigInt(evidence.noBaseline) },
+  { label: 'not comparable', tone: 'muted', value: BigInt(evidence.noBaseline) },
   { label: 'idle', tone: 'muted', value: BigInt(evidence.idle) },
 ]
 

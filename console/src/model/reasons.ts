@@ -89,6 +89,10 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.TELEMETRY_OFF]: (r) => `The ${r.name} check needs \`telemetry: true\` in the family`,
   [Kind.SHARED_REGRESSION]: (r) =>
     `Data flow got worse on ${agents(r.agents)} after the update, but also on ${count(r.peers)} of ${count(r.total)} other agents. The rollout waits, as the config may not be the cause`,
+  [Kind.BACKLOG]: (r) =>
+    `Waiting up to ${time(r.durationMs)} for ${agents(r.agents)} to send a backlog, which a restart would drop`,
+  [Kind.UNDELIVERED]: (r) =>
+    `${are(r.agents)} not delivering all data since the update. Wait, roll back, or halt and resume to accept that`,
   [Kind.CHECK_PENDING]: (r) =>
     `Waiting for a result from check ${r.name}${r.durationMs > 0n ? ` (the last is ${time(r.durationMs)} old)` : ''}`,
   [Kind.CHECK_INCONCLUSIVE]: (r) => `Check ${r.name} is undecided and will be retried${aside(r.detail)}`,
@@ -157,7 +161,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.UNVALIDATED_VERSION]: (r) => `Its collector version was not validated with ${revision(r.revision)}`,
   [Kind.UPGRADING]: (r) => `The package of collector ${r.name} is ${r.detail}`,
   [Kind.NOT_UPGRADED]: (r) => `Its role names collector ${r.name}, but ${r.detail}`,
-  [Kind.LOSING_DATA]: (r) => `An exporter has failed or stalled for ${count(r.limit)} intervals or more`,
+  [Kind.LOSING_DATA]: (r) =>
+    `Losing data: ${r.name || 'an exporter'} has failed or stalled for ${count(r.limit)} intervals or more`,
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */

@@ -4,7 +4,7 @@ import { POLL, useApi } from '../api/query'
 import { WAVE_COLUMNS } from '../components/waveColumns'
 import type { Plan } from '../gen/muster/v1/families_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
-import { count } from '../model/format'
+import { count, duration } from '../model/format'
 import { onStopLabel } from '../model/plan'
 import { paths } from '../paths'
 import { Action } from '../ui/Action'
@@ -90,6 +90,7 @@ function PlanCard({ plan }: { plan: Plan }) {
       <p className="pager muted">
         {plan.implicitLastWave && 'A final wave takes the remaining agents. '}If a gate fails:{' '}
         {onStopLabel(plan.stopAction).toLowerCase()}.
+        {plan.drainTimeoutMs > 0n && ` An offer waits up to ${duration(plan.drainTimeoutMs)} for a backlog to drain.`}
       </p>
     </Card>
   )

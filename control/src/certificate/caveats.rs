@@ -6,12 +6,13 @@ use formats::certificate::document::Caveat;
 use proto::api;
 use proto::store;
 
-use crate::controller::observe;
+use crate::controller::{observe, queue_loss};
 use crate::{Context, failures, regions};
 
 pub(super) const NOT_VERIFIED: &str = "not verified";
 const NOT_ENFORCED: &str = "not enforced";
 const OVERRIDDEN: &str = "overridden";
+const DATA_LOST: &str = "data lost";
 const MISSING_REGION: &str = "missing region";
 
 /// `cx` leaves out the regions that the certificate has no lines for.
@@ -23,7 +24,23 @@ pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
         caveats.extend(untested(cx, rollout));
     }
     caveats.extend(approvals(cx, rollout));
+    caveats.extend(dropped(rollout));
     caveats
+}
+
+/// What its restarts dropped from memory queues. An overlay's certificate has this caveat from each family.
+fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
+    let loss = queue_loss::recorded(rollout);
+    let kind = match loss.records {
+        0 => NOT_VERIFIED,
+        _ => DATA_LOST,
+    };
+    (!loss.is_none()).then(|| Caveat {
+        by: String::new(),
+        detail: loss.to_string(),
+        kind: kind.to_owned(),
+        subject: "memory queues".to_owned(),
+    })
 }
 
 /// The rollout that made the revision stable, if this one only repeats it. Repeating it proves no more than that did.

@@ -23,6 +23,7 @@ use state::ledger::unchanged;
 use super::survey::Survey;
 use super::{KEPT, LINES_KEPT, counts, lines_key, timestamp};
 use crate::Context;
+use crate::controller::queue_loss;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;
@@ -218,6 +219,7 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
         left_out: count(Kind::LeftOut),
         members: statuses.values().sum(),
         overlays: overlays.collect(),
+        queue_loss: queue_loss::certified(cx, rollout),
         revision: rollout.to,
         revision_hash: hex::encode(&revision.hash),
         rollout: rollout.id.clone(),

@@ -4,6 +4,7 @@
 //! failover. Each pass then reads only those agents, whatever the size of the rollout. Only `leaks` reads the whole wave.
 
 mod leaks;
+mod passed;
 mod query;
 mod view;
 
@@ -135,11 +136,13 @@ impl Setup {
     /// Gives members the baselines from before a superseded rollout updated them, unless its wave passed or was accepted.
     fn inherit_baselines(&self, members: &mut [SampledAgent]) {
         let samples = self.replaced.iter().flat_map(|it| &it.samples);
-        let unproven = samples.filter(|it| !it.flow_accepted && !it.resources_accepted);
+        let unproven =
+            samples.filter(|it| !it.passed && !it.flow_accepted && !it.resources_accepted);
         let earlier: Vec<_> = unproven.flat_map(|it| &it.members).collect();
         for member in members {
-            let found = earlier.iter().find(|it| it.uid == member.uid);
-            member.baseline = found.map_or(member.baseline, |it| it.baseline);
+            if let Some(found) = earlier.iter().find(|it| it.uid == member.uid) {
+                member.clone_from(found);
+            }
         }
     }
 }
@@ -147,12 +150,7 @@ impl Setup {
 /// Samples the waves that `stored` has just opened, and drops the baselines that no gate needs any more.
 pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
     let rollout = cx.control.read().domain(stored);
-    let needed = if rollout.state.is_final() {
-        vec![]
-    } else {
-        judged(&rollout)
-    };
-    drop_baselines(stored, &needed);
+    passed::reduce_samples(stored, &rollout);
     let Some(setup) = Setup::of(cx, stored, &rollout).filter(|_| rollout.state == State::Running)
     else {
         return;
@@ -184,18 +182,11 @@ pub(super) fn resample(cx: &Context, stored: &mut store::Rollout) {
     }
 }
 
-/// Empties the samples of all other waves. Their evidence stays.
-fn drop_baselines(stored: &mut store::Rollout, except: &[WaveKey]) {
-    let samples = stored.samples.iter_mut();
-    for sample in samples.filter(|sample| !except.contains(&key(sample))) {
-        (sample.members, sample.control) = (vec![], vec![]);
-    }
-}
-
 /// Accepts the failures that are on record, as an operator does by resuming.
 pub(super) fn accept_failures(stored: &mut store::Rollout) {
     for sample in &mut stored.samples {
         let shown = recorded(sample).unwrap_or_default();
+        sample.flow_accepted |= shown.flow.as_ref().is_some_and(view::holds_for_loss);
         sample.flow_accepted |= has_failed(shown.flow);
         sample.resources_accepted |= has_failed(shown.resources);
         sample.leaks_accepted |= has_failed(shown.leaks);
@@ -241,35 +232,40 @@ pub fn add_findings(
 }
 
 impl Evidence {
-    /// Judges the waves whose gates decide now, and returns their evidence. A rollout that is not running has none.
+    /// Judges every wave that has opened, and returns their evidence. A rollout that rolls back has none.
     pub(super) fn pass(
         &self,
         cx: &Context,
         stored: &store::Rollout,
         rollout: &Rollout,
     ) -> BTreeMap<WaveKey, api::WaveEvidence> {
-        let setup = Setup::of(cx, stored, rollout).filter(|_| rollout.state == State::Running);
-        let Some(setup) = setup else {
+        let Some(setup) = Setup::of(cx, stored, rollout).filter(|_| is_measured(stored)) else {
             self.lock().remove(&stored.id);
             return BTreeMap::new();
         };
         let mut before = self.lock().get(&stored.id).cloned().unwrap_or_default();
-        let now = now_ms();
+        let (now, is_running) = (now_ms(), rollout.state == State::Running);
         let mut waves = BTreeMap::new();
         for role in &rollout.roles {
-            for wave in role.judged() {
+            for wave in 0..role.open_waves {
                 let key = (role.name.clone(), wave);
-                let mut measured = before.remove(&key).unwrap_or(Measured {
+                let mut measured = before.remove(&key).unwrap_or_else(|| Measured {
                     watched_ms: now,
+                    shown: (find(stored, &role.name, wave).and_then(recorded)).unwrap_or_default(),
                     ..Measured::default()
                 });
-                if now >= measured.at_ms + PASS_MS {
+                let decides = is_running && role.judged().contains(&wave);
+                if now >= measured.at_ms + if decides { PASS_MS } else { passed::PASS_MS } {
                     measured.at_ms = now;
+                    let earlier = std::mem::take(&mut measured.shown);
                     let checks = rollout.wave(role, wave).gate.checks;
                     let checks: Vec<Check> = checks.into_iter().map(|spec| spec.check).collect();
                     measured.measure(cx, &setup, stored, &key, &checks);
                     if checks.contains(&Check::Leaks) {
                         measured.count_leaks(cx, &setup, stored, &key);
+                    }
+                    if !decides {
+                        measured.shown = passed::revise(earlier, measured.shown, is_running);
                     }
                 }
                 waves.insert(key, measured);
@@ -286,9 +282,7 @@ impl Evidence {
     /// Each wave's latest evidence, for display. What the rollout has recorded fills in for the rest.
     pub fn shown(&self, stored: &store::Rollout) -> BTreeMap<WaveKey, api::WaveEvidence> {
         let latest = self.lock();
-        let latest = latest
-            .get(&stored.id)
-            .filter(|_| stored.state() == store::RolloutState::Running);
+        let latest = latest.get(&stored.id).filter(|_| is_measured(stored));
         let recorded = stored
             .samples
             .iter()
@@ -395,6 +389,7 @@ impl Measured {
                 .telemetry
                 .as_ref()
                 .map_or(0.0, |telemetry| telemetry.may_drop(role)),
+            has_passed: sample.passed,
             watched_ms: self.watched_ms,
             now_ms: self.at_ms,
         };
@@ -442,13 +437,9 @@ impl Measured {
     }
 }
 
-fn judged(rollout: &Rollout) -> Vec<WaveKey> {
-    let waves = |role: &fleet::rollout::Role| {
-        role.judged()
-            .map(|wave| (role.name.clone(), wave))
-            .collect::<Vec<_>>()
-    };
-    rollout.roles.iter().flat_map(waves).collect()
+fn is_measured(stored: &store::Rollout) -> bool {
+    use store::RolloutState::{Halted, Paused, Running};
+    matches!(stored.state(), Running | Paused | Halted) && stored.roll_back.is_none()
 }
 
 fn key(sample: &store::WaveSample) -> WaveKey {

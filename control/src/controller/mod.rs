@@ -9,6 +9,7 @@ mod missed;
 mod moves;
 mod observe;
 pub mod prepare;
+pub mod queue_loss;
 mod quotas;
 mod status;
 mod steps;
@@ -185,7 +186,7 @@ impl Controller {
         &mut self,
         cx: &Context,
         version: u64,
-        stored: store::Rollout,
+        mut stored: store::Rollout,
         awaited: Option<Located<Waiting>>,
     ) -> Result<(), ProposeError> {
         let id = &stored.id.clone();
@@ -203,7 +204,7 @@ impl Controller {
             (millis(elapsed.min(4 * PASS_INTERVAL)), rollout)
         };
         let seen = collect_evidence(cx, version, &stored, &rollout).await;
-        let Some((mut observed, incomplete)) = seen else {
+        let Some((mut observed, incomplete, queues)) = seen else {
             return Ok(()); // the node is stopping
         };
         // Reinserted only if there is a plan: a refill, even one that failed, invalidates the soak time in memory.
@@ -218,9 +219,10 @@ impl Controller {
             &mut observed,
             elapsed_ms,
         );
-        let churn::Next::Plan(next) = next.await? else {
+        let churn::Next::Plan(mut next) = next.await? else {
             return Ok(());
         };
+        queues.record(&mut stored, &mut next);
         self.memory.insert(id.to_owned(), memory);
         self.gates.add(&next.verdicts);
         rollout.inconclusive_ms = next.inconclusive_ms;
@@ -303,7 +305,7 @@ async fn collect_evidence(
     version: u64,
     stored: &store::Rollout,
     rollout: &Rollout,
-) -> Option<(Observed, BTreeSet<String>)> {
+) -> Option<(Observed, BTreeSet<String>, queue_loss::Status)> {
     // A rollout that an operator has paused or halted decides nothing, so its members are not counted.
     let stored_in = Epoch::new(cx.control.read().incarnation(), version);
     let (mut observed, incomplete) = match is_active(rollout) || rollout.is_watched() {
@@ -318,9 +320,14 @@ async fn collect_evidence(
     observed.findings = cx.check_runner.findings(stored);
     let measured = {
         let (cx, stored, rollout) = (cx.clone(), stored.clone(), rollout.clone());
-        run_blocking(move || track(|| cx.evidence.pass(&cx, &stored, &rollout))).await
+        let read = move || {
+            let measured = track(|| cx.evidence.pass(&cx, &stored, &rollout));
+            (measured, queue_loss::Status::read(&cx, &stored))
+        };
+        run_blocking(read).await
     };
-    let (measured, missed) = measured?;
+    let ((measured, missed), queues) = measured?;
+    observed.draining = queues.draining.clone();
     evidence::add_findings(&measured, &mut observed.findings);
     // An incomplete sample can fail a check, but not pass it.
     if !missed.is_empty() {
@@ -330,7 +337,7 @@ async fn collect_evidence(
     let documents = cx.control.read();
     let wave = authority::Change::of_wave(&documents, stored);
     observed.unauthorised = authority::missing(&documents, &wave).pop();
-    Some((observed, incomplete))
+    Some((observed, incomplete, queues))
 }
 
 /// Stores the rollout's unsaved progress, if a write is due.

@@ -260,9 +260,12 @@ async fn with_final_counts(
         return Ok(None);
     };
     let (shared, old) = (cx.clone(), open.value);
-    let count = move |cx: &Context| (ended_counts(&observe(cx, &old)), window::of(cx, &old));
+    let count = move |cx: &Context| {
+        let loss = super::queue_loss::Status::read(cx, &old).at_end(&old);
+        (ended_counts(&observe(cx, &old)), window::of(cx, &old), loss)
+    };
     let counted = run_blocking(move || shared.complete(|| count(&shared))).await;
-    let (ended_counts, window) = counted.ok_or(NotOpened::Later)??;
+    let (ended_counts, window, queue_loss) = counted.ok_or(NotOpened::Later)??;
     // It has been running while its members were counted.
     let documents = cx.control.read();
     Ok(superseded(&documents, stored).map(|open| Doc {
@@ -270,6 +273,7 @@ async fn with_final_counts(
         value: Arc::new(store::Rollout {
             ended_counts,
             window: Some(window),
+            queue_loss: Some(queue_loss),
             ..store::Rollout::clone(&open.value)
         }),
     }))

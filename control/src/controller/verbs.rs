@@ -218,7 +218,8 @@ fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, 
 /// The members' states that a resume accepts, if it accepts any.
 async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option<Observed> {
     let rollout = cx.control.read().domain(stored);
-    let seen = count_members(cx, stored).await;
+    let mut seen = count_members(cx, stored).await;
+    super::evidence::add_findings(&cx.evidence.shown(stored), &mut seen.findings);
     if !rollout.accepts(&seen) {
         return None;
     }

@@ -40,6 +40,10 @@ pub(super) fn check_supported(
         Manifest::Plan { spec, .. } => spec.group_by().is_some(),
         Manifest::Budget(_) => false,
     };
+    let drains = |it: &Manifest| matches!(it, Manifest::Plan { spec, .. } if spec.drain_timeout_ms.is_some());
+    if manifests.iter().any(drains) {
+        check_release(documents, "0.4.0", "`drainTimeout`")?;
+    }
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
         Manifest::Overlay { spec, .. } => {

@@ -21,7 +21,7 @@ use proto::store::{self, OverlayFamily};
 use super::fit;
 use super::progress::{Progress, is_urgent, listed};
 use super::revisions::{roles, with_version};
-use crate::preview::{Error, Preview, short_id};
+use crate::preview::{Error, Preview, backlog, short_id};
 use crate::{Context, checks, leak_tests, survey, typed};
 
 /// What a start needs from the preview of an overlay.
@@ -68,7 +68,7 @@ pub(crate) fn compute(
     }
     let (mut stored, previews) = in_stage_order(families);
     inherit_rollback(documents, &request.family, &mut stored);
-
+    findings.extend(backlog::of_families(cx, &previews, &plan, request.back));
     let mut shown = response(request, &version, &previews);
     (shown.findings, shown.effects) = (findings, effects.finish());
     shown.overlay = Some(api::OverlayPreview {

@@ -13,7 +13,7 @@ use partition::{Candidate, Partition};
 use proto::api::{Finding, PreviewResponse};
 use proto::uid::Uid;
 
-use super::{Inputs, settings, telemetry};
+use super::{Inputs, backlog, settings, telemetry};
 use crate::checks::{self, warning};
 use crate::overlays::revisions::escape;
 use crate::{Context, drift, packages, typed};
@@ -39,6 +39,12 @@ impl Inputs<'_> {
         findings.extend(impossible_checks(cx, plan));
         findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));
         findings.extend(self.refusing_members());
+        findings.extend(backlog::of_members(
+            cx,
+            &self.candidates,
+            plan,
+            self.request.back,
+        ));
     }
 
     /// Repeats the checks that depend on which agents exist, and returns the errors among the findings.

@@ -1,14 +1,17 @@
 //! The `flow` check: does data still leave the updated collectors?
 //!
-//! No single counter tells. A backend that answers 400 shows as failures, one that answers 503 only as a growing queue,
-//! and a filter only as a smaller share of the input being sent. Shares are compared instead of rates, since load varies.
+//! A member that is [losing data](super::losing) never passes. A slow exporter and a filter show only in a comparison with
+//! the baseline: as a growing queue, and as a smaller share of the input being sent. Shares are compared instead of rates,
+//! since load varies.
 
+use super::losing::{Assessment, KnownLosses, commonly_known};
 use super::{
-    Agent, Baseline, ITEMS_MIN, Mean, Report, Status, Symptom, Wave, count, items, lost, quantile,
+    Agent, Baseline, ITEMS_MIN, Mean, Report, Status, Symptom, Wave, count, items, quantile,
 };
-use crate::reasons::{describe_control_group, describe_regression};
+use crate::reasons::{describe_control_group, describe_loss, describe_regression};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
+use crate::usage::loss::Streak;
 
 /// A member passes after this many intervals, if the last one has no symptom.
 const CLEAN: usize = 2;
@@ -18,9 +21,6 @@ const CONFIRM: usize = 3;
 
 /// The most intervals that [`Baseline::lag`] adds to that.
 const LAG_MAX: u32 = 2;
-
-/// The share of lost items may rise by this much.
-const LOSS_RISE: f64 = 0.1;
 
 /// A queue counts as growing above twice its earlier peak plus this.
 const QUEUE_NOISE: f64 = 0.005;
@@ -41,50 +41,55 @@ struct Interval<'a> {
     symptom: Option<Symptom>,
 }
 
+/// One run of the check over a wave.
+struct Judge<'a> {
+    wave: &'a Wave,
+    /// These two stand in for members without a baseline.
+    typical: Option<Baseline>,
+    common: KnownLosses,
+    /// When the first of the members' problems began.
+    broken_since_ms: u64,
+    /// Of the first member that loses data.
+    loss: Option<Streak>,
+}
+
 /// Judges a wave's flow.
 pub fn flow(wave: &Wave) -> Report {
-    let typical = typical_baseline(wave);
-    let reference = |agent: &Agent| agent.baseline.filter(has_traffic).or(typical);
-    let mut broken_since_ms = u64::MAX;
-    let status = |member: &Agent| match reference(member) {
-        None => member.baseline.map_or(Status::NoBaseline, |_| Status::Idle),
-        Some(baseline) => wave.status(member, |usage| {
-            let intervals = intervals(usage, &baseline, wave.may_drop);
-            judge(
-                member,
-                usage.len(),
-                &intervals,
-                &baseline,
-                &mut broken_since_ms,
-            )
-        }),
+    let mut judge = Judge {
+        wave,
+        typical: typical_baseline(wave),
+        common: commonly_known(wave),
+        broken_since_ms: u64::MAX,
+        loss: None,
     };
+    let status = |member| wave.status(member, |usage| judge.member(member, usage));
     let mut statuses: Vec<Status> = wave.members.iter().map(status).collect();
-    let has_lost_input = mark_lost_input(wave, &mut statuses);
+    let has_lost_input = !wave.has_passed && mark_lost_input(wave, &mut statuses);
     let report = wave.report(&statuses);
     let tally = report.tally;
     let judged = tally.passed + tally.failed + tally.collecting;
-    let limit = if judged <= 3 {
-        1
-    } else {
-        judged.div_ceil(10).max(2)
+    let failed = count(statuses.iter().filter(|it| matches!(it, Status::Failed(_))));
+    let limit = match judged {
+        ..=3 => 1,
+        _ => judged.div_ceil(10).max(2),
     };
-    if tally.failed < limit {
-        return report;
-    }
-    let problem = describe_regression(&report, judged);
+    let problem = match &judge.loss {
+        Some(loss) => describe_loss(loss, tally.failed, judged),
+        None if failed < limit => return report,
+        None => describe_regression(&report, judged),
+    };
     if has_lost_input {
         return report.with(CheckResult::Fail, problem);
     }
-    let affected = |agent: &Agent| is_affected(agent, &reference(agent)?, broken_since_ms, wave);
-    let control: Vec<bool> = wave.control.iter().filter_map(affected).collect();
+    let control = wave.control.iter().filter_map(|it| judge.is_affected(it));
+    let control: Vec<bool> = control.collect();
     let report = Report {
         control: count(control.iter()),
         control_affected: count(control.iter().filter(|affected| **affected)),
         ..report
     };
     let rate = f64::from(report.control_affected) / f64::from(report.control.max(1));
-    let answer = match chance_of(tally.failed, judged, rate) < CHANCE_MAX {
+    let answer = match failed >= limit && chance_of(failed, judged, rate) < CHANCE_MAX {
         true => CheckResult::Fail,
         false => CheckResult::Inconclusive,
     };
@@ -92,27 +97,77 @@ pub fn flow(wave: &Wave) -> Report {
     report.with(answer, format!("{problem}. {comparison}"))
 }
 
-/// A member's status after so many `samples`, or `None` if it needs more. A failure moves `broken_since_ms` back to its start.
-fn judge(
-    member: &Agent,
-    samples: usize,
-    intervals: &[Interval<'_>],
-    baseline: &Baseline,
-    broken_since_ms: &mut u64,
-) -> Option<Status> {
-    let clean = intervals.iter().rposition(|it| it.symptom.is_none());
-    let streak = &intervals[clean.map_or(0, |at| at + 1)..];
-    if let Some(symptom) = confirmed(streak, baseline) {
-        *broken_since_ms = streak[0].usage.from_ms.min(*broken_since_ms);
-        return Some(Status::Failed(symptom));
+impl Judge<'_> {
+    fn baseline(&self, agent: &Agent) -> Option<Baseline> {
+        agent.baseline.filter(has_traffic).or(self.typical)
     }
-    let only_discards = |it: &Interval<'_>| it.usage.exported() == 0.0 && it.usage.discarded > 0.0;
-    let exports_nothing =
-        streak.is_empty() && baseline.mean.sent == 0.0 && intervals.iter().all(only_discards);
-    let idle_after = if is_steady(member) { CONFIRM } else { CLEAN };
-    match intervals.is_empty() || exports_nothing {
-        true => (samples >= idle_after).then_some(Status::Idle),
-        false => (samples >= CLEAN && streak.is_empty()).then_some(Status::Passed),
+
+    /// The agent's intervals with traffic, each compared with its baseline if that is of use.
+    fn compare<'a>(&self, agent: &Agent, usage: &'a [Usage]) -> Vec<Interval<'a>> {
+        let baseline = self.baseline(agent).filter(|_| !self.wave.has_passed);
+        let mut last_fill = 0.0;
+        let interval = |usage: &'a Usage| {
+            let last_fill = std::mem::replace(&mut last_fill, usage.queue_fill);
+            let symptom =
+                baseline.and_then(|it| symptom(usage, last_fill, &it, self.wave.may_drop));
+            (items(usage) > 0.0).then_some(Interval { usage, symptom })
+        };
+        usage.iter().filter_map(interval).collect()
+    }
+
+    /// A member's status after these intervals with the revision, or `None` if it needs more.
+    fn member(&mut self, member: &Agent, usage: &[Usage]) -> Option<Status> {
+        let (baseline, last) = (self.baseline(member), usage.last()?);
+        let losses = Assessment::of(member, usage, &self.common);
+        let is_burst = baseline.is_some_and(|it| is_burst(last, &it.mean));
+        // After one interval, a first request may simply be in flight.
+        if let Some((loss, status)) = losses.obstacle(is_burst).filter(|_| usage.len() >= CLEAN) {
+            self.broken_since_ms = self.broken_since_ms.min(loss.from_ms);
+            self.loss.get_or_insert_with(|| loss.clone());
+            return Some(status);
+        }
+        let (baseline, intervals) = (baseline.unwrap_or_default(), self.compare(member, usage));
+        let clean = intervals.iter().rposition(|it| it.symptom.is_none());
+        let streak = &intervals[clean.map_or(0, |at| at + 1)..];
+        if let Some(symptom) = confirmed(streak, &baseline) {
+            self.broken_since_ms = self.broken_since_ms.min(streak[0].usage.from_ms);
+            return Some(Status::Failed(symptom));
+        }
+        if usage.len() < CLEAN || !streak.is_empty() || !losses.new.is_empty() {
+            return None;
+        }
+        let has_exported = intervals.iter().any(|it| it.usage.exported() > 0.0);
+        let is_idle = intervals.is_empty() || baseline.mean.sent == 0.0 && !has_exported;
+        match (losses.was_losing, is_idle) {
+            (true, _) => Some(Status::WasLosing),
+            (false, true) => (usage.len() >= CONFIRM || !is_steady(member)).then_some(Status::Idle),
+            (false, false) => Some(Status::Passed),
+        }
+    }
+
+    /// Whether an agent of the control group has had problems since the members did. `None` if it moved no data meanwhile.
+    fn is_affected(&self, agent: &Agent) -> Option<bool> {
+        let (usage, since_ms) = (agent.current(), self.broken_since_ms);
+        let mut intervals = self.compare(agent, usage);
+        intervals.retain(|interval| interval.usage.to_ms > since_ms);
+        let has_symptom = intervals.last()?.symptom.is_some();
+        // Its intervals end at other times than the members', so it may be one behind them or have recovered first.
+        let is_lasting = |pair: &[Interval<'_>]| pair.iter().all(|it| it.symptom.is_some());
+        let shares_loss = |streak: &Streak| {
+            let spans =
+                |it: &&Interval<'_>| (streak.from_ms..streak.to_ms).contains(&it.usage.from_ms);
+            let is_alike = |loss: &Streak| {
+                loss.component == streak.component
+                    && match streak.intervals {
+                        0 => intervals.iter().filter(spans).count() > 1,
+                        _ => streak.share * 2.0 >= loss.share,
+                    }
+            };
+            self.loss.as_ref().is_some_and(is_alike)
+        };
+        let is_losing = !Assessment::of(agent, usage, &self.common).new.is_empty()
+            || agent.losses().current.all.iter().any(shares_loss);
+        Some(is_losing || has_symptom || intervals.windows(2).any(is_lasting))
     }
 }
 
@@ -133,14 +188,6 @@ fn sent_share(mean: &Mean) -> f64 {
     }
 }
 
-fn loss(failed: f64, sent: f64) -> f64 {
-    if failed > 0.0 {
-        failed / (failed + sent)
-    } else {
-        0.0
-    }
-}
-
 /// For members without a baseline of their own, such as new pods: the lenient end of the agents not yet updated.
 fn typical_baseline(wave: &Wave) -> Option<Baseline> {
     let peers = wave.control.iter().filter(|_| !wave.control_updated);
@@ -152,16 +199,10 @@ fn typical_baseline(wave: &Wave) -> Option<Baseline> {
     let at = |share, value: fn(&Baseline) -> f64| quantile(peers.iter().map(value), share);
     let accepted = at(0.5, |peer| peer.mean.accepted)?;
     let sent = accepted * at(0.1, |peer| sent_share(&peer.mean))?;
-    let loss = at(0.9, |peer| loss(peer.mean.failed, peer.mean.sent))?;
     Some(Baseline {
         mean: Mean {
             accepted,
             sent,
-            failed: if loss < 1.0 {
-                sent * loss / (1.0 - loss)
-            } else {
-                accepted
-            },
             queue_fill: at(0.9, |peer| peer.mean.queue_fill)?,
             ..Mean::default()
         },
@@ -172,40 +213,26 @@ fn typical_baseline(wave: &Wave) -> Option<Baseline> {
     })
 }
 
-/// Leaves out idle intervals, and those in which a burst explains a backlog.
-fn intervals<'a>(usage: &'a [Usage], baseline: &Baseline, may_drop: f64) -> Vec<Interval<'a>> {
-    let before = &baseline.mean;
-    let sent_share_min = sent_share(before).min(1.0 - may_drop) / 2.0;
-    let loss_max = loss(before.failed, before.sent) + LOSS_RISE;
-    let mut last_fill = 0.0;
-    let interval = |usage: &'a Usage| {
-        let (fill, sent) = (usage.queue_fill, usage.exported());
-        let grows = fill > std::mem::replace(&mut last_fill, fill) || fill >= QUEUE_FULL;
-        let symptom = if loss(lost(usage), sent) > loss_max {
-            Some(Symptom::Failing)
-        } else if grows
-            && before.queue_fill < QUEUE_BACKED_UP
-            && fill > 2.0 * before.queue_fill + QUEUE_NOISE
-        {
-            Some(Symptom::QueueGrowing)
-        } else {
-            (sent < usage.accepted * sent_share_min).then_some(Symptom::Dropping)
-        };
-        let is_burst = usage.accepted + usage.refused > 2.0 * before.accepted
-            && sent >= before.sent
-            && sent > 0.0;
-        let stalled = (usage.stalled > baseline.stalled).then_some(Symptom::Stalled);
-        // Under a lasting burst there is no better evidence to wait for, so such an interval counts as clean.
-        (items(usage) > 0.0).then_some(Interval {
-            usage,
-            // A dead exporter also looks like a filter, which would send the operator the wrong way.
-            symptom: match symptom.filter(|_| !is_burst) {
-                None | Some(Symptom::Dropping) if stalled.is_some() => stalled,
-                symptom => symptom,
-            },
-        })
-    };
-    usage.iter().filter_map(interval).collect()
+fn is_burst(usage: &Usage, before: &Mean) -> bool {
+    let sent = usage.exported();
+    usage.accepted + usage.refused > 2.0 * before.accepted && sent >= before.sent && sent > 0.0
+}
+
+/// How an interval is worse than the baseline. `last_fill` is the queue's at its start.
+fn symptom(usage: &Usage, last_fill: f64, baseline: &Baseline, may_drop: f64) -> Option<Symptom> {
+    let (before, fill) = (&baseline.mean, usage.queue_fill);
+    // A stalled exporter would look like either symptom. Under a lasting burst there is no better evidence to wait for.
+    if usage.stalled > baseline.stalled || is_burst(usage, before) {
+        return None;
+    }
+    if (fill > last_fill || fill >= QUEUE_FULL)
+        && before.queue_fill < QUEUE_BACKED_UP
+        && fill > 2.0 * before.queue_fill + QUEUE_NOISE
+    {
+        return Some(Symptom::QueueGrowing);
+    }
+    let share_min = sent_share(before).min(1.0 - may_drop) / 2.0;
+    (usage.exported() + usage.failed < usage.accepted * share_min).then_some(Symptom::Dropping)
 }
 
 /// The latest symptom of these consecutive intervals, if they are enough to fail a member.
@@ -222,15 +249,6 @@ fn confirmed(streak: &[Interval<'_>], baseline: &Baseline) -> Option<Symptom> {
         .filter(|_| streak.len() >= needed && volume >= ITEMS_MIN)
 }
 
-/// Whether an agent of the control group has had symptoms since the members did. `None` if it moved no data meanwhile.
-fn is_affected(agent: &Agent, baseline: &Baseline, since_ms: u64, wave: &Wave) -> Option<bool> {
-    let mut intervals = intervals(agent.current(), baseline, wave.may_drop);
-    intervals.retain(|interval| interval.usage.to_ms > since_ms);
-    // Its intervals end at other times than the members', so it may be one behind them or have recovered first.
-    let is_lasting = |pair: &[Interval<'_>]| pair.iter().all(|interval| interval.symptom.is_some());
-    Some(intervals.last()?.symptom.is_some() || intervals.windows(2).any(is_lasting))
-}
-
 /// Fails the idle members if nearly all that had steady input have lost it, while the control group has not.
 fn mark_lost_input(wave: &Wave, statuses: &mut [Status]) -> bool {
     let steady = || {
@@ -241,7 +259,7 @@ fn mark_lost_input(wave: &Wave, statuses: &mut [Status]) -> bool {
     };
     // A collector that only has a debug exporter is idle too, but it has input.
     let is_silent = |member: &Agent, status: &Status| {
-        *status == Status::Idle && member.updated().iter().all(|usage| usage.discarded == 0.0)
+        *status == Status::Idle && member.updated().iter().all(|usage| items(usage) == 0.0)
     };
     let silent = count(steady().filter(|(member, status)| is_silent(member, status)));
     let updated = count(steady().filter(|(member, _)| !member.updated().is_empty()));

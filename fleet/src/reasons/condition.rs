@@ -51,8 +51,8 @@ pub enum AgentCondition {
     Upgrading { name: String, detail: String },
     #[error("not upgraded: its role names collector {name}, but {detail}")]
     NotUpgraded { name: String, detail: String },
-    #[error("losing data: an exporter has failed or stalled for {limit} intervals or more")]
-    LosingData { limit: u64 },
+    #[error("losing data: {name} has failed or stalled for {limit} intervals or more")]
+    LosingData { name: String, limit: u64 },
 }
 
 impl From<Condition> for AgentCondition {

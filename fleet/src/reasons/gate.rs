@@ -3,6 +3,7 @@
 use super::{clause, count, time};
 use crate::evidence::{Example, Mean, Report, Symptom, Tally};
 use crate::rollout::WaveSpec;
+use crate::usage::loss::{Fault, Streak};
 use crate::waves::Size;
 use crate::wording::plural;
 
@@ -46,12 +47,26 @@ pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
         (tally.pending + tally.collecting, "not measured yet"),
         (tally.no_baseline, "sent no metrics before the update"),
         (tally.no_samples, no_samples),
+        (tally.was_losing, "lost data before the update too"),
     ];
     let groups = groups.into_iter().filter(|(agents, _)| *agents > 0);
     let groups = groups.map(|(agents, what)| format!("{} {what}", count(&agents.into())));
     groups
         .reduce(|all, next| format!("{all}, {next}"))
         .unwrap_or("No agent to measure".to_owned())
+}
+
+/// How one of the `affected` agents loses data.
+pub fn describe_loss(loss: &Streak, affected: u32, judged: u32) -> String {
+    let (component, percent) = (&loss.component, (loss.share * 100.0).ceil());
+    let (what, how) = match loss.fault {
+        Fault::Drops => ("lost", format!("drops {percent}% of its data")),
+        Fault::Refuses => ("refused", format!("refuses {percent}% of its input")),
+        Fault::Stalls => ("stuck", "has data and sends none of it".to_owned()),
+    };
+    let example = if affected > 1 { "e.g. " } else { "" };
+    let judged = plural(judged.into(), "updated agent");
+    format!("Data is {what} on {affected} of {judged}: {example}{component} {how}")
 }
 
 /// What got worse on how many of the `judged` agents, with the figures of the first.
@@ -72,12 +87,7 @@ pub fn describe_regression(report: &Report, judged: u32) -> String {
     };
     let (what, figure): (&str, fn(&Mean) -> String) = match symptom {
         Symptom::Leaking => return format!("Sensitive data leaves {agents}"),
-        Symptom::Stalled => {
-            return format!("An exporter has data and sends none of it on {agents}");
-        }
-        Symptom::Failing => ("Data is lost or refused", |m| {
-            format!("{:.1} failed/s", m.failed)
-        }),
+        Symptom::Stalled | Symptom::Failing => return format!("Data is lost on {agents}"),
         Symptom::QueueGrowing => ("An exporter queue keeps growing", |m| {
             let percent = m.queue_fill * 100.0;
             format!("{percent:.1}% full with {:.1} sent/s", m.sent)

@@ -17,7 +17,9 @@ use std::time::Duration;
 pub use cause::Cause;
 pub use condition::AgentCondition;
 pub use gate::describe_gate;
-pub(crate) use gate::{describe_control_group, describe_regression, describe_samples};
+pub(crate) use gate::{
+    describe_control_group, describe_loss, describe_regression, describe_samples,
+};
 pub use waiting::Waiting;
 
 use crate::wording::plural;

@@ -44,6 +44,12 @@ pub enum Waiting {
     )]
     Quota { agents: u64 },
     #[error(
+        "Waiting up to {} for {} to send a backlog, which a restart would drop",
+        time(duration_ms),
+        count(agents)
+    )]
+    Backlog { agents: u64, duration_ms: u64 },
+    #[error(
         "{} stuck updating. Unhealthy agents may be using up the budget",
         count_verb(agents, "is", "are")
     )]
@@ -127,6 +133,11 @@ pub enum Waiting {
         count(agents)
     )]
     SharedRegression { agents: u64, peers: u64, total: u64 },
+    #[error(
+        "{} not delivering all data since the update. The rollout waits until that ends or an operator decides",
+        count_verb(agents, "is", "are")
+    )]
+    Undelivered { agents: u64 },
     /// `duration_ms` is the age of the last result, if there was one.
     #[error("Waiting for a result from check {name}{}", clause(duration_ms, format!(" (the last is {} old)", time(duration_ms))))]
     CheckPending { name: String, duration_ms: u64 },

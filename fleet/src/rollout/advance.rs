@@ -3,6 +3,7 @@
 use crate::bucket::Bucket;
 use crate::desired_state::Scope;
 use crate::offer::Failure;
+use crate::queues::Draining;
 use crate::reasons::{Cause, Located, Waiting};
 
 use super::complete::Outstanding;
@@ -57,6 +58,16 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
         if role.open_waves > 0 {
             pass.plan.clocks.insert(role.name.clone(), clock);
         }
+        if let Some(&Draining { agents, left_ms }) = observed.draining.get(&role.name) {
+            let duration_ms = left_ms;
+            pass.wait(Located::role(
+                &role.name,
+                Waiting::Backlog {
+                    agents,
+                    duration_ms,
+                },
+            ));
+        }
         if !role.done {
             pass.role(role, clock);
         }
@@ -72,6 +83,7 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
     if pass.done.len() == rollout.roles.len() {
         pass.remainder();
     }
+    pass.hold_for_passed_waves();
     pass.finish()
 }
 
@@ -99,7 +111,13 @@ pub(super) fn stops<'a>(
     waves.filter_map(|(role, wave)| {
         let gate = rollout.wave(role, wave).gate;
         let visible = rollout.visible(role, wave, observed);
-        let cause = gate.stop(&visible.unwrap_or_else(|| rollout.view(role, wave, observed)))?;
+        let cause = gate.stop(&visible.unwrap_or_else(|| rollout.view(role, wave, observed)));
+        let failed = |verdict| match verdict {
+            Verdict::Fail(cause) => Some(cause),
+            _ => None,
+        };
+        let mut lasting = rollout.lasting_verdicts(role, wave, observed).into_iter();
+        let cause = cause.or_else(|| lasting.find_map(failed))?;
         let rollback = rollout.rollback_scope(role, wave, &cause);
         Some(Step::Stop {
             role: role.name.clone(),
@@ -212,6 +230,23 @@ impl<'a> Pass<'a> {
         self.check_deadline(role, wave, clock);
     }
 
+    /// No wave opens, and the rollout does not complete, while a wave that has passed loses data.
+    fn hold_for_passed_waves(&mut self) {
+        for role in &self.rollout.roles {
+            for wave in (0..role.open_waves).filter(|wave| !role.judged().contains(wave)) {
+                for verdict in self.rollout.lasting_verdicts(role, wave, self.observed) {
+                    if let Verdict::Inconclusive(
+                        reason @ (Waiting::Undelivered { .. } | Waiting::SharedRegression { .. }),
+                    ) = verdict
+                    {
+                        self.plan.steps.clear();
+                        self.block(Located::wave(&role.name, wave, reason));
+                    }
+                }
+            }
+        }
+    }
+
     fn wait(&mut self, reason: Located<Waiting>) {
         self.plan.waiting.push(reason);
     }
@@ -315,7 +350,8 @@ impl<'a> Pass<'a> {
             true => outcomes,
             false => before.outcomes,
         };
-        let quiet_ms = match outcomes > most {
+        // The wait for a backlog has a limit of its own, so it is no stall.
+        let quiet_ms = match outcomes > most || self.observed.draining.contains_key(&role.name) {
             true => 0,
             false => before.quiet_ms + self.elapsed_ms,
         };

@@ -180,7 +180,7 @@ impl Gate {
         waiting.map_or(Verdict::Pass, Verdict::Inconclusive)
     }
 
-    fn enforces(&self, check: &Check) -> bool {
+    pub(super) fn enforces(&self, check: &Check) -> bool {
         self.effective_checks()
             .any(|spec| spec.check == *check && !spec.observe)
     }

@@ -15,6 +15,7 @@ impl PlanSpec {
             on_stop,
             interleave,
             urgent,
+            drain_timeout_ms,
         } = self;
         let on_stop = match on_stop {
             OnStop::Default => "Default",
@@ -24,6 +25,7 @@ impl PlanSpec {
         };
         let mut parts = vec![format!("{on_stop} {interleave} {urgent}")];
         parts.extend(waves.iter().map(wave));
+        parts.extend(drain_timeout_ms.map(|ms| format!("drain {ms}")));
         let parts: Vec<&[u8]> = parts.iter().map(String::as_bytes).collect();
         Digest::of("muster.plan.v1", &parts)
     }

@@ -25,6 +25,7 @@ use std::ops::Range;
 use crate::bucket::{Bucket, Counts};
 use crate::churn;
 use crate::desired_state::{Rollback, Scope};
+use crate::queues::Draining;
 use crate::reasons::{Cause, Waiting};
 
 pub use checks::{
@@ -51,7 +52,7 @@ pub use state::State;
 /// - failed members that keep the rollout from completing
 /// - members that are still updating, once no outcome has arrived for longer than the offer timeout
 ///
-/// Soaks, freezes, and waits for an earlier role to finish or for the first agent of a role do not count.
+/// Soaks, freezes, backlogs, and waits for an earlier role to finish or for the first agent of a role do not count.
 pub const INCONCLUSIVE_MS_MAX: u64 = 15 * 60_000;
 
 /// Gates ignore older evidence. The controller reconciles twice a second, so this allows for ten failed passes.
@@ -159,6 +160,8 @@ pub struct Observed {
     pub offer_open_ms: u64,
     /// By role, the agents that were lost before the rollout opened and still are. They may return with the old config.
     pub lost: BTreeMap<String, u64>,
+    /// Only for roles with offers that wait for a backlog.
+    pub draining: BTreeMap<String, Draining>,
     /// Why no wave may open now: a freeze, or missing approvals or overlays.
     pub unauthorised: Option<Waiting>,
 }
@@ -237,6 +240,17 @@ impl Rollout {
             Some(fail @ Verdict::Fail(_)) => fail,
             _ => spec.judge(&self.view(role, wave, observed)),
         }
+    }
+
+    /// The verdicts of the enforced checks that go on judging a wave after it has passed.
+    fn lasting_verdicts(&self, role: &Role, wave: u32, observed: &Observed) -> Vec<Verdict> {
+        let findings = observed.findings.get(&(role.name.clone(), wave));
+        let is_lasting = |it: &&Finding| {
+            matches!(it.check, Check::Flow | Check::Leaks)
+                && self.wave(role, wave).gate.enforces(&it.check)
+        };
+        let lasting = findings.into_iter().flatten().filter(is_lasting);
+        lasting.map(|it| it.verdict.clone()).collect()
     }
 
     /// The part of a wave in readable partitions, while some evidence is missing.

@@ -11,6 +11,9 @@ use crate::waves::{self, Size, WHOLE};
 /// Keeps a plan short enough for an operator to follow.
 pub const WAVES_MAX: usize = 32;
 
+/// As long as an exporter retries by default.
+const DRAIN_TIMEOUT_MS: u64 = 300_000;
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanSpec {
     /// At least one. If they do not cover every member, an implicit last wave takes the rest.
@@ -20,6 +23,8 @@ pub struct PlanSpec {
     pub interleave: bool,
     /// Ignores freezes and gets a larger budget. Its gates are shortened, never skipped.
     pub urgent: bool,
+    /// As written. See [`PlanSpec::drain_ms`].
+    pub drain_timeout_ms: Option<u64>,
 }
 
 /// One wave as written in a plan.
@@ -156,6 +161,15 @@ impl PlanSpec {
             on_stop: OnStop::Default,
             interleave: false,
             urgent: false,
+            drain_timeout_ms: None,
+        }
+    }
+
+    /// How long an offer waits for a backlog in memory to drain.
+    pub fn drain_ms(&self) -> u64 {
+        match self.urgent {
+            true => 0,
+            false => self.drain_timeout_ms.unwrap_or(DRAIN_TIMEOUT_MS),
         }
     }
 
@@ -467,6 +481,7 @@ mod tests {
             ),
         ] {
             let plan = PlanSpec {
+                drain_timeout_ms: None,
                 waves: vec![plain.clone(), wave.clone()],
                 on_stop,
                 interleave: true,

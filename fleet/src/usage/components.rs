@@ -1,7 +1,11 @@
 //! The rates of one collector's pipeline components.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::sync::Arc;
+
+use super::loss::Activity;
+use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
 pub const COMPONENTS_MAX: usize = 24;
@@ -44,6 +48,17 @@ pub struct Key {
     pub signal: Signal,
 }
 
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = match self.kind {
+            Kind::Receiver => "receiver",
+            Kind::Processor => "processor",
+            Kind::Exporter => "exporter",
+        };
+        write!(f, "{kind} {} ({})", self.id, self.signal.name())
+    }
+}
+
 /// A component's counters in one export.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Counters {
@@ -53,6 +68,7 @@ pub struct Counters {
     /// Refused by a receiver, taken in by a processor or lost by an exporter.
     pub other: u64,
     pub queue_fill: f32,
+    pub queue_size: u64,
 }
 
 /// A component's items per second during the latest interval.
@@ -107,6 +123,8 @@ pub(super) struct Components {
     layout: Option<Arc<[Key]>>,
     slots: Box<[Slot]>,
     omitted: u32,
+    /// Only those that may have a backlog.
+    queues: Box<[Queue]>,
 }
 
 impl Components {
@@ -142,6 +160,8 @@ impl Components {
             }
         };
         let slots: Box<[Slot]> = counters.iter().map(slot).collect();
+        let queues = counters.iter().zip(&slots);
+        self.queues = (queues.filter_map(|(now, slot)| self.queue(now, slot))).collect();
         let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
         if self.layout.as_deref() != Some(&keys) {
             self.layout = layouts.intern(keys);
@@ -152,6 +172,49 @@ impl Components {
         };
         let dropped = u32::try_from(reported - self.slots.len()).unwrap_or(u32::MAX);
         self.omitted = omitted.saturating_add(dropped);
+    }
+
+    /// An exporter's queue, unless requests in flight can explain its size. `self` still has the previous interval.
+    fn queue(&self, now: &Counters, slot: &Slot) -> Option<Queue> {
+        // After an idle interval, the data may have arrived just before the export.
+        let was_busy = || {
+            let before = self.exporters().find(|(key, _)| **key == now.key);
+            before.is_some_and(|(_, it)| it.rates[0] > 0.0 || it.queue_fill > 0.0)
+        };
+        let is_stalled = now.queue_fill > 0.0 && slot.rates[0] == 0.0 && was_busy();
+        (is_stalled || now.queue_size > IN_FLIGHT_DEFAULT).then(|| Queue {
+            exporter: now.key.id.clone(),
+            size: now.queue_size,
+            fill: now.queue_fill,
+            is_stalled,
+        })
+    }
+
+    pub(super) fn queues(&self) -> &[Queue] {
+        &self.queues
+    }
+
+    /// What each receiver and exporter did during the latest interval.
+    pub(super) fn activity(&self) -> impl Iterator<Item = (&Key, Activity)> {
+        let keys = self.layout.iter().flat_map(|layout| layout.iter());
+        let all = keys.zip(&self.slots);
+        all.filter(|(key, _)| key.kind != Kind::Processor)
+            .map(|(key, slot)| {
+                let activity = Activity {
+                    is_receiver: key.kind == Kind::Receiver,
+                    passed: slot.rates[0].into(),
+                    failed: slot.rates[1].into(),
+                    has_queued: slot.queue_fill > 0.0,
+                    has_worked: slot.totals[0] > 0,
+                };
+                (key, activity)
+            })
+    }
+
+    /// See [`super::exits::Failed::by_exporter`].
+    pub(super) fn failed(&self) -> Vec<(String, u64)> {
+        let failed = self.exporters().filter(|(_, slot)| slot.totals[1] > 0);
+        (failed.map(|(key, slot)| (key.id.clone(), slot.totals[1].into()))).collect()
     }
 
     pub(super) fn rates(&self) -> Vec<Rates> {

@@ -1,14 +1,14 @@
 //! One agent's usage over the last hour, in a fixed amount of memory.
 
 use super::Usage;
-use super::components::{Components, Counters, Layouts, Rates};
+use super::components::{Components, Counters, Kind, Layouts, Rates};
 use super::counts::{Counts, Reading, Step};
+use super::exits::{Exit, Exits, Failed};
+use super::loss::Losses;
+use crate::queues::Queue;
 
 /// The latest intervals, which are never merged.
 pub const RECENT: usize = 8;
-
-/// An agent is losing data once an exporter has failed or stalled in this many intervals.
-pub const LOSING_INTERVALS: usize = 3;
 
 /// Older intervals are merged until they are this long.
 const COARSE_MS: u32 = 5 * 60_000;
@@ -52,6 +52,14 @@ impl Totals {
         }
     }
 
+    fn failed(&self, by_exporter: Vec<(String, u64)>) -> Failed {
+        Failed {
+            process: self.start_ms,
+            total: self.items[3],
+            by_exporter,
+        }
+    }
+
     /// Whether this export is from the same process as `last`.
     fn continues(&self, last: &Totals, reported_start_ms: u64) -> bool {
         if self.delta != last.delta {
@@ -79,6 +87,21 @@ pub struct Export {
     pub received_ms: u64,
     /// When the collector started according to its Supervisor, on the collector's clock; 0: unknown.
     pub reported_start_ms: u64,
+    /// It reports no exporter queue, like the last export of a process.
+    pub without_queues: bool,
+}
+
+impl Export {
+    fn exit(&self, started_ms: u64, at_ms: u64) -> Exit {
+        let failed = self.components.iter();
+        let failed = failed.filter(|it| it.key.kind == Kind::Exporter && it.other > 0);
+        let by_exporter = failed.map(|it| (it.key.id.clone(), it.other)).collect();
+        Exit {
+            started_ms,
+            at_ms,
+            failed: self.totals.failed(by_exporter),
+        }
+    }
 }
 
 /// A [`Usage`] in 56 bytes.
@@ -142,6 +165,8 @@ pub struct Series {
     components: Components,
     /// Not boxed, because a scan of the fleet spends its time on cache misses.
     counts: Counts,
+    losses: Losses,
+    exits: Exits,
 }
 
 impl Series {
@@ -171,6 +196,9 @@ impl Series {
         };
         let started_ms = process.map_or(from_ms, |process| process.started_ms);
         self.count(&export.readings, [started_ms, from_ms, to_ms], from_zero);
+        if export.without_queues {
+            self.exits.record(export.exit(started_ms, to_ms));
+        }
         if is_too_short {
             return;
         }
@@ -178,7 +206,7 @@ impl Series {
         let components = (export.components, export.omitted_components);
         self.components
             .update(components, seconds, from_zero, layouts);
-        self.push(Interval {
+        let interval = Interval {
             started_ms,
             to_ms,
             length_ms: u32::try_from(to_ms - from_ms).unwrap_or(u32::MAX),
@@ -188,7 +216,9 @@ impl Series {
             queue_fill: now.queue_fill,
             discarded: self.components.discarded(),
             stalled: self.components.stalled(),
-        });
+        };
+        (self.losses).record(&interval.usage(), self.components.activity());
+        self.push(interval);
         self.last = now;
     }
 
@@ -254,15 +284,31 @@ impl Series {
     }
 
     /// Until when it counts as losing data, unless another export says otherwise. `None` if it does not.
-    ///
-    /// Intervals without traffic show nothing, so they neither count nor end the run.
     pub fn losing_until_ms(&self) -> Option<u64> {
-        let latest = self.latest()?;
-        let loses = |it: &Usage| it.failed > 0.0 || it.stalled > 0;
-        let recent = self.history().rev().take(RECENT);
-        let of_process = recent.take_while(|it| it.started_ms == latest.started_ms);
-        let busy = of_process.filter(|it| loses(it) || it.sent > 0.0);
-        (busy.take_while(loses).count() >= LOSING_INTERVALS).then(|| self.current_until_ms(&latest))
+        self.losses.losing().next()?;
+        Some(self.current_until_ms(&self.latest()?))
+    }
+
+    pub fn losses(&self) -> &Losses {
+        &self.losses
+    }
+
+    /// The queues that may have a backlog. Empty once the figures are no longer current.
+    pub fn queues(&self, now_ms: u64) -> &[Queue] {
+        let queues = self.components.queues();
+        match queues.is_empty() || self.current(now_ms).is_some() {
+            true => queues,
+            false => &[],
+        }
+    }
+
+    /// What the latest process had failed to send at its latest export.
+    pub fn failed(&self) -> Failed {
+        self.last.failed(self.components.failed())
+    }
+
+    pub fn exits(&self) -> &Exits {
+        &self.exits
     }
 
     fn current_until_ms(&self, latest: &Usage) -> u64 {

@@ -3,9 +3,12 @@
 //! Rates span four orders of magnitude, with bursts, lulls, idle hosts, filters, a second exporter, backend hiccups and
 //! outages of the whole backend.
 
-use fleet::evidence::{Agent, Baseline, CONTROL_MAX, Progress, Wave, flow, resources};
+use fleet::evidence::{
+    Agent, Baseline, CONTROL_MAX, Progress, Wave, flow, known_losses, resources,
+};
 use fleet::rollout::CheckResult;
 use fleet::usage::Usage;
+use fleet::usage::loss::{Activity, Losses};
 
 use super::MINUTE;
 use crate::random::Random;
@@ -48,6 +51,8 @@ struct Collector {
     started_ms: u64,
     last_ms: u64,
     usage: Vec<Usage>,
+    exporters: [Activity; 2],
+    losses: Losses,
 }
 
 fn between(random: &mut Random, low: f64, high: f64) -> f64 {
@@ -71,6 +76,8 @@ impl Collector {
             fault: Fault::None,
             started_ms,
             last_ms: started_ms,
+            exporters: Default::default(),
+            losses: Losses::default(),
             usage: vec![],
             random,
         }
@@ -79,6 +86,7 @@ impl Collector {
     fn restart(&mut self, now_ms: u64, fault: Fault) {
         (self.started_ms, self.last_ms, self.fault) = (now_ms, now_ms, fault);
         (self.batched, self.queues) = (0.0, [0.0; 2]);
+        self.exporters = Default::default();
     }
 
     fn run_until(&mut self, now_ms: u64, outage: (u64, u64)) {
@@ -117,7 +125,6 @@ impl Collector {
         let kept = (accepted * keeps).round();
         let held = (kept * between(random, 0.0, 0.15)).round();
         let leaving = kept - held + std::mem::replace(&mut self.batched, held);
-        let (mut sent, mut failed) = (0.0, 0.0);
         for (exporter, share) in [1.0, self.second].into_iter().enumerate() {
             let queue = &mut self.queues[exporter];
             let waiting = *queue + leaving * share;
@@ -126,16 +133,23 @@ impl Collector {
                 _ => (waiting * up).min(self.capacity * 60.0),
             };
             *queue = (waiting - out).min(self.queue_max);
-            failed += waiting - out - *queue;
-            *(if self.fault == Fault::Rejected {
-                &mut failed
+            let passed = if self.fault == Fault::Rejected {
+                0.0
             } else {
-                &mut sent
-            }) += out;
+                out
+            };
+            self.exporters[exporter] = Activity {
+                is_receiver: false,
+                passed: passed / 60.0,
+                failed: (waiting - out - *queue + (out - passed)) / 60.0,
+                has_queued: *queue > 0.0,
+                has_worked: self.exporters[exporter].has_worked || passed > 0.0,
+            };
         }
         let factor = |fault| if self.fault == fault { 3.0 } else { 1.0 };
         let queued = self.queues[0].max(self.queues[1]);
         let rss_mib = (80.0 + accepted / 1500.0 + queued / 20_000.0) * between(random, 0.85, 1.15);
+        let is_stalled = |it: &&Activity| it.passed == 0.0 && (it.failed > 0.0 || it.has_queued);
         self.usage.push(Usage {
             started_ms: self.started_ms,
             from_ms: self.last_ms,
@@ -146,11 +160,13 @@ impl Collector {
             rss_bytes: (rss_mib * factor(Fault::Memory) * 1_048_576.0) as u64,
             accepted: accepted / 60.0,
             refused: 0.0,
-            sent: sent / 60.0,
-            failed: failed / 60.0,
+            sent: self.exporters.iter().map(|it| it.passed).sum(),
+            failed: self.exporters.iter().map(|it| it.failed).sum(),
+            stalled: self.exporters.iter().filter(is_stalled).count() as u32,
             queue_fill: queued / self.queue_max + if random.one_in(4) { 0.002 } else { 0.0 },
             ..Usage::default()
         });
+        (self.losses).record(self.usage.last().unwrap(), (0..).zip(self.exporters));
         self.usage.drain(..self.usage.len().saturating_sub(8));
         self.last_ms += MINUTE;
     }
@@ -160,6 +176,8 @@ impl Collector {
             uid: [0; 16],
             baseline: Baseline::of(&self.usage, self.started_ms, now_ms),
             progress: Progress::Pending,
+            losses: None,
+            known_losses: known_losses(&self.losses.current),
             usage: vec![],
         }
     }
@@ -170,6 +188,7 @@ impl Collector {
             applied_ms: self.started_ms,
         };
         agent.usage.clone_from(&self.usage);
+        agent.losses = Some(self.losses.clone());
     }
 }
 
@@ -207,6 +226,8 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
         .iter_mut()
         .for_each(|collector| collector.run_until(now_ms, outage));
     let ends = [0, 1, 4, size / 2, size];
+    // Each wave that has opened, with the positions of its sampled agents.
+    let mut opened: Vec<(Wave, Vec<usize>)> = vec![];
     for (number, soak_minutes) in (1..ends.len()).zip([1, 2, 5, 1]) {
         let members = ends[number - 1]..ends[number];
         let control_updated = members.end == size;
@@ -218,7 +239,7 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
         let control = control.start..control.end.min(control.start + CONTROL_MAX);
         let sample =
             |collectors: &[Collector]| collectors.iter().map(|c| c.sampled(now_ms)).collect();
-        let mut wave = Wave {
+        let wave = Wave {
             members: sample(&fleet[members.clone()]),
             control: sample(&fleet[control.clone()]),
             control_updated,
@@ -228,22 +249,31 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
         for collector in &mut fleet[members.clone()] {
             collector.restart(now_ms + random.below(STEP_MS), fault);
         }
+        if let Some((passed, _)) = opened.last_mut() {
+            passed.has_passed = true;
+            passed.control.truncate(8);
+        }
+        opened.push((wave, members.chain(control).collect()));
         let (mut soaked_ms, mut undecided_ms) = (0, 0);
         while soaked_ms < soak_minutes * MINUTE {
             now_ms += STEP_MS;
-            wave.now_ms = now_ms;
             fleet
                 .iter_mut()
                 .for_each(|collector| collector.run_until(now_ms, outage));
-            let sampled = wave.members.iter_mut().chain(&mut wave.control);
-            sampled
-                .zip(members.clone().chain(control.clone()))
-                .for_each(|(agent, at)| fleet[at].report(agent));
-            match [flow(&wave).answer, resources(&wave).answer] {
-                [CheckResult::Fail(why), _] | [_, CheckResult::Fail(why)] => {
-                    return Some((number, why));
+            let mut answers = vec![];
+            for (wave, positions) in &mut opened {
+                wave.now_ms = now_ms;
+                let sampled = wave.members.iter_mut().chain(&mut wave.control);
+                (sampled.zip(positions)).for_each(|(agent, at)| fleet[*at].report(agent));
+                let report = flow(wave);
+                match wave.has_passed {
+                    true => answers.extend((report.tally.failed > 0).then_some(report.answer)),
+                    false => answers.extend([report.answer, resources(wave).answer]),
                 }
-                [CheckResult::Pass, CheckResult::Pass] => soaked_ms += STEP_MS,
+            }
+            match answers.iter().find(|it| matches!(it, CheckResult::Fail(_))) {
+                Some(failure) => return Some((number, failure.to_string())),
+                _ if answers.iter().all(|it| *it == CheckResult::Pass) => soaked_ms += STEP_MS,
                 _ if undecided_ms >= 15 * MINUTE => return Some((number, "paused".to_owned())),
                 _ => undecided_ms += STEP_MS,
             }

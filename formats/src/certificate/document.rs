@@ -55,6 +55,9 @@ pub struct Statement {
     /// The overlays in a family's revision.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub overlays: Vec<OverlayVersion>,
+    /// Set only if records were dropped, because a verifier before 0.4.0 refuses the field. An unknown loss is a caveat.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue_loss: Option<QueueLoss>,
     pub revision: u64,
     pub revision_hash: String,
     pub roles: Vec<Role>,
@@ -80,9 +83,18 @@ pub struct Caveat {
     pub by: String,
     /// The cause, or the operator's reason.
     pub detail: String,
-    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception` or `leaked`.
+    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`, `leaked` or `data lost`.
     pub kind: String,
     pub subject: String,
+}
+
+/// See [`fleet::queues::QueueLoss`].
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct QueueLoss {
+    pub agents: u64,
+    pub records: u64,
+    pub unknown_agents: u64,
 }
 
 /// A Raft group's log index and the head of its audit hash chain.

@@ -104,6 +104,7 @@ type ComponentKey<'a> = (u32, &'a [u8], Option<usize>);
 struct Totals<'a> {
     sample: Sample,
     has_uptime: bool,
+    has_queue: bool,
     /// Indexed by [`Field`].
     components: BTreeMap<ComponentKey<'a>, [u64; 4]>,
 }
@@ -159,6 +160,7 @@ impl<'a> Totals<'a> {
                 {
                     return self.add_count(id, point, field);
                 }
+                self.has_queue |= matches!(field, Field::QueueSize | Field::QueueCapacity);
                 let total = match (kind, field) {
                     (RECEIVER, Field::Passed) => Some(&mut sample.accepted),
                     (RECEIVER, Field::Other) => Some(&mut sample.refused),
@@ -213,6 +215,7 @@ impl<'a> Totals<'a> {
             return None;
         }
         sample.instance_uid = uid.as_bytes().to_vec().into();
+        sample.without_queues = !self.has_queue;
         // Over the limit, processors are left out first.
         let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
         let mut processors_left = COMPONENTS_MAX.saturating_sub(others.count());
@@ -237,6 +240,7 @@ impl<'a> Totals<'a> {
                 passed,
                 other,
                 queue_fill,
+                queue_size: size,
             });
         }
         Some(sample)
@@ -325,6 +329,7 @@ mod tests {
             (EXPORTER, "otlphttp/broken", 2, 0, 7),
         ];
         assert_eq!(components, expected);
+        assert!(!sample.without_queues);
     }
 
     #[test]

@@ -176,6 +176,8 @@ pub struct Meter {
     totals: Totals,
     rss_bytes: f64,
     queue_fill: f64,
+    /// Its exporters have dropped what was queued, and report no queues.
+    pub has_stopped: bool,
 }
 
 impl Meter {
@@ -207,6 +209,7 @@ impl Meter {
             totals: Totals::default(),
             rss_bytes: 0.0,
             queue_fill: 0.0,
+            has_stopped: false,
         }
     }
 
@@ -272,6 +275,9 @@ impl Meter {
             let queued_seconds = seconds.min((1.0 - self.queue_fill) * QUEUE_SECONDS);
             self.queue_fill += queued_seconds / QUEUE_SECONDS;
             totals.enqueue_failed += processed * (seconds - queued_seconds);
+            if self.has_stopped {
+                totals.send_failed += processed * self.queue_fill * QUEUE_SECONDS;
+            }
             return;
         }
         self.queue_fill = 0.0;
@@ -389,6 +395,7 @@ impl Meter {
             });
             gauge(name, "{batch}", points.collect())
         });
+        let gauges = gauges.into_iter().filter(|_| !self.has_stopped);
         counters.chain(gauges).collect()
     }
 

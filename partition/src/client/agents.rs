@@ -77,7 +77,7 @@ pub fn merged_effective(partition: &Partition, config: &store::EffectiveConfig) 
 
 /// The effective config as searches and policies see it: the same for all agents that share it, and without secrets. A
 /// record from before 0.3.0 may still have the values of secret variables.
-pub(super) fn searchable_config(partition: &Partition, agent: &store::Agent) -> Option<Value> {
+pub(crate) fn searchable_config(partition: &Partition, agent: &store::Agent) -> Option<Value> {
     let mut config = agent.effective.clone()?;
     for file in &mut config.files {
         file.substitutions

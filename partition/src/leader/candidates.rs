@@ -45,7 +45,7 @@ pub struct Candidate {
     /// It runs the target, and the stable revision gives it the same.
     pub unchanged: bool,
     pub reachable: bool,
-    /// It is healthy and has not failed with the target, so it can be a canary.
+    /// It is healthy, delivers its data and has not failed with the target, so it can be a canary.
     pub sound: bool,
     /// It has failed with the target, and is not offered it again.
     pub refuses: bool,
@@ -125,9 +125,15 @@ impl Partition {
             Some((last?.opened, list))
         };
         let rows = concerned.rows(&columns).map(|(_, row)| row);
-        rows.filter(|row| !row.alias && among(&columns, row))
+        let mut candidates: Vec<_> = rows
+            .filter(|row| !row.alias && among(&columns, row))
             .filter_map(|row| selection.candidate(row, last_list(row)))
-            .collect()
+            .collect();
+        let (usages, now_ms) = (self.usages(), crate::ledger::now_ms());
+        for candidate in &mut candidates {
+            candidate.sound &= !usages.is_troubled(candidate.uid, now_ms);
+        }
+        candidates
     }
 }
 

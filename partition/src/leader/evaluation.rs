@@ -226,6 +226,7 @@ impl Partition {
             desired_config: &|desired| desired_config(&self.control.read(), desired),
             re_offers: &|family| re_offering.contains(family),
             reserve_quota: &reserve,
+            queues: self,
             body_cache: basis.body_cache,
             body: &|address| GetBody(address.to_vec()).run(self).ok().flatten(),
             values_max: &|| self.values_max(),
@@ -275,7 +276,7 @@ impl Partition {
         }
     }
 
-    fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {
+    pub(super) fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {
         let store::Delivery { family, role, .. } = delivery;
         let (revision, rollout) = (delivery.revision, &delivery.rollout);
         let (documents, hash) = (self.control.read(), crate::control::digest(&delivery.hash));

@@ -152,10 +152,11 @@ impl Partition {
         self.set_links(lost, Link::Lost, "silent").await;
         let now = self.monotonic_ms();
         self.scanned_ms.store(now, Ordering::SeqCst);
-        for uid in late.to_ask {
+        let (drained, unaccounted) = self.overdue_queues();
+        for uid in late.to_ask.into_iter().chain(drained) {
             self.notify_agent(uid, notice::Kind::Pending);
         }
-        futures::stream::iter(late.timed_out)
+        futures::stream::iter(late.timed_out.into_iter().chain(unaccounted))
             .for_each_concurrent(CONCURRENCY, |uid| self.close_overdue_offer(uid))
             .await;
     }
@@ -187,7 +188,7 @@ impl Partition {
         (liveness::lost(&self.core(), connected, now), late)
     }
 
-    /// Closes an overdue offer as *no answer*.
+    /// Closes an overdue offer as *no answer*, or ends the wait for the last export of a restarted collector.
     async fn close_overdue_offer(&self, uid: Uid) {
         let _lock = self.agent_locks.lock(uid).await;
         match self.submit(Request::timeout(uid)).await {

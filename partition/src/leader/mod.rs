@@ -18,6 +18,7 @@ mod liveness;
 mod logs;
 mod members;
 mod occupancy;
+mod queues;
 mod region;
 mod reports;
 pub mod tasks;
@@ -50,6 +51,7 @@ pub use churn::{ChurnAgent, Target};
 pub use liveness::LinkChange;
 pub use members::{Counted as MemberCounts, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, QuotaUsage, StaleCount};
+pub use queues::Configs;
 pub use state::inventory::state_name;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
@@ -220,6 +222,8 @@ pub struct Partition {
     presence_updated: tokio::sync::Notify,
     /// A leaf lock: it may be taken under any other, and no other is taken under it.
     usages: RwLock<Usages>,
+    /// A leaf lock too.
+    exporters: Mutex<queues::Cache>,
 }
 
 // === impl Partition ===
@@ -282,6 +286,7 @@ impl Partition {
             agent_locks: agent_locks::AgentLocks::default(),
             presence_updated: tokio::sync::Notify::new(),
             usages: RwLock::default(),
+            exporters: Mutex::default(),
         }
     }
 

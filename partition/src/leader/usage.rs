@@ -9,7 +9,7 @@ use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::Reading;
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
-use proto::edge::{ComponentSample, CountSample, Sample};
+use proto::edge::{ComponentSample, CountSample, Sample, notice};
 use proto::uid::Uid;
 use state::inventory::Row;
 
@@ -58,7 +58,19 @@ impl Usages {
         (self.losing_until_ms.get(&uid)).is_some_and(|until_ms| now_ms <= *until_ms)
     }
 
-    /// All such agents, in rising order.
+    /// One of the components that make it so.
+    pub fn losing_component(&self, uid: Uid, now_ms: u64) -> Option<String> {
+        let streak = self.series(uid)?.losses().losing().next()?;
+        (self.is_losing_data(uid, now_ms)).then(|| streak.component.clone())
+    }
+
+    /// Whether it is losing data or may have a backlog.
+    pub fn is_troubled(&self, uid: Uid, now_ms: u64) -> bool {
+        let has_queue = |series: &Series| !series.queues(now_ms).is_empty();
+        self.is_losing_data(uid, now_ms) || self.series(uid).is_some_and(has_queue)
+    }
+
+    /// All agents that are losing data, in rising order.
     pub fn losing_data(&self, now_ms: u64) -> impl Iterator<Item = Uid> {
         let all = self.losing_until_ms.iter();
         all.filter_map(move |(uid, until_ms)| (now_ms <= *until_ms).then_some(*uid))
@@ -100,7 +112,7 @@ impl Partition {
 
     /// Records samples, each with whether its token is still valid.
     pub fn record_samples(&self, samples: Vec<(Uid, Sample, bool)>) {
-        let now = now_ms();
+        let (now, leads) = (now_ms(), self.leads());
         let columns = self.index.read();
         let usages = &mut *self.usages_mut();
         for (uid, sample, valid_token) in samples {
@@ -122,6 +134,9 @@ impl Partition {
                 Some(until_ms) => usages.losing_until_ms.insert(uid, until_ms),
                 None => usages.losing_until_ms.remove(&uid),
             };
+            if leads && row.draining().is_some() {
+                self.notify_agent(uid, notice::Kind::Pending);
+            }
         }
     }
 
@@ -169,6 +184,7 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
         readings: sample.counts.iter().filter_map(reading).collect(),
         received_ms: now_ms.saturating_sub(sample.age_ms.into()),
         reported_start_ms,
+        without_queues: sample.without_queues,
     }
 }
 
@@ -198,5 +214,6 @@ fn counters(component: ComponentSample) -> Option<Counters> {
         passed: component.passed,
         other: component.other,
         queue_fill: component.queue_fill,
+        queue_size: component.queue_size,
     })
 }

@@ -396,6 +396,7 @@ pub fn plan_spec(stored: &store::Plan) -> PlanSpec {
         waves,
         on_stop,
         interleave,
+        drain_timeout_ms,
         urgent,
         source: _,
     } = stored;
@@ -409,6 +410,7 @@ pub fn plan_spec(stored: &store::Plan) -> PlanSpec {
         waves: waves.iter().map(wave).collect(),
         on_stop,
         interleave: *interleave,
+        drain_timeout_ms: *drain_timeout_ms,
         urgent: *urgent,
     }
 }
@@ -532,6 +534,7 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
         waves,
         on_stop,
         interleave,
+        drain_timeout_ms,
         urgent,
     } = plan;
     let on_stop = match on_stop {
@@ -545,6 +548,7 @@ pub fn plan_to_store(name: &str, plan: &PlanSpec) -> store::Plan {
         waves: waves.iter().map(wave_to_store).collect(),
         on_stop: on_stop.to_owned(),
         interleave: *interleave,
+        drain_timeout_ms: *drain_timeout_ms,
         urgent: *urgent,
         source: String::new(),
     }

@@ -8,6 +8,7 @@ mod interner;
 mod list;
 mod matched;
 mod profile;
+pub mod queue_loss;
 mod record;
 mod row;
 mod row_wire;

@@ -63,12 +63,16 @@ impl Profile {
         if let Some(upgrade) = exceptions.as_mut().and_then(|it| it.upgrade.as_mut()) {
             upgrade.since_ms = 0;
         }
+        if let Some((_, until_ms)) = exceptions.as_mut().and_then(|it| it.draining.as_mut()) {
+            *until_ms = 0;
+        }
         Profile {
             healthy: *healthy,
             has_failed,
             link: *link,
             delivery: delivery.as_deref().map(|delivery| Delivery {
                 offered_ms: 0,
+                dropped: 0,
                 loops_until_ms: u64::from(delivery.loops_until_ms > now_ms),
                 converged_ms: u64::from(delivery.converged_ms != 0),
                 ..delivery.clone()

@@ -19,6 +19,7 @@ use super::Interner;
 use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged};
+use super::queue_loss::Accounting;
 use super::record::{
     is_healthy, last_full_report, old_key, previous_owner, reported, resolved, reverted, state,
 };
@@ -71,6 +72,11 @@ pub struct Delivery {
     /// Why it failed.
     #[serde(with = "crate::wire")]
     pub error: Arc<str>,
+    /// Records that the restarts of its rollout have dropped from memory queues.
+    #[serde(default)]
+    pub dropped: u32,
+    #[serde(default)]
+    pub accounting: Accounting,
 }
 
 /// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
@@ -180,6 +186,8 @@ pub(super) struct Exceptions {
     pub(super) upgrade: Option<Upgrade>,
     #[serde(default)]
     crashed: Option<Epoch>,
+    #[serde(default)]
+    pub(super) draining: Option<(String, u64)>,
 }
 
 // === impl Row ===
@@ -249,6 +257,8 @@ impl Row {
             upgrade: Upgrade::of(agent, &Merged(facts)),
             crashed: (agent.delivery.as_ref().map(|it| Epoch(it.crashed_epoch)))
                 .filter(|epoch| epoch.0 != 0),
+            draining: (agent.drain.as_ref().filter(|it| it.until_ms != 0))
+                .map(|it| (it.rollout.clone(), it.until_ms)),
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -294,6 +304,12 @@ impl Row {
     /// See [`fleet::bucket::LastOffer::crashed`].
     pub fn crashed(&self) -> Option<Epoch> {
         self.exceptions.as_ref()?.crashed
+    }
+
+    /// The rollout whose offer waits for its backlog, and until when.
+    pub fn draining(&self) -> Option<(&str, u64)> {
+        let (rollout, until_ms) = self.exceptions.as_ref()?.draining.as_ref()?;
+        (self.link == Link::Connected).then_some((rollout, *until_ms))
     }
 
     pub fn previous_owner(&self) -> PreviousOwner<'_> {
@@ -593,6 +609,8 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         converged_ms: d.converged_ms,
         reoffered: d.reoffered,
         error: interner.get(short(&d.error)),
+        dropped: (d.loss.as_ref()).map_or(0, |it| u32::try_from(it.records).unwrap_or(u32::MAX)),
+        accounting: Accounting::of(d),
     })
 }
 

@@ -7,6 +7,7 @@ use proto::store::Link;
 use proto::uid::Uid;
 
 use super::Row;
+use super::queue_loss::{Accounting, Accounts};
 use crate::partition::is_quiet;
 
 #[derive(Default)]
@@ -19,6 +20,11 @@ pub struct Watched {
     pub inheritable: BTreeSet<Uid>,
     /// Agents with an ownership override.
     pub overridden: BTreeSet<Uid>,
+    /// Agents with [`Row::draining`].
+    pub draining: BTreeSet<Uid>,
+    /// Agents whose delivery is [`Accounting::Due`].
+    pub unaccounted: BTreeSet<Uid>,
+    pub accounts: Accounts,
     /// No agent has registered later than this.
     pub newest_ms: u64,
     pub lost: u64,
@@ -56,6 +62,12 @@ impl Watched {
         follow(&mut self.inheritable, uid, [old, new].map(is_inheritable));
         let is_overridden = |row: Option<&Row>| row.is_some_and(|row| row.resolved != 0);
         follow(&mut self.overridden, uid, [old, new].map(is_overridden));
+        let is_draining = |row: Option<&Row>| row.and_then(Row::draining).is_some();
+        follow(&mut self.draining, uid, [old, new].map(is_draining));
+        let deliveries = [old, new].map(|row| row?.delivery.as_deref());
+        let is_due = deliveries.map(|it| it.is_some_and(|it| it.accounting == Accounting::Due));
+        follow(&mut self.unaccounted, uid, is_due);
+        self.accounts.replace(deliveries);
         self.newest_ms = self.newest_ms.max(new.map_or(0, |row| row.first_seen_ms));
     }
 }

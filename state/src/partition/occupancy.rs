@@ -126,6 +126,10 @@ impl<'a> Classifier<'a> {
 
     /// The key of the limited offer that is due for this agent, if any. Like [`Limits::key`], without allocating.
     fn key(&mut self, row: &'a Row) -> Option<(&'a str, &'a str, &'a str)> {
+        // Quota granted for it would go unused, and other agents would wait for its backlog too.
+        if row.draining().is_some() {
+            return None;
+        }
         let desired = self.everybody.desired(row);
         let Decision::Offer(_) = next_for(row, &desired, self.snapshot, self.re_offering) else {
             return None;

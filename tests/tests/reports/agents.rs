@@ -222,7 +222,7 @@ async fn a_collector_that_is_too_old_for_telemetry_is_left_out() {
 async fn a_collector_that_is_too_old_for_telemetry_does_not_get_the_stable_revision() {
     let scene = Scene::of(2).await;
     scene.store("one").await;
-    scene.apply(&edge(&config("one"), &["telemetry: true"]));
+    scene.apply(&edge(&config("one"), &["telemetry: {interval: 1s}"]));
     scene.complete("edge").await;
     let agent = |name, version| {
         Script::new(name)

@@ -51,6 +51,15 @@ fn for_overlay(rollout: &Rollout) -> Option<String> {
     }
 }
 
+/// `regions` are separated by commas.
+fn without_regions(rollout: &Rollout, regions: &str) -> String {
+    let is_rollback = rollout_state(rollout) == RolloutState::RollingBack;
+    let verb = if is_rollback { "rollback" } else { "resume" };
+    let regions: Vec<_> = regions.split(',').map(shell_quote).collect();
+    let (id, regions) = (&rollout.id, regions.join(","));
+    format!("rollout {verb} {id} --without-region {regions} --reason TEXT")
+}
+
 fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)> {
     let Rollout { id, family, to, .. } = rollout;
     let (name, plan) = (shell_quote(&reason.name), with_plan(&rollout.plan));
@@ -83,20 +92,11 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         ],
         Kind::NotStarted => vec![("cancel", format!("rollout halt {id}"))],
         Kind::RegionUnavailable => {
-            let is_rollback = rollout_state(rollout) == RolloutState::RollingBack;
-            let verb = if is_rollback { "rollback" } else { "resume" };
-            let regions = reason
-                .name
-                .split(',')
-                .map(shell_quote)
-                .collect::<Vec<_>>()
-                .join(",");
-            vec![(
-                "proceed",
-                format!("rollout {verb} {id} --without-region {regions} --reason TEXT"),
-            )]
+            vec![("proceed", without_regions(rollout, &reason.name))]
         }
         Kind::Quota | Kind::Stalled => vec![("see the budget", "budget get".to_owned())],
+        Kind::Backlog => vec![("see the queues", "agents top --by queue".to_owned())],
+        Kind::Undelivered => vec![("see why", "agents errors".to_owned()), accept, roll_back],
         Kind::StatusUnavailable => vec![("see why", "cluster status".to_owned())],
         Kind::FailuresRemain => vec![retry, accept, roll_back],
         Kind::TooFewConverged => vec![retry, roll_back],

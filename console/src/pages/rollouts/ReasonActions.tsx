@@ -34,6 +34,7 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.FAILURES_REMAIN:
     case ReasonKind.TOO_FEW_CONVERGED:
     case ReasonKind.LEFT_UNTESTED:
+    case ReasonKind.UNDELIVERED:
       return (
         <>
           {agents}
@@ -50,6 +51,7 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.ROLE_BEHIND:
     case ReasonKind.TOO_MANY_UNREACHABLE:
     case ReasonKind.OUTAGE:
+    case ReasonKind.BACKLOG:
       return agents
     case ReasonKind.FREEZE:
       return <LinkButton to="/freezes">Show freezes</LinkButton>

@@ -16,6 +16,7 @@ import { Time } from '../../ui/Time'
 import { OverlayRollout } from '../overlays/OverlayRollout'
 import { Certificate } from './Certificate'
 import { ConvergenceChart } from './ConvergenceChart'
+import { QueueLossNotice } from './QueueLossNotice'
 import { RevisionCosts } from './RevisionCosts'
 import { RoleWaves } from './RoleWaves'
 import { RolloutActions } from './RolloutActions'
@@ -52,6 +53,7 @@ export default function RolloutPage() {
             )}
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
             <RolloutFailures rollout={rollout} />
+            <QueueLossNotice loss={rollout.queueLoss} />
             <div className="with-aside wide">
               <div className="stack">
                 {rollout.overlay ? <OverlayRollout rollout={rollout} /> : <FamilyRollout rollout={rollout} />}

@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use fleet::bucket::Bucket;
-use fleet::evidence::{Agent, Baseline, Mean, Progress, running_since};
+use fleet::evidence::{Agent, Baseline, Mean, Progress, known_losses, running_since};
+use fleet::usage::loss::Losses;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 use state::partition::status::StatusScan;
@@ -48,6 +49,12 @@ pub(super) fn offered_ms(row: &Row) -> u64 {
     let delivery = row.delivery.as_deref();
     let restarted = delivery.filter(|d| d.converged_ms == 0 || d.converged_ms > d.offered_ms);
     restarted.map_or(0, |delivery| delivery.offered_ms)
+}
+
+fn losses(partition: &Partition, uid: Uid) -> Losses {
+    let usages = partition.usages();
+    let losses = usages.series(uid).map(|series| series.losses().clone());
+    losses.unwrap_or_default()
 }
 
 fn converged_ms(row: &Row) -> u64 {
@@ -119,9 +126,12 @@ impl Query for Choose {
             let usage = partition.usage(uid);
             let since_ms = running_since(&usage, offered_ms, converged_ms);
             let baseline = Baseline::of(&usage, since_ms, self.now_ms);
+            let baseline = baseline.filter(|_| !has_regressed);
+            let known = baseline.map(|_| known_losses(&losses(partition, uid).current));
             store::SampledAgent {
+                known_losses: known.unwrap_or_default(),
                 uid: uid.as_bytes().to_vec(),
-                baseline: baseline.filter(|_| !has_regressed).map(baseline_to_store),
+                baseline: baseline.map(baseline_to_store),
             }
         };
         chosen.into_iter().map(sampled).collect()
@@ -173,13 +183,15 @@ impl Query for Read {
                         _ => Progress::Gone,
                     }
                 });
-                Some((uid, agent.baseline.as_ref().map(baseline), progress))
+                Some((uid, agent.clone(), progress))
             };
             self.agents.iter().filter_map(find).collect()
         };
-        let agent = |(uid, baseline, progress): (Uid, _, _)| Agent {
+        let agent = |(uid, sampled, progress): (Uid, store::SampledAgent, _)| Agent {
             uid: *uid.as_bytes(),
-            baseline,
+            baseline: sampled.baseline.as_ref().map(baseline),
+            known_losses: sampled.known_losses,
+            losses: Some(losses(partition, uid)),
             progress,
             usage: partition.usage(uid),
         };

@@ -30,7 +30,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         failed: tally.failed,
         idle: tally.idle,
         waiting: tally.pending + tally.collecting,
-        no_baseline: tally.no_baseline,
+        no_baseline: tally.no_baseline + tally.was_losing,
         no_samples: tally.no_samples,
         control,
         control_affected,
@@ -67,11 +67,19 @@ pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
                 total,
             })
         }
+        _ if holds_for_loss(evidence) => Verdict::Inconclusive(Waiting::Undelivered { agents }),
         _ => {
             let agents = evidence.waiting.into();
             Verdict::Inconclusive(Waiting::Metrics { agents })
         }
     }
+}
+
+/// Whether the check is undecided because members lose data.
+pub(super) fn holds_for_loss(evidence: &api::CheckEvidence) -> bool {
+    let first = evidence.examples.first().map(api::AgentEvidence::symptom);
+    evidence.outcome() == api::Outcome::Inconclusive
+        && matches!(first, Some(api::Symptom::Failing | api::Symptom::Stalled))
 }
 
 fn example(example: Example) -> api::AgentEvidence {

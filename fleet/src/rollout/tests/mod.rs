@@ -2,6 +2,7 @@
 
 mod apply;
 mod gates;
+mod losses;
 mod order;
 mod outages;
 mod waiting;

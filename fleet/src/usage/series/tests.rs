@@ -54,6 +54,7 @@ fn counters(kind: Kind, id: &str, passed: u64, other: u64) -> Counters {
         passed,
         other,
         queue_fill: 0.0,
+        queue_size: 0,
     }
 }
 
@@ -180,8 +181,8 @@ fn the_largest_series_keeps_its_exporters_and_fits_in_2_kib() {
     assert_eq!((rates.len(), omitted), (COMPONENTS_MAX, 17));
     assert_eq!(rates[COMPONENTS_MAX - 1].key.kind, Kind::Exporter);
     let intervals = series.intervals.capacity() * size_of::<Interval>();
-    // The map that holds a series, under a 16-byte key, can be half empty.
-    let bytes = 2 * (16 + size_of::<Series>()) + intervals + series.components.heap_bytes();
+    // The map that holds a boxed series, under a 16-byte key, can be half empty.
+    let bytes = 2 * (16 + 8) + size_of::<Series>() + intervals + series.components.heap_bytes();
     assert!(bytes <= 2048, "{bytes}");
 }
 

@@ -120,6 +120,7 @@ impl Evaluator<'_> {
             store_key(&mut self.agent, by);
         }
         let desired = self.desired();
+        self.reset_drain(&desired);
         let mut lacks_package = false;
         if let (Some((family, _)), Some(hash)) = (&desired.owner, desired.delivery) {
             if self.is_installing_another(hash) {
@@ -180,7 +181,7 @@ impl Evaluator<'_> {
         if let Some(pending) = self.withhold_baseline(desired) {
             return pending;
         }
-        if !self.may_offer(desired) || self.offer_must_wait() {
+        if !self.may_offer(desired) || self.offer_must_wait() || self.awaits_drain(desired) {
             return true;
         }
         // The budget has counted a starting agent as unhealthy until this report.

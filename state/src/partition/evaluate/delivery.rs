@@ -19,7 +19,7 @@ use crate::partition::merge::{cut, transition};
 const ORDERED_RESTART_MS: u64 = 120_000;
 
 /// Some agents report APPLIED before the restart that applies the config. It follows within this time.
-const APPLY_RESTART_MS: u64 = 5_000;
+pub(super) const APPLY_RESTART_MS: u64 = 5_000;
 
 /// How many previously applied hashes a record keeps. A reverted disk snapshot is seldom older.
 pub(super) const EARLIER_MAX: usize = 8;
@@ -245,6 +245,9 @@ impl Evaluator<'_> {
             return;
         };
         let (key, previous_owner) = (self.key_for(desired), self.previous_owner_for(desired));
+        let rollout = rollout_of(&desired.reason);
+        let loss = self.loss_with_offer(&rollout, state);
+        self.agent.drain = None;
         self.set_conflict(None);
         crate::bridge::note_offer(&mut self.agent, self.ctx.snapshot, hash);
         let before = self.agent.delivery.take();
@@ -264,7 +267,8 @@ impl Evaluator<'_> {
             family,
             role,
             revision: desired.revision.map_or(0, |r| r.0),
-            rollout: rollout_of(&desired.reason),
+            rollout,
+            loss,
             epoch: self.ctx.snapshot.epoch.0,
             offered_ms: now_ms,
             answered_ms: if state == State::Offered { 0 } else { now_ms },

@@ -78,6 +78,7 @@ impl Evaluator<'_> {
         let (replies, offers) = self.replies();
         let same_delivery = self.before.is_some_and(|before| {
             before.delivery == self.agent.delivery
+                && before.drain == self.agent.drain
                 && before.restart_pending == self.agent.restart_pending
         });
         let can_wait = same_delivery

@@ -22,11 +22,13 @@ mod delivery;
 mod effective;
 mod finish;
 mod package;
+mod queues;
 mod restart;
 mod startup;
 
 pub(super) use decide::changes_owner;
 pub use finish::history_key;
+pub use queues::{Exposure, Hold, Queues};
 
 use super::body::{BodyCache, Redacted};
 use super::merge::{Merged, Secrets, link_name, merge, transition};
@@ -80,6 +82,7 @@ pub struct Context<'a> {
     pub re_offers: &'a dyn Fn(&str) -> bool,
     /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
     pub reserve_quota: &'a dyn Fn(&Desired, &dyn Facts, bool) -> bool,
+    pub queues: &'a dyn Queues,
     pub body_cache: &'a BodyCache,
     /// Reads the stored body with this address.
     pub body: &'a dyn Fn(&[u8]) -> Option<Vec<u8>>,
@@ -487,6 +490,7 @@ impl<'a> Evaluator<'a> {
         {
             self.set_delivery_state(next, "");
         }
+        self.account_for_restart();
         let mut pending = false;
         if !self.merged.disconnect
             && self.new_uid.is_none()

@@ -2,6 +2,7 @@
 
 mod isolation;
 mod losses;
+mod queues;
 mod restarts;
 mod restored;
 mod startup;
@@ -86,6 +87,9 @@ struct World {
     build: Option<Arc<Build>>,
     /// Whether the lists that agents name are stored.
     knows_components: bool,
+    collector: queues::Collector,
+    /// Revision 1 comes from this open rollout, and is not stable.
+    rollout: Option<fleet::desired_state::SnapshotRollout>,
 }
 
 impl World {
@@ -120,6 +124,8 @@ impl World {
             needs: Arc::default(),
             build: None,
             knows_components: true,
+            collector: Default::default(),
+            rollout: None,
         }
     }
 
@@ -155,9 +161,19 @@ impl World {
         let uid = Uid::from_wire(&[7; 16]).unwrap();
         let mut snapshot = snapshot(self.incarnation, &self.needs);
         snapshot.epoch.0 += self.changes;
+        if self.rollout.is_some() {
+            let mut family = snapshot.family("web").unwrap().clone();
+            (family.stable, family.rollout) = (None, self.rollout.clone());
+            snapshot.families = vec![family].into();
+        }
         let ctx = Context {
             snapshot: &snapshot,
-            assignment: None,
+            assignment: self.rollout.as_ref().map(|it| Assignment {
+                rollout: &it.id,
+                role: "agent",
+                wave: 0,
+                taken_from: None,
+            }),
             lease: self.lease,
             isolated: self.isolated.then_some(&snapshot),
             replies: true,
@@ -171,6 +187,7 @@ impl World {
             desired_config: &|_| Some(config()),
             re_offers: &|family| family == "web" && self.re_offers,
             reserve_quota: &|_, _, _| self.has_quota,
+            queues: &self.collector,
             body_cache: &self.body_cache,
             body: &|_| None,
             values_max: &|| crate::partition::body::VALUES_MAX,

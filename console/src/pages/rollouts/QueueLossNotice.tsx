@@ -1,0 +1,16 @@
+import type { QueueLoss } from '../../gen/muster/v1/rollouts_pb'
+import { plural } from '../../model/format'
+import { Notice } from '../../ui/Notice'
+
+/** What a rollout's restarts have dropped, unless that is known to be nothing. */
+export function QueueLossNotice({ loss }: { loss: QueueLoss | undefined }) {
+  if (!loss || loss.records + loss.unknownAgents === 0n) return null
+  const { records, agents, unknownAgents } = loss
+  return (
+    <Notice tone={records > 0n ? 'bad' : 'info'}>
+      {records > 0n && `Data lost: ${plural(agents, 'agent')} dropped ${plural(records, 'record')} during the change. `}
+      {unknownAgents > 0n &&
+        `${plural(unknownAgents, 'agent')} restarted without reporting whether queued records were dropped.`}
+    </Notice>
+  )
+}

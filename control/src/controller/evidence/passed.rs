@@ -1,0 +1,65 @@
+//! Keeps judging waves whose gates do not decide now, because they have passed or their rollout is stopped.
+
+use fleet::rollout::Rollout;
+use proto::api::{CheckEvidence, Outcome, WaveEvidence};
+use proto::store;
+
+use super::view::holds_for_loss;
+
+/// How often such a wave is read.
+pub(super) const PASS_MS: u64 = 3_000;
+
+/// Agents that its control group keeps. All samples of a rollout must fit in one document.
+const CONTROL_MAX: usize = 8;
+
+/// Keeps of each sample only what is still needed. Its evidence always stays.
+pub(super) fn reduce_samples(stored: &mut store::Rollout, rollout: &Rollout) {
+    for sample in &mut stored.samples {
+        let role = rollout.roles.iter().find(|it| it.name == sample.role);
+        if rollout.state.is_final() {
+            (sample.members, sample.control) = (vec![], vec![]);
+        } else if role.is_none_or(|it| !it.judged().contains(&sample.wave)) {
+            sample.passed = true;
+            sample.control.truncate(CONTROL_MAX);
+            for agent in sample.members.iter_mut().chain(&mut sample.control) {
+                // Enough to recognise the old process and a burst.
+                agent.baseline = agent.baseline.map(|it| store::Baseline {
+                    started_ms: it.started_ms,
+                    accepted: it.accepted,
+                    sent: it.sent,
+                    items: it.items,
+                    ..store::Baseline::default()
+                });
+            }
+        }
+    }
+}
+
+/// A wave keeps the evidence on which it passed or stopped, unless a loss or a leak has begun or ended since.
+pub(super) fn revise(old: WaveEvidence, new: WaveEvidence, is_running: bool) -> WaveEvidence {
+    let choose = |old: Option<CheckEvidence>, new: Option<CheckEvidence>| match (&old, &new) {
+        (Some(before), Some(now)) if !supersedes(now, before, is_running) => old,
+        _ => new.or(old),
+    };
+    // What a member leaked before its update is remembered for an hour, or until a restart.
+    let known = old.leaks.as_ref().map_or(0, |it| it.no_baseline);
+    let is_known = |it: &CheckEvidence| it.failed > 0 && it.failed + it.no_baseline <= known;
+    WaveEvidence {
+        flow: choose(old.flow, new.flow),
+        leaks: choose(
+            old.leaks,
+            new.leaks.filter(|it| it.accepted || !is_known(it)),
+        ),
+        ..old
+    }
+}
+
+fn supersedes(new: &CheckEvidence, old: &CheckEvidence, is_running: bool) -> bool {
+    let is_bad = new.outcome() == Outcome::Fail || holds_for_loss(new);
+    match old.outcome() {
+        // A failure stays until an operator has resumed.
+        Outcome::Fail => is_running,
+        Outcome::Pass => is_bad,
+        _ => is_bad || new.outcome() == Outcome::Pass,
+    }
+}

@@ -1,0 +1,193 @@
+//! Exporters' memory queues, which a restart empties: when one has a backlog, and what a rollout's restarts have dropped.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use crate::telemetry::DEFAULT_INTERVAL_MS;
+use crate::value::Value;
+use crate::wording::plural;
+
+/// A queue's size includes the requests in flight. This is the collector's default `num_consumers`.
+pub const IN_FLIGHT_DEFAULT: u64 = 10;
+
+/// A queue that holds data while it forms batches, or counts items or bytes, has a backlog from this fill on.
+const BACKLOG_FILL: f32 = 0.5;
+
+/// Exporter types that wait for no backend.
+const LOCAL: [&str; 5] = ["debug", "logging", "nop", "file", "prometheus"];
+
+/// A queue that may have a backlog, by its collector's latest metrics.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Queue {
+    pub exporter: String,
+    pub size: u64,
+    /// From 0 to 1.
+    pub fill: f32,
+    /// Nothing has left it for a whole interval.
+    pub is_stalled: bool,
+}
+
+/// What one config says about the exporters that send to a backend.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Exporters {
+    by_id: BTreeMap<String, Exporter>,
+    /// How often the collector sends its own metrics. `None` if it does not.
+    pub interval_ms: Option<u64>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+struct Exporter {
+    is_persistent: bool,
+    /// How many requests it sends at once. `None` if its queue's size is not a number of requests to send.
+    consumers: Option<u64>,
+    /// The settings that can repair it: its own, and its authenticator's.
+    sending: [Value; 2],
+}
+
+/// What a rollout's restarts have dropped from memory queues.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct QueueLoss {
+    /// Spans, metric points and log records, once for each exporter that dropped them.
+    pub records: u64,
+    /// The agents that dropped them.
+    pub agents: u64,
+    /// Agents whose collector did not report what it dropped.
+    pub unknown_agents: u64,
+}
+
+/// The offers of one role that wait for a backlog to drain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Draining {
+    pub agents: u64,
+    /// Until the last of them goes anyway.
+    pub left_ms: u64,
+}
+
+fn number(value: &Value) -> Option<u64> {
+    match value {
+        Value::Int(number) => u64::try_from(*number).ok(),
+        _ => None,
+    }
+}
+
+impl Exporter {
+    fn of(settings: &Value, config: &Value) -> Exporter {
+        let queue = |key| settings.at(&["sending_queue", key]);
+        let text = |key| queue(key).and_then(Value::as_str).unwrap_or("");
+        let counts_requests =
+            matches!(text("sizer"), "" | "requests") && queue("batch").is_none_or(Value::is_null);
+        let consumers = queue("num_consumers").and_then(number);
+        let authenticator = settings.at(&["auth", "authenticator"]);
+        let authenticator = authenticator.and_then(|id| config.at(&["extensions", id.as_str()?]));
+        // Turning on `durability` changes these two, and repairs nothing.
+        let mut own = settings.as_map().cloned().unwrap_or_default();
+        own.retain(|key, _| key != "sending_queue" && key != "retry_on_failure");
+        own.extend(queue("num_consumers").map(|it| ("num_consumers".to_owned(), it.clone())));
+        Exporter {
+            is_persistent: !text("storage").is_empty()
+                && queue("enabled") != Some(&Value::Bool(false)),
+            consumers: counts_requests.then_some(consumers.unwrap_or(IN_FLIGHT_DEFAULT)),
+            sending: [Value::Map(own), authenticator.cloned().unwrap_or_default()],
+        }
+    }
+
+    fn is_backed_up(&self, queue: &Queue) -> bool {
+        let has_waiting = self.consumers.map(|consumers| queue.size > consumers);
+        queue.is_stalled || has_waiting.unwrap_or(queue.fill >= BACKLOG_FILL)
+    }
+}
+
+impl Exporters {
+    /// Only the exporters that a pipeline uses count.
+    pub fn of(config: &Value) -> Exporters {
+        let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
+        let pipelines = pipelines.into_iter().flat_map(|it| it.values());
+        let used = pipelines.filter_map(|it| it.at(&["exporters"])?.as_list());
+        let is_remote = |id: &&str| {
+            !LOCAL.contains(&id.split('/').next().unwrap_or(id))
+                && config.at(&["connectors", id]).is_none()
+        };
+        let exporter = |id: &str| {
+            let settings = config.at(&["exporters", id]).unwrap_or(&Value::Null);
+            (id.to_owned(), Exporter::of(settings, config))
+        };
+        let readers = config.at(&["service", "telemetry", "metrics", "readers"]);
+        let readers = readers.and_then(Value::as_list).unwrap_or_default();
+        let interval_ms = |reader: &Value| {
+            let interval = reader.at(&["periodic"])?.as_map()?.get("interval");
+            Some(interval.and_then(number).unwrap_or(DEFAULT_INTERVAL_MS))
+        };
+        let ids = used.flatten().filter_map(Value::as_str).filter(is_remote);
+        Exporters {
+            by_id: ids.map(exporter).collect(),
+            interval_ms: readers.iter().filter_map(interval_ms).min(),
+        }
+    }
+
+    /// Whether a restart can drop data that waits to be sent.
+    pub fn has_memory_queue(&self) -> bool {
+        self.by_id.values().any(|it| !it.is_persistent)
+    }
+
+    pub fn persistent(&self) -> impl Iterator<Item = &str> {
+        let persistent = self.by_id.iter().filter(|(_, it)| it.is_persistent);
+        persistent.map(|(id, _)| id.as_str())
+    }
+
+    /// Whether this queue has a backlog in memory. `written` is the config as it was delivered, since a collector leaves
+    /// `sizer` out of the one that it reports.
+    pub fn has_backlog(&self, written: &Exporters, queue: &Queue) -> bool {
+        let [running, written] = [self, written].map(|it| it.by_id.get(&queue.exporter));
+        running.is_some_and(|it| !it.is_persistent && it.is_backed_up(queue))
+            && written.is_none_or(|it| it.is_backed_up(queue))
+    }
+
+    /// Whether `next` removes this exporter or changes how it sends, which may be the repair that its backlog needs.
+    pub fn is_changed_in(&self, next: &Exporters, exporter: &str) -> bool {
+        let [old, new] = [self, next].map(|it| it.by_id.get(exporter).map(|it| &it.sending));
+        old != new
+    }
+}
+
+impl QueueLoss {
+    pub fn is_none(&self) -> bool {
+        *self == QueueLoss::default()
+    }
+
+    /// Combines two sets of figures one by one, such as with `u64::max`.
+    #[must_use]
+    pub fn combine(self, other: QueueLoss, with: fn(u64, u64) -> u64) -> QueueLoss {
+        QueueLoss {
+            records: with(self.records, other.records),
+            agents: with(self.agents, other.agents),
+            unknown_agents: with(self.unknown_agents, other.unknown_agents),
+        }
+    }
+}
+
+impl fmt::Display for QueueLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (agents, records) = (plural(self.agents, "agent"), plural(self.records, "record"));
+        let lost = format!("{agents} dropped {records} during the change");
+        let unknown = format!(
+            "{} restarted without reporting whether queued records were dropped",
+            plural(self.unknown_agents, "agent")
+        );
+        match (self.records, self.unknown_agents) {
+            (0, 0) => f.write_str("No queued records were dropped"),
+            (_, 0) => f.write_str(&lost),
+            (0, _) => f.write_str(&unknown),
+            _ => write!(f, "{lost}. {unknown}"),
+        }
+    }
+}
+
+impl Draining {
+    pub fn merge(&mut self, other: Draining) {
+        self.agents += other.agents;
+        self.left_ms = self.left_ms.max(other.left_ms);
+    }
+}
+
+#[cfg(test)]
+mod tests;

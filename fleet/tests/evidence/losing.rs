@@ -1,0 +1,288 @@
+//! The rule for losing data, from a collector's exports to the list of agents and the gate.
+
+use fleet::evidence::{Agent, Baseline, Progress, Report, Symptom, Wave, flow, known_losses};
+use fleet::rollout::CheckResult;
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
+use fleet::usage::series::{Export, Series, Totals};
+
+use super::{MINUTE, failure, waits};
+
+/// A collector with one receiver, and an exporter for logs and metrics.
+#[derive(Default)]
+struct Collector {
+    series: Series,
+    layouts: Layouts,
+    totals: Totals,
+    components: Vec<Counters>,
+}
+
+impl Collector {
+    /// Starts a process. Each string has one letter for each minute of the receiver, the logs and the metrics: `+` passes
+    /// its data, `x` fails it, `%` fails a hundredth, `q` queues it, `b` passes some and queues much, and `.` is idle.
+    fn run(&mut self, minutes: [&str; 3]) -> &mut Self {
+        let start_ms = self.totals.time_ms + 2_000;
+        self.totals = Totals {
+            start_ms,
+            time_ms: start_ms,
+            ..Totals::default()
+        };
+        let keys = [
+            (Kind::Receiver, Signal::Logs),
+            (Kind::Exporter, Signal::Logs),
+            (Kind::Exporter, Signal::Metrics),
+        ];
+        let counters = |(kind, signal)| Counters {
+            key: Key {
+                kind,
+                id: "otlp".into(),
+                signal,
+            },
+            passed: 0,
+            other: 0,
+            queue_fill: 0.0,
+            queue_size: 0,
+        };
+        self.components = keys.map(counters).into();
+        self.go_on(minutes)
+    }
+
+    fn go_on(&mut self, minutes: [&str; 3]) -> &mut Self {
+        for minute in 0..minutes[0].len() {
+            for (it, letters) in self.components.iter_mut().zip(minutes) {
+                let (passed, failed, queued) = match letters.as_bytes()[minute] {
+                    b'+' => (100, 0, 0),
+                    b'x' => (0, 100, 0),
+                    b'%' => (99, 1, 0),
+                    b'q' => (0, 0, it.queue_size + 1),
+                    b'b' => (60, 0, 40),
+                    _ => (0, 0, 0),
+                };
+                (it.passed, it.other) = (it.passed + passed, it.other + failed);
+                (it.queue_size, it.queue_fill) = (queued, queued as f32 / 1000.0);
+            }
+            self.export(MINUTE, false);
+        }
+        self
+    }
+
+    fn export(&mut self, after_ms: u64, without_queues: bool) {
+        let [input, logs, metrics] = &self.components[..] else {
+            panic!("not started")
+        };
+        self.totals.time_ms += after_ms;
+        self.totals.items = [
+            input.passed,
+            input.other,
+            logs.passed + metrics.passed,
+            logs.other + metrics.other,
+        ];
+        let export = Export {
+            totals: self.totals,
+            components: self.components.clone(),
+            received_ms: self.totals.time_ms,
+            without_queues,
+            ..Export::default()
+        };
+        self.series.record(export, &mut self.layouts);
+    }
+
+    /// As it is stored when its wave opens.
+    fn sample(&self) -> Agent {
+        let usage: Vec<_> = self.series.history().collect();
+        Agent {
+            uid: [1; 16],
+            baseline: Baseline::of(&usage, 0, self.totals.time_ms),
+            known_losses: known_losses(&self.series.losses().current),
+            progress: Progress::Pending,
+            losses: None,
+            usage,
+        }
+    }
+
+    fn read(&self, sample: Agent) -> Agent {
+        let at_ms = self.totals.start_ms;
+        Agent {
+            progress: Progress::Running {
+                offered_ms: at_ms,
+                applied_ms: at_ms,
+            },
+            usage: self.series.history().collect(),
+            losses: Some(self.series.losses().clone()),
+            ..sample
+        }
+    }
+}
+
+const NEVER_SEEN: [&str; 3] = [""; 3];
+const HEALTHY: [&str; 3] = ["++++"; 3];
+const METRICS_FAIL: [&str; 3] = ["++++", "++++", "xxxx"];
+const LOGS_FAIL: [&str; 3] = ["++++", "xxxx", "++++"];
+
+fn updated(before: [&str; 3], after: [&str; 3]) -> Agent {
+    let mut collector = Collector::default();
+    let sample = collector.run(before).sample();
+    collector.run(after).read(sample)
+}
+
+fn wave(members: Vec<Agent>) -> Wave {
+    Wave {
+        now_ms: members[0].usage.last().unwrap().to_ms,
+        members,
+        interval_ms: Some(MINUTE),
+        ..Wave::default()
+    }
+}
+
+fn canary(before: [&str; 3], after: [&str; 3]) -> Report {
+    flow(&wave(vec![updated(before, after)]))
+}
+
+fn is_listed(minutes: [&str; 3]) -> bool {
+    (Collector::default().run(minutes).series.losing_until_ms()).is_some()
+}
+
+#[test]
+fn lists_and_gates_agree_with_and_without_a_baseline() {
+    for (minutes, what) in [
+        (["+++", "xxx", "xxx"], "drops 100% of its data"),
+        (["+++", "%%%", "+++"], "exporter otlp (logs) drops"),
+        (
+            ["+++", "qqq", "+++"],
+            "exporter otlp (logs) has data and sends none",
+        ),
+        (
+            ["++++++", "++++++", "x.x.x."],
+            "exporter otlp (metrics) drops 100%",
+        ),
+        (
+            ["+++++++++++", "+++++++++++", "x....x....x"],
+            "exporter otlp (metrics)",
+        ),
+        (
+            ["xxx", "...", "..."],
+            "receiver otlp (logs) refuses 100% of its input",
+        ),
+    ] {
+        assert!(is_listed(minutes), "{minutes:?}");
+        for before in [NEVER_SEEN, HEALTHY] {
+            let report = canary(before, minutes);
+            assert!(
+                failure(&report).is_some() && report.summary.contains(what),
+                "{report:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn healthy_idle_and_recovered_collectors_lose_nothing() {
+    for minutes in [
+        HEALTHY,
+        ["...."; 3],
+        ["+..+", "q+.+", "...."],
+        ["xx+++", "+xxx+", "qqq+."],
+    ] {
+        assert!(!is_listed(minutes), "{minutes:?}");
+        assert_eq!(
+            canary(NEVER_SEEN, minutes).answer,
+            CheckResult::Pass,
+            "{minutes:?}"
+        );
+    }
+}
+
+#[test]
+fn an_exporter_that_has_delivered_nothing_holds_its_wave_however_seldom_it_has_data() {
+    let report = canary(HEALTHY, ["++++++++++", "++++++++++", ".x........"]);
+    assert!(waits(&report) && report.tally.failed == 1, "{report:?}");
+}
+
+#[test]
+fn one_losing_member_holds_a_large_wave() {
+    let mut members = vec![updated(HEALTHY, HEALTHY); 40];
+    members.push(updated(HEALTHY, METRICS_FAIL));
+    assert!(waits(&flow(&wave(members))));
+}
+
+#[test]
+fn a_stall_after_the_config_has_worked_holds_the_wave_without_a_rollback() {
+    let report = canary(HEALTHY, ["+++++", "+qqqq", "+qqqq"]);
+    assert!(waits(&report), "{report:?}");
+    assert_eq!(report.examples[0].symptom, Symptom::Stalled);
+}
+
+#[test]
+fn a_known_loss_excuses_only_its_own_component_and_extent() {
+    let same = canary(METRICS_FAIL, METRICS_FAIL);
+    assert_eq!((&same.answer, same.tally.passed), (&CheckResult::Pass, 0));
+    assert_eq!(same.summary, "1 agent lost data before the update too");
+    assert!(failure(&canary(METRICS_FAIL, LOGS_FAIL)).is_some());
+    let now_and_then = ["++++", "%+%+", "++++"];
+    assert_eq!(canary(now_and_then, ["+++", "%%%", "+++"]).tally.passed, 1);
+    assert!(failure(&canary(now_and_then, LOGS_FAIL)).is_some());
+}
+
+#[test]
+fn an_outage_that_ended_while_the_offer_waited_excuses_nothing() {
+    let mut collector = Collector::default();
+    let sample = collector.run(["++++", "+qqq", "++++"]).sample();
+    let member = collector.go_on(["+"; 3]).run(LOGS_FAIL).read(sample);
+    assert!(failure(&flow(&wave(vec![member]))).is_some());
+}
+
+#[test]
+fn a_new_pod_may_lose_what_its_peers_were_losing() {
+    let members = [METRICS_FAIL, NEVER_SEEN].map(|before| updated(before, METRICS_FAIL));
+    assert_eq!(flow(&wave(members.into())).tally.was_losing, 2);
+}
+
+#[test]
+fn a_wave_that_has_passed_is_judged_by_losses_alone() {
+    let passed = |after| {
+        flow(&Wave {
+            has_passed: true,
+            ..wave(vec![updated(HEALTHY, after)])
+        })
+    };
+    assert!(failure(&passed(["+++++", "++xxx", "+++++"])).is_some());
+    assert_eq!(
+        passed(["+++++", "++...", "++..."]).answer,
+        CheckResult::Pass
+    );
+}
+
+#[test]
+fn a_request_in_flight_is_no_backlog() {
+    for (logs, expected) in [
+        ("++", None),
+        (".q", None),
+        ("q+", None),
+        ("+q", Some(true)),
+        ("qq", Some(true)),
+        ("+b", Some(false)),
+    ] {
+        let mut collector = Collector::default();
+        let series = &collector.run(["++", logs, ".."]).series;
+        assert_eq!(
+            series.queues(2 * MINUTE).first().map(|it| it.is_stalled),
+            expected,
+            "{logs}"
+        );
+        assert_eq!(series.queues(60 * MINUTE), []);
+    }
+}
+
+#[test]
+fn the_last_export_says_what_a_restart_dropped_however_soon_it_comes() {
+    let mut collector = Collector::default();
+    let offered_ms = collector.run(["++", "xq", ".."]).totals.time_ms + 10;
+    assert_eq!(collector.series.failed().from_memory(&[]), 100);
+    assert_eq!(collector.series.exits().after(offered_ms), None);
+    collector.components[1].other += 12_100;
+    collector.export(50, true);
+    // The next process fails to start, and exports once too.
+    collector.run(NEVER_SEEN).export(500, true);
+    let exit = collector.series.exits().after(offered_ms).unwrap();
+    assert_eq!(exit.from_memory(&[]), 12_200);
+    assert_eq!(exit.from_memory(&["otlp".into()]), 0);
+}
