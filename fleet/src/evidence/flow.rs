@@ -11,7 +11,7 @@ use super::{
 use crate::reasons::{describe_control_group, describe_loss, describe_regression};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
-use crate::usage::loss::Streak;
+use crate::usage::loss::{QUEUE_FULL, Streak};
 
 /// A member passes after this many intervals, if the last one has no symptom.
 const CLEAN: usize = 2;
@@ -27,7 +27,6 @@ const QUEUE_NOISE: f64 = 0.005;
 
 /// A queue that was already this full proves nothing about the revision.
 const QUEUE_BACKED_UP: f64 = 0.25;
-const QUEUE_FULL: f64 = 0.9;
 
 /// Input can stop for other reasons, such as clients that stay with another gateway. It takes this many members.
 const SILENT_MIN: u32 = 5;
@@ -89,7 +88,9 @@ pub fn flow(wave: &Wave) -> Report {
         ..report
     };
     let rate = f64::from(report.control_affected) / f64::from(report.control.max(1));
-    let answer = match failed >= limit && chance_of(failed, judged, rate) < CHANCE_MAX {
+    // A config that has passed is blamed only in comparison with other agents.
+    let can_tell = !wave.has_passed || report.control > 0;
+    let answer = match can_tell && failed >= limit && chance_of(failed, judged, rate) < CHANCE_MAX {
         true => CheckResult::Fail,
         false => CheckResult::Inconclusive,
     };
@@ -117,16 +118,17 @@ impl Judge<'_> {
 
     /// A member's status after these intervals with the revision, or `None` if it needs more.
     fn member(&mut self, member: &Agent, usage: &[Usage]) -> Option<Status> {
-        let (baseline, last) = (self.baseline(member), usage.last()?);
         let losses = Assessment::of(member, usage, &self.common);
-        let is_burst = baseline.is_some_and(|it| is_burst(last, &it.mean));
         // After one interval, a first request may simply be in flight.
-        if let Some((loss, status)) = losses.obstacle(is_burst).filter(|_| usage.len() >= CLEAN) {
+        if let Some((loss, status)) = losses.obstacle().filter(|_| usage.len() >= CLEAN) {
             self.broken_since_ms = self.broken_since_ms.min(loss.from_ms);
             self.loss.get_or_insert_with(|| loss.clone());
             return Some(status);
         }
-        let (baseline, intervals) = (baseline.unwrap_or_default(), self.compare(member, usage));
+        let (baseline, intervals) = (
+            self.baseline(member).unwrap_or_default(),
+            self.compare(member, usage),
+        );
         let clean = intervals.iter().rposition(|it| it.symptom.is_none());
         let streak = &intervals[clean.map_or(0, |at| at + 1)..];
         if let Some(symptom) = confirmed(streak, &baseline) {
@@ -152,7 +154,9 @@ impl Judge<'_> {
         intervals.retain(|interval| interval.usage.to_ms > since_ms);
         let has_symptom = intervals.last()?.symptom.is_some();
         // Its intervals end at other times than the members', so it may be one behind them or have recovered first.
-        let is_lasting = |pair: &[Interval<'_>]| pair.iter().all(|it| it.symptom.is_some());
+        let stalled = self.baseline(agent).map_or(u32::MAX, |it| it.stalled);
+        let is_bad = |it: &Interval<'_>| it.symptom.is_some() || it.usage.stalled > stalled;
+        let is_lasting = |pair: &[Interval<'_>]| pair.iter().all(is_bad);
         let shares_loss = |streak: &Streak| {
             let spans =
                 |it: &&Interval<'_>| (streak.from_ms..streak.to_ms).contains(&it.usage.from_ms);

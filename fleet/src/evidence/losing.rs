@@ -74,15 +74,16 @@ impl Assessment {
     }
 
     /// The streak that keeps the member from passing, with the status that it causes.
-    pub fn obstacle(&self, is_burst: bool) -> Option<(&Streak, Status)> {
-        // An exporter that has worked with this config and now waits has lost nothing yet. A rollback would drop its queue.
-        let is_outage = |it: &Streak| it.has_worked && (it.fault == Fault::Stalls || is_burst);
+    pub fn obstacle(&self) -> Option<(&Streak, Status)> {
+        // An exporter that has worked with this config is probably waiting for its backend. A rollback would drop its queue.
+        let is_outage =
+            |it: &Streak| it.has_worked && matches!(it.fault, Fault::Stalls | Fault::Overflows);
         let fails = |it: &&Streak| it.is_losing() && !is_outage(it);
         // One that seldom has data can take long to fail three times.
         let holds = |it: &&Streak| it.is_losing() || !it.has_worked && it.fault != Fault::Refuses;
         let symptom = |it: &Streak| match it.fault {
             Fault::Stalls => Symptom::Stalled,
-            Fault::Drops | Fault::Refuses => Symptom::Failing,
+            Fault::Drops | Fault::Overflows | Fault::Refuses => Symptom::Failing,
         };
         let (failed, held) = (self.new.iter().find(fails), self.new.iter().find(holds));
         let failed = failed.map(|it| (it, Status::Failed(symptom(it))));

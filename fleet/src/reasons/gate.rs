@@ -61,6 +61,10 @@ pub fn describe_loss(loss: &Streak, affected: u32, judged: u32) -> String {
     let (component, percent) = (&loss.component, (loss.share * 100.0).ceil());
     let (what, how) = match loss.fault {
         Fault::Drops => ("lost", format!("drops {percent}% of its data")),
+        Fault::Overflows => (
+            "lost",
+            format!("has a full queue and drops {percent}% of its data"),
+        ),
         Fault::Refuses => ("refused", format!("refuses {percent}% of its input")),
         Fault::Stalls => ("stuck", "has data and sends none of it".to_owned()),
     };

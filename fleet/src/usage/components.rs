@@ -181,7 +181,9 @@ impl Components {
             let before = self.exporters().find(|(key, _)| **key == now.key);
             before.is_some_and(|(_, it)| it.rates[0] > 0.0 || it.queue_fill > 0.0)
         };
-        let is_stalled = now.queue_fill > 0.0 && slot.rates[0] == 0.0 && was_busy();
+        // A backend that refuses every request at once leaves one in flight, and no backlog.
+        let is_refused = slot.rates[1] > 0.0 && now.queue_size == 1;
+        let is_stalled = now.queue_fill > 0.0 && slot.rates[0] == 0.0 && !is_refused && was_busy();
         (is_stalled || now.queue_size > IN_FLIGHT_DEFAULT).then(|| Queue {
             exporter: now.key.id.clone(),
             size: now.queue_size,
@@ -204,7 +206,7 @@ impl Components {
                     is_receiver: key.kind == Kind::Receiver,
                     passed: slot.rates[0].into(),
                     failed: slot.rates[1].into(),
-                    has_queued: slot.queue_fill > 0.0,
+                    queue_fill: slot.queue_fill.into(),
                     has_worked: slot.totals[0] > 0,
                 };
                 (key, activity)

@@ -10,6 +10,9 @@ use super::components::COMPONENTS_MAX;
 
 pub const LOSING_INTERVALS: u32 = 3;
 
+/// A queue counts as full from this fill on.
+pub(crate) const QUEUE_FULL: f64 = 0.9;
+
 /// A streak is forgotten this long after its last bad interval.
 const KEPT_MS: u64 = 3_600_000;
 
@@ -20,8 +23,10 @@ const ANY_RECEIVER: &str = "a receiver";
 /// How a component loses data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Fault {
-    /// An exporter fails to send or to enqueue.
+    /// An exporter fails to send.
     Drops,
+    /// An exporter drops data while its queue is full.
+    Overflows,
     /// An exporter has queued data and sends none.
     Stalls,
     /// A receiver returns errors to its senders.
@@ -34,7 +39,8 @@ pub struct Activity {
     pub is_receiver: bool,
     pub passed: f64,
     pub failed: f64,
-    pub has_queued: bool,
+    /// At the end of the interval, from 0 to 1.
+    pub queue_fill: f64,
     /// It has passed some data since its process started.
     pub has_worked: bool,
 }
@@ -73,8 +79,9 @@ impl Activity {
     fn fault(&self) -> Option<Fault> {
         match (self.failed > 0.0, self.is_receiver) {
             (true, true) => Some(Fault::Refuses),
+            (true, false) if self.queue_fill >= QUEUE_FULL => Some(Fault::Overflows),
             (true, false) => Some(Fault::Drops),
-            (false, _) => (self.has_queued && self.passed == 0.0).then_some(Fault::Stalls),
+            (false, _) => (self.queue_fill > 0.0 && self.passed == 0.0).then_some(Fault::Stalls),
         }
     }
 
@@ -83,7 +90,11 @@ impl Activity {
         let exporters = Activity {
             passed: if usage.stalled > 0 { 0.0 } else { usage.sent },
             failed: usage.failed,
-            has_queued: usage.stalled > 0,
+            queue_fill: if usage.stalled > 0 {
+                usage.queue_fill
+            } else {
+                0.0
+            },
             ..Activity::default()
         };
         let receivers = Activity {

@@ -51,7 +51,7 @@ impl Collector {
             for (it, letters) in self.components.iter_mut().zip(minutes) {
                 let (passed, failed, queued) = match letters.as_bytes()[minute] {
                     b'+' => (100, 0, 0),
-                    b'x' => (0, 100, 0),
+                    b'x' => (0, 100, u64::from(it.key.kind == Kind::Exporter)),
                     b'%' => (99, 1, 0),
                     b'q' => (0, 0, it.queue_size + 1),
                     b'b' => (60, 0, 40),
@@ -241,6 +241,7 @@ fn a_wave_that_has_passed_is_judged_by_losses_alone() {
     let passed = |after| {
         flow(&Wave {
             has_passed: true,
+            control: vec![updated(HEALTHY, ["+++++"; 3])],
             ..wave(vec![updated(HEALTHY, after)])
         })
     };
@@ -257,6 +258,7 @@ fn a_request_in_flight_is_no_backlog() {
         ("++", None),
         (".q", None),
         ("q+", None),
+        ("xx", None),
         ("+q", Some(true)),
         ("qq", Some(true)),
         ("+b", Some(false)),

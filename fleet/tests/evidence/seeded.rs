@@ -142,14 +142,15 @@ impl Collector {
                 is_receiver: false,
                 passed: passed / 60.0,
                 failed: (waiting - out - *queue + (out - passed)) / 60.0,
-                has_queued: *queue > 0.0,
+                queue_fill: *queue / self.queue_max,
                 has_worked: self.exporters[exporter].has_worked || passed > 0.0,
             };
         }
         let factor = |fault| if self.fault == fault { 3.0 } else { 1.0 };
         let queued = self.queues[0].max(self.queues[1]);
         let rss_mib = (80.0 + accepted / 1500.0 + queued / 20_000.0) * between(random, 0.85, 1.15);
-        let is_stalled = |it: &&Activity| it.passed == 0.0 && (it.failed > 0.0 || it.has_queued);
+        let is_stalled =
+            |it: &&Activity| it.passed == 0.0 && (it.failed > 0.0 || it.queue_fill > 0.0);
         self.usage.push(Usage {
             started_ms: self.started_ms,
             from_ms: self.last_ms,
@@ -288,7 +289,8 @@ fn at_most_one_in_a_hundred_harmless_rollouts_is_halted() {
     let halted: Vec<_> = seeds(HARMLESS).filter_map(halted).collect();
     let rollouts = seeds(HARMLESS).count();
     println!("harmless: {} of {rollouts} halted or paused", halted.len());
-    assert!(halted.len() * 100 <= rollouts, "{halted:#?}");
+    halted.iter().for_each(|it| println!("{it:?}"));
+    assert!(halted.len() * 100 <= rollouts);
 }
 
 #[test]

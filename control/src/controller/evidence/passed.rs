@@ -22,12 +22,9 @@ pub(super) fn reduce_samples(stored: &mut store::Rollout, rollout: &Rollout) {
             sample.passed = true;
             sample.control.truncate(CONTROL_MAX);
             for agent in sample.members.iter_mut().chain(&mut sample.control) {
-                // Enough to recognise the old process and a burst.
+                // Enough to recognise the old process.
                 agent.baseline = agent.baseline.map(|it| store::Baseline {
                     started_ms: it.started_ms,
-                    accepted: it.accepted,
-                    sent: it.sent,
-                    items: it.items,
                     ..store::Baseline::default()
                 });
             }
