@@ -137,10 +137,9 @@ impl Api {
             },
             debt: stored.debt.as_ref().map(debt_view),
             supersedes: stored.supersedes.clone(),
-            schedule: if is_parent {
-                vec![]
-            } else {
-                schedule_lines(&domain)
+            schedule: match is_parent {
+                true => vec![],
+                false => schedule_lines(&domain),
             },
             parent: stored.parent.clone(),
             skipped_regions: (stored.skipped_regions.iter())
@@ -150,6 +149,7 @@ impl Api {
         };
         let documents = self.node.control.read();
         approvals::add(&documents, stored, &mut shown);
+        shown.restart_risks = control::restart_risks::of(&documents, stored);
         shown.recorded_failures = control::failures::of(&documents, stored);
         shown
     }

@@ -7,6 +7,7 @@ mod caveats;
 mod counts;
 mod overlay;
 mod record;
+mod restarts;
 mod survey;
 
 use std::fmt::Write;

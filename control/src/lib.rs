@@ -21,6 +21,7 @@ pub mod preview;
 pub mod preview_quota;
 pub mod regions;
 pub mod remaining;
+pub mod restart_risks;
 pub mod survey;
 pub mod typed;
 pub mod upgrades;

@@ -37,6 +37,7 @@ use crate::{Context, overlays, regions};
 pub use assignment::{Assignment, Unassignable, assign, mark_ahead};
 pub(crate) use findings::impossible_checks;
 use groups::Comparer;
+pub(crate) use groups::restarts;
 pub use kept::{KEPT_MS, differences, is_shown, keep, kept, shown, shown_bytes};
 pub use lost::lost_before;
 pub use matrix::{candidates, lacking};
@@ -168,7 +169,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let assignment = assign(cx, candidates, revision, &plan, request.back)?;
     inputs.summarise(&plan, &assignment, &mut shown);
     (shown.findings).extend(lost::warnings(&assignment.rollout, revision, candidates));
-    (shown.groups, shown.effects) = Comparer::new(cx).groups(revision, candidates)?;
+    inputs.compare_configs(&mut shown)?;
 
     inputs.describe_upgrades(&mut shown);
     let takeovers = inputs.takeovers();
@@ -238,6 +239,14 @@ impl<'a> Inputs<'a> {
             candidates,
             unknown_builds,
         })
+    }
+
+    fn compare_configs(&self, shown: &mut api::PreviewResponse) -> Result<(), Error> {
+        let (revision, candidates) = (&self.revision, &self.candidates);
+        let mut comparer = Comparer::new(self.cx);
+        (shown.groups, shown.effects) = comparer.groups(revision, candidates)?;
+        shown.restart_risks = comparer.restart_risks(revision, candidates)?.into_api();
+        Ok(())
     }
 
     fn all_candidates(&self) -> impl Iterator<Item = &Candidate> {

@@ -21,6 +21,8 @@ agent:
   # Where the collector sends its own metrics, once its family sets `telemetry`.
   env:
     MUSTER_METRICS_ENDPOINT: "http://muster:4320/v1/metrics"
+    # A writable directory, for use in a family's `durability`.
+    MUSTER_STORAGE_DIR: "/var/lib/otelcol/supervisor"
   description:
     non_identifying_attributes:
       "muster.own_metrics": "true"

@@ -51,6 +51,9 @@ pub struct Used {
     /// The oldest collector that its overlays support.
     #[serde(default)]
     pub min_version: Option<Version>,
+    /// The config has the storage that `spec.durability` generates.
+    #[serde(default)]
+    pub durability: bool,
 }
 
 /// The component types that an agent reports; `None` where it reports none, which says nothing.
@@ -103,6 +106,12 @@ pub fn too_old(used: &Used, agent: &impl Facts) -> Option<String> {
     {
         return Some(format!(
             "support for an overlay (collector {first} or newer)"
+        ));
+    }
+    let first @ (major, minor) = crate::durability::FIRST_RELEASE;
+    if used.durability && version().is_some_and(|it| is_before(it, first)) {
+        return Some(format!(
+            "support for `durability` (collector {major}.{minor} or newer)"
         ));
     }
     let (major, minor) = FIRST_RELEASE;
@@ -187,6 +196,7 @@ impl Used {
             connectors: types(Kind::Connector),
             own_metrics: false,
             min_version: None,
+            durability: crate::durability::is_on(config),
         }
     }
 

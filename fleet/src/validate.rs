@@ -7,7 +7,8 @@
 //! every section has the shape a collector expects. Findings come in the
 //! order of the document, errors and warnings mixed.
 
-use crate::components::Kind;
+use crate::components::{Kind, type_of};
+use crate::durability::STORAGE;
 use crate::spelling::has_reference;
 use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -241,7 +242,10 @@ impl Check {
             .defined
             .iter()
             .flat_map(|(kind, ids)| ids.iter().map(|id| (*kind, id.clone())));
+        // Durability takes `batch` out of pipelines, and gives its settings to the queues.
+        let is_durable = self.used.contains(&(Kind::Extension, STORAGE.to_owned()));
         let unused: Vec<_> = defined
+            .filter(|(_, id)| !(is_durable && type_of(id) == "batch"))
             .filter(|component| !self.used.contains(component))
             .collect();
         for (kind, id) in unused {

@@ -75,6 +75,7 @@ fn settings(manifest: &Manifest) -> Value {
             ("approvals", Value::Int(0)),
             ("policies", Value::List(vec![])),
             ("telemetry", Value::Bool(false)),
+            ("durability", Value::Bool(false)),
             ("drift", drift_name(settings.drift).into()),
             ("missingComponents", missing_name(settings.missing).into()),
             (

@@ -6,6 +6,7 @@ use fleet::census::Census;
 use fleet::desired_state::OwnerChange;
 use fleet::family::{ConfigMap, Role};
 use fleet::policy::{FleetPolicy, check_destinations};
+use fleet::restart::{self, Risk, RiskKind};
 use fleet::search::Allowlist;
 use fleet::validate::{self, Policy, Severity, check_policies};
 use fleet::value::Value;
@@ -99,6 +100,33 @@ pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
         told(role, found.collect())
     };
     family.roles.iter().flat_map(of_role).collect()
+}
+
+/// Warns of the components at which every restart can lose or repeat records. Previews use the agents' configs instead.
+pub fn restart_risks(family: &FamilySpec) -> Vec<Finding> {
+    let warning = |risk: Risk| {
+        let fix = match (risk.kind, &family.settings.durability) {
+            (RiskKind::Skips | RiskKind::Repeats, None) => {
+                ": set spec.durability, or give it a `storage`"
+            }
+            _ => "",
+        };
+        validate::Finding::warning(risk.path, risk.text + fix)
+    };
+    let of_role = |role: &Role| {
+        let merged = Merged::of(&role.config)?;
+        let found = by_row(&role.config, family.variables.as_ref(), |values| {
+            let config = merged.with(values);
+            let risks = restart::risks(&config, &config).into_iter();
+            // The settings of a component from a local file are unknown here.
+            risks
+                .filter(|it| config.get(&it.path).is_some())
+                .map(warning)
+                .collect()
+        });
+        Some(told(role, found))
+    };
+    family.roles.iter().filter_map(of_role).flatten().collect()
 }
 
 /// Warns of configs that parse, but not as they look.

@@ -12,7 +12,7 @@ use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{ConfigPaths, FamilySpec, collector, telemetry, variables};
+use super::{ConfigPaths, FamilySpec, collector, durability, telemetry, variables};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -23,6 +23,22 @@ pub(super) const CONFIG_NAME: &str = "collector.yaml";
 
 pub(super) const CONTENT_TYPE: &str = "text/yaml";
 
+const SPEC_KEYS: [&str; 13] = [
+    "precedence",
+    "roles",
+    "policies",
+    "approvals",
+    "ownerChange",
+    "drift",
+    "versions",
+    "missingComponents",
+    "identity",
+    "telemetry",
+    "durability",
+    "tests",
+    "variables",
+];
+
 pub(super) fn family(
     document: &Map,
     files: &BTreeMap<String, String>,
@@ -32,21 +48,7 @@ pub(super) fn family(
     let spec = reader.field(document, "", "spec")?;
     let metadata = metadata?;
     reader.metadata(metadata, &["name", "owner", "reach"]);
-    let keys = [
-        "precedence",
-        "roles",
-        "policies",
-        "approvals",
-        "ownerChange",
-        "drift",
-        "versions",
-        "missingComponents",
-        "identity",
-        "telemetry",
-        "tests",
-        "variables",
-    ];
-    reader.known(spec, "spec", &keys);
+    reader.known(spec, "spec", &SPEC_KEYS);
     let name = reader.text(metadata, "metadata", "name")?;
     let owner = reader
         .optional(metadata, "metadata", "owner")
@@ -54,7 +56,7 @@ pub(super) fn family(
     let precedence = precedence(spec, reader);
     let approvals = approvals(spec, reader);
     let settings = settings(&name, spec, reader);
-    let roles: Vec<Option<Role>> = reader
+    let mut roles: Vec<Option<Role>> = reader
         .list(spec, "spec", "roles")
         .iter()
         .enumerate()
@@ -66,6 +68,12 @@ pub(super) fn family(
         .enumerate()
         .filter_map(|(i, value)| policy(value, &format!("spec.policies[{i}]"), reader))
         .collect();
+    // Before the variables are read, since the directory may use one.
+    if let Some(settings) = &settings.durability {
+        for role in roles.iter_mut().flatten() {
+            durability::inject(settings, role, reader);
+        }
+    }
     let variables = variables::read(spec, &roles, files, reader);
     // Only whole roles can be judged together; a role with a mistake has told it already.
     let mut roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
@@ -185,6 +193,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         missing,
         identity: identity(spec, reader),
         telemetry: telemetry::read(spec, reader).map(Box::new),
+        durability: durability::read(spec, reader),
     }
 }
 

@@ -96,6 +96,7 @@ fn settings(settings: &Settings) -> String {
         missing,
         identity,
         telemetry: own_metrics,
+        durability,
     } = settings;
     let owner_change = match owner_change {
         OwnerChange::Ask => "owner change ask",
@@ -114,6 +115,9 @@ fn settings(settings: &Settings) -> String {
         Some(format!("versions {}", version_range(versions))),
         (!identity.is_empty()).then(|| format!("identity {identity:?}")),
         own_metrics.as_deref().map(telemetry),
+        durability
+            .as_ref()
+            .map(|it| format!("durability {}", it.directory)),
     ])
 }
 

@@ -4,6 +4,7 @@ mod budget;
 mod changes;
 pub mod checks;
 mod collector;
+mod durability;
 mod exceptions;
 mod family;
 mod hash;

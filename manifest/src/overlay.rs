@@ -18,7 +18,7 @@ use state::partition::merged_config;
 use super::family::{CONFIG_NAME, CONTENT_TYPE, approvals, body};
 use super::reader::Reader;
 use super::write::{map, text, texts};
-use super::{Manifest, exceptions, leak_tests, sensitive};
+use super::{Manifest, durability, exceptions, leak_tests, sensitive};
 
 const INSERTABLE: [Kind; 3] = [Kind::Receiver, Kind::Processor, Kind::Exporter];
 
@@ -95,8 +95,9 @@ fn add_file<'o>(
         return Err((first, overlay::Error::Unreadable));
     };
     let (mut generated, mut names, mut min_version) = (Map::new(), Vec::new(), None);
+    let base = durability::with_authored_components(config, authored.clone());
     for (overlay, components) in overlays {
-        let next = overlay::compose(&authored, generated.clone(), overlay, components);
+        let next = overlay::compose(&base, generated.clone(), overlay, components);
         let next = next.map_err(|cause| (*overlay, cause))?;
         if next != generated {
             names.push(overlay.name.as_str());
@@ -107,6 +108,7 @@ fn add_file<'o>(
     if generated.is_empty() {
         return Ok(());
     }
+    generated = durability::protect_added(config, &authored, generated);
     if !config.contains_key(telemetry::FILE) {
         generated = with_reader(generated, &authored);
     }

@@ -32,6 +32,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
                 versions,
                 missing,
                 telemetry,
+                durability,
             },
     } = before;
     let now = &after.settings;
@@ -77,6 +78,12 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
     if telemetry.is_some() && now.telemetry.is_none() {
         found.push(
             "telemetry is turned off: rollouts no longer check that data still flows".to_owned(),
+        );
+    }
+    if durability.is_some() && now.durability.is_none() {
+        found.push(
+            "durability is turned off: a restart loses queued records and file positions"
+                .to_owned(),
         );
     }
     for new in &after.roles {

@@ -45,7 +45,7 @@ pub fn versions_text(policy: &versions::Policy) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
 }
 
-fn parts(settings: &Settings) -> [(&'static str, String); 6] {
+fn parts(settings: &Settings) -> [(&'static str, String); 7] {
     let Settings {
         owner_change,
         drift,
@@ -53,6 +53,7 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
         missing,
         identity,
         telemetry,
+        durability,
     } = settings;
     let versions = match versions_text(versions) {
         any if any.is_empty() => "any".to_owned(),
@@ -63,6 +64,7 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
         keys => format!("{keys:?}"),
     };
     let telemetry = telemetry.as_deref().map(super::telemetry::write);
+    let durability = durability.as_ref().map(super::durability::write);
     [
         ("owner change", owner_change_name(*owner_change).to_owned()),
         ("drift", drift_name(*drift).to_owned()),
@@ -73,15 +75,20 @@ fn parts(settings: &Settings) -> [(&'static str, String); 6] {
             "telemetry",
             telemetry.unwrap_or(Value::Bool(false)).to_string(),
         ),
+        (
+            "durability",
+            durability.unwrap_or(Value::Bool(false)).to_string(),
+        ),
     ]
 }
 
-/// Lists the settings on one line. `identity` and `telemetry` appear only if they are set.
+/// Lists the settings on one line. `identity`, `telemetry` and `durability` appear only if they are set.
 pub fn settings_text(settings: &Settings) -> String {
     let parts = parts(settings)
         .into_iter()
         .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty())
-        .filter(|(key, _)| *key != "telemetry" || settings.telemetry.is_some());
+        .filter(|(key, _)| *key != "telemetry" || settings.telemetry.is_some())
+        .filter(|(key, _)| *key != "durability" || settings.durability.is_some());
     let parts: Vec<_> = parts.map(|(key, value)| format!("{key} {value}")).collect();
     parts.join(", ")
 }
@@ -113,6 +120,7 @@ mod tests {
             missing: components::Policy::Block,
             identity: vec![],
             telemetry: None,
+            durability: None,
         };
         assert_eq!(
             settings_text(&all),

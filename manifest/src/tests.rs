@@ -180,6 +180,7 @@ fn a_familys_settings_and_approvals_are_read() {
         missing: components::Policy::Block,
         identity: vec![],
         telemetry: None,
+        durability: None,
     };
     assert_eq!((spec.approvals, spec.settings), (2, expected));
     let plain = family(FAMILY);

@@ -110,6 +110,9 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
             if settings.telemetry.is_some() {
                 authored.config.remove(fleet::telemetry::FILE);
             }
+            if settings.durability.is_some() {
+                authored.config.remove(fleet::durability::FILE);
+            }
             role(name, &authored, files.as_deref_mut())
         })
         .collect();
@@ -140,10 +143,17 @@ fn settings_fields(settings: &Settings) -> Map {
         missing,
         identity,
         telemetry,
+        durability,
     } = settings;
     let mut fields = Map::new();
     if let Some(telemetry) = telemetry {
         fields.insert("telemetry".to_owned(), super::telemetry::write(telemetry));
+    }
+    if let Some(durability) = durability {
+        fields.insert(
+            "durability".to_owned(),
+            super::durability::write(durability),
+        );
     }
     if *owner_change == OwnerChange::Auto {
         fields.insert("ownerChange".to_owned(), text("auto"));

@@ -538,6 +538,7 @@ fn settings() -> store::FamilySettings {
         missing_blocks: true,
         identity: vec![],
         telemetry: None,
+        durability_directory: String::new(),
     }
 }
 
@@ -784,6 +785,7 @@ fn rollouts_are_frozen() {
         departures_since_ms: 0,
         queue_loss: None,
         flow_by_default: false,
+        restart_risks: vec![],
         checks_leaks: false,
         samples: vec![],
         members_by_partition: vec![],

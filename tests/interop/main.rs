@@ -15,6 +15,7 @@ mod adoption;
 mod age;
 mod counts;
 mod dashboards;
+mod durability;
 mod enrolment;
 mod errors;
 mod fallback;

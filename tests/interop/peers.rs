@@ -241,9 +241,14 @@ impl Supervisor {
         let printed = print.output().unwrap();
         assert!(printed.status.success(), "{printed:?}");
         let is_new = |line: &str| {
-            ["  env:", "MUSTER_METRICS_", "muster.own_metrics"]
-                .iter()
-                .any(|new| line.contains(new))
+            [
+                "  env:",
+                "MUSTER_METRICS_",
+                "MUSTER_STORAGE_DIR",
+                "muster.own_metrics",
+            ]
+            .iter()
+            .any(|new| line.contains(new))
         };
         let printed = String::from_utf8(printed.stdout).unwrap();
         let config: String = printed

@@ -6,6 +6,7 @@ mod fit;
 mod keeping;
 mod leaks;
 mod policies;
+mod restart_risks;
 mod staging;
 mod teams;
 

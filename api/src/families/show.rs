@@ -125,6 +125,8 @@ impl Api {
             telemetry_interval_ms: settings(stored.settings.as_ref())
                 .telemetry
                 .map_or(0, |telemetry| telemetry.interval_ms),
+            durability_directory: (stored.settings.as_ref())
+                .map_or_else(String::new, |it| it.durability_directory.clone()),
             variables: stored.variables.as_ref().map(manifest::variables::to_api),
             failure: None,
         }

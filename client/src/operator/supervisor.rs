@@ -262,7 +262,8 @@ fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
     for (name, value) in variables {
         text.extend(value.map(|value| format!("    {name}: {}\n", quoted(&value))));
     }
-    text
+    text += "    # A writable directory, for use in a family's `durability`.\n";
+    text + &format!("    MUSTER_STORAGE_DIR: {}\n", quoted(&args.storage))
 }
 
 fn capabilities(release: Release) -> String {
@@ -408,6 +409,7 @@ mod tests {
     #[test]
     fn the_collector_gets_the_endpoint_token_and_ca_for_its_own_metrics() {
         let env = &parsed("0.165")["agent"]["env"];
+        assert_eq!(env["MUSTER_STORAGE_DIR"], "/var/lib/s");
         assert_eq!(env[ENDPOINT_VARIABLE], "https://muster:4320/v1/metrics");
         assert_eq!(env[AUTHORIZATION_VARIABLE], "Bearer ${env:TOKEN}");
         assert_eq!(env[CA_FILE_VARIABLE], "/etc/ca.pem");

@@ -11,7 +11,7 @@ use proto::api::{
 
 use crate::compat::rollout_state;
 use crate::render::text::{age, clean, plural, revision, timestamp};
-use crate::render::{Style, Tone};
+use crate::render::{Style, Tone, restart_risks};
 
 /// Longer times are shown in minutes or hours.
 const SECONDS_MAX_MS: u64 = 120_000;
@@ -48,6 +48,7 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     lines.extend(remaining(rollout, style).map(|it| style.paint(Tone::Bad, &it).to_string()));
     lines.extend(queue_loss(rollout, style));
     lines.extend(past_failures(rollout));
+    lines.extend(restart_risks::of_rollout(rollout, style.wide));
     if rollout.left_behind > 0 {
         let agents = plural(rollout.left_behind, "agent");
         let family = clean(&rollout.family);

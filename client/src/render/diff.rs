@@ -5,7 +5,7 @@ use proto::api;
 use crate::render::applied::{findings, keep_config, not_checked, object};
 use crate::render::families::{settings, unified};
 use crate::render::text::{clean, clean_lines, head, lines, plural, prefixed};
-use crate::render::{Style, Tone, effects, leak_tests, overlays, preview};
+use crate::render::{Style, Tone, effects, leak_tests, overlays, preview, restart_risks};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -103,6 +103,11 @@ pub fn chapters(
         response.objects.iter().map(with_name).collect::<String>()
     };
     let held = |it: &api::ObjectDiff| clean(it.result.as_ref().map_or("", |it| &it.held));
+    let risks = |it: &api::ObjectDiff| {
+        lines(&restart_risks::lines(
+            it.preview.as_ref().map_or(&[], |it| &it.restart_risks),
+        ))
+    };
     let overview = [
         ("Errors", errors(response)),
         (
@@ -111,6 +116,7 @@ pub fn chapters(
         ),
         ("Refusals", of_each(&|it| lines(&it.refusals))),
         ("Warnings", of_each(&|it| findings(&findings_of(it), style))),
+        ("Restart risks", of_each(&risks)),
         ("Not rolled out", of_each(&held)),
     ];
     let overview = overview.map(|(title, body)| (title, Layout::List, body));

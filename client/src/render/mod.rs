@@ -38,6 +38,7 @@ pub mod plans;
 pub mod policies;
 pub mod preview;
 pub mod progress;
+pub mod restart_risks;
 pub mod rollout;
 pub mod sources;
 pub mod table;

@@ -10,7 +10,7 @@ use crate::render::text::{
     agents_match, clean, grouped, head, indent, lines, plural, prefixed, roles, shell_quote, short,
     thousands,
 };
-use crate::render::{Style, Tone, effects, family, leak_tests, overlays};
+use crate::render::{Style, Tone, effects, family, leak_tests, overlays, restart_risks};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
@@ -35,8 +35,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
     let overlay = preview.overlay.iter();
     let overlay = overlay.flat_map(|it| overlays::preview::sections(it, full, style));
     let effects = effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND));
+    let risks = restart_risks::lines(&preview.restart_risks);
     let decisions = [
         ("Effects", effects::list(&effects, style)),
+        ("Restart risks", list(&risks)),
         ("Needs", lines(&preview.needs)),
         ("Findings", findings(&preview.findings, style)),
         ("Agents that match two roles", list(&preview.conflicts)),

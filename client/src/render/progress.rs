@@ -29,6 +29,9 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
             state_and_cause(now)
         );
         let is_verdict = now.ended_ms != 0 || rollout_state(now) == RolloutState::Halted;
+        if is_verdict {
+            lines.extend(super::restart_risks::of_rollout(now, style.wide));
+        }
         let is_first = before.is_none() && !is_verdict;
         lines.insert(if is_first { 0 } else { lines.len() }, state);
     }

@@ -19,6 +19,7 @@ const MISSING_REGION: &str = "missing region";
 pub(super) fn of(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
     let mut caveats = missing_regions(cx, rollout);
     caveats.extend(failures(cx, rollout));
+    caveats.extend(super::restarts::caveats(cx, rollout));
     for rollout in first_completed(cx, rollout).iter().chain([rollout]) {
         caveats.extend(checks(cx, rollout));
         caveats.extend(untested(cx, rollout));

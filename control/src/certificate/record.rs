@@ -136,6 +136,7 @@ fn observe(
         groups,
         roles,
         observed_at: timestamp(observed_ms),
+        restart_risks: super::restarts::risks(cx, rollout),
         ..statement(cx, rollout, &lines)
     };
     if let Some(documents) = &documents {

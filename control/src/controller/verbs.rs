@@ -397,6 +397,7 @@ fn resume(
     }
     stored.inconclusive_ms = 0;
     stored.stopped_by.clear();
+    crate::restart_risks::keep_rollback(stored);
     stored.roll_back = None;
 }
 

@@ -44,6 +44,9 @@ pub(super) fn check_supported(
     if manifests.iter().any(drains) {
         check_release(documents, "0.4.0", "`drainTimeout`")?;
     }
+    if super::objects::families(manifests).any(|it| it.settings.durability.is_some()) {
+        check_release(documents, "0.4.0", "`durability`")?;
+    }
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
         Manifest::Overlay { spec, .. } => {

@@ -21,7 +21,8 @@ use proto::store::{self, OverlayFamily};
 use super::fit;
 use super::progress::{Progress, is_urgent, listed};
 use super::revisions::{roles, with_version};
-use crate::preview::{Error, Preview, backlog, short_id};
+use crate::preview::{Error, Preview, backlog, restarts, short_id};
+use crate::restart_risks::Risks;
 use crate::{Context, checks, leak_tests, survey, typed};
 
 /// What a start needs from the preview of an overlay.
@@ -50,10 +51,8 @@ pub(crate) fn compute(
     };
     let progress = Progress::new(documents, &parent);
     let mut families = candidates(documents, &progress, &overlay);
-    let revisions = families
-        .iter()
-        .filter_map(|it| Some((it.stored.family.clone(), it.revision.clone()?)));
-    let revisions: BTreeMap<_, _> = revisions.collect();
+    let composed = |it: &Candidate| Some((it.stored.family.clone(), it.revision.clone()?));
+    let revisions: BTreeMap<_, _> = families.iter().filter_map(composed).collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
@@ -71,6 +70,7 @@ pub(crate) fn compute(
     findings.extend(backlog::of_families(cx, &previews, &plan, request.back));
     let mut shown = response(request, &version, &previews);
     (shown.findings, shown.effects) = (findings, effects.finish());
+    shown.restart_risks = restart_risks(cx, documents, &revisions, &reach)?;
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
         families: previews,
@@ -93,6 +93,33 @@ pub(crate) fn compute(
         blocked: None,
         against: vec![],
     })
+}
+
+fn restart_risks(
+    cx: &Context,
+    documents: &Documents,
+    revisions: &BTreeMap<String, store::Revision>,
+    reach: &survey::Reach,
+) -> Result<Vec<api::RestartRisk>, Error> {
+    let mut risks = Risks::default();
+    for ((family, role), hosts) in &reach.restarts {
+        let Some((stable, composed)) = documents.stable_revision(family).zip(revisions.get(family))
+        else {
+            continue;
+        };
+        let config = |of: &store::Revision| {
+            let found = of.roles.iter().find(|it| it.name == *role);
+            found.map(merged).unwrap_or_default()
+        };
+        restarts::of_hosts(
+            cx,
+            (composed, role),
+            &[config(stable), config(composed)],
+            hosts,
+            &mut risks,
+        )?;
+    }
+    Ok(risks.into_api())
 }
 
 /// Composes the next revision of each family that the rollout concerns.

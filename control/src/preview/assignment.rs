@@ -351,6 +351,7 @@ mod tests {
             delivery: None,
             applied: false,
             drifted: false,
+            extended: false,
             effective: Arc::default(),
             build: None,
             owned: true,

@@ -1,5 +1,7 @@
 //! Finds out what each member runs now, so that its new config can be compared with that.
 
+pub(crate) mod restarts;
+
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -120,6 +122,15 @@ fn addresses(effective: &str) -> impl Iterator<Item = Vec<u8>> {
     effective
         .split(',')
         .map(|address| hex::decode(address).unwrap_or_default())
+}
+
+fn last_delivered(delivery: &store::Delivery) -> Delivered {
+    let (family, role, revision) = (&delivery.family, &delivery.role, delivery.revision);
+    let rollout = if revision == 0 { &delivery.rollout } else { "" };
+    (
+        Digest::from_slice(&delivery.hash),
+        (family.clone(), role.clone(), revision, rollout.to_owned()),
+    )
 }
 
 fn unread(error: StoreError) -> Error {
@@ -267,11 +278,7 @@ impl<'a> Comparer<'a> {
             return Ok(Base::Reported { bodies, why: None });
         };
         let (family, role, revision) = (&delivery.family, &delivery.role, delivery.revision);
-        let rollout = if revision == 0 { &delivery.rollout } else { "" };
-        let last = (
-            hash,
-            (family.clone(), role.clone(), revision, rollout.to_owned()),
-        );
+        let last = last_delivered(delivery);
         // Who is sent nothing is no change that somebody has to see.
         let drifted = candidate.drifted && !candidate.unchanged;
         let runs = match (candidate.applied, drifted) {

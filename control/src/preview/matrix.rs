@@ -74,7 +74,7 @@ fn leave_out(
         let Some(used) = used.get(role as usize) else {
             continue;
         };
-        let needs_version = used.own_metrics || used.min_version.is_some();
+        let needs_version = used.own_metrics || used.durability || used.min_version.is_some();
         let row = needs_version.then(|| columns.rows.get(&candidate.uid));
         let mut lacks = row.flatten().and_then(|row| components::too_old(used, row));
         if lacks.is_none() {

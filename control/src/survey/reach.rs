@@ -29,6 +29,10 @@ use super::scope::{Owner, runs_no_collector, selects_all};
 use super::verdicts::Judge;
 use super::{Groups, short};
 use crate::Context;
+use crate::preview::restarts::Hosts;
+
+/// Distinct configs that a partition names for one role. It is more than a preview reads.
+const RESTARTS_MAX: usize = 256;
 
 #[derive(Clone, Debug, Default)]
 pub struct Reach {
@@ -36,6 +40,8 @@ pub struct Reach {
     pub families: BTreeMap<String, FamilyReach>,
     /// Most agents first.
     pub escapes: Vec<api::GapGroup>,
+    /// What the changed agents run, by family and role.
+    pub restarts: BTreeMap<(String, String), Hosts>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -61,6 +67,9 @@ pub struct FamilyReach {
     /// The oldest collector among the changed agents, if it has an upstream version.
     #[serde(default)]
     pub oldest: Option<Version>,
+    /// By role, the keys of [`Hosts`] for the changed agents of one partition.
+    #[serde(default)]
+    pub restarts: BTreeMap<String, BTreeSet<(bool, String)>>,
 }
 
 impl FamilyReach {
@@ -71,6 +80,15 @@ impl FamilyReach {
             .filter(|it| is_before(it, oldest))
         {
             self.oldest = Version::parse(older);
+        }
+    }
+
+    fn note_restart(&mut self, row: &Row, role: &str, effective: Match) {
+        let is_all = !matches!(effective, Match::No | Match::More);
+        let configs = self.restarts.entry(role.to_owned()).or_default();
+        configs.insert((is_all, row.effective.to_string()));
+        if configs.len() > RESTARTS_MAX {
+            configs.pop_last();
         }
     }
 
@@ -116,14 +134,28 @@ pub fn preview(
         .map(|name| (name.clone(), FamilyReach::default()))
         .collect();
     let mut escapes = Groups::default();
-    for part in cx.gather(&query) {
+    let mut restarts: BTreeMap<_, Hosts> = BTreeMap::new();
+    for (at, part) in cx.gather_each(&query).into_iter().enumerate() {
+        let Some(part) = part else { continue };
         for (name, counted) in part.families {
+            for (role, configs) in &counted.restarts {
+                let hosts = restarts.entry((name.clone(), role.clone())).or_default();
+                hosts.extend(
+                    configs
+                        .iter()
+                        .map(|(is_all, it)| ((*is_all, it.as_str().into()), at)),
+                );
+            }
             families.entry(name).or_default().add(counted);
         }
         escapes.merge(part.escapes);
     }
     let escapes = escapes.into_api();
-    Reach { families, escapes }
+    Reach {
+        families,
+        escapes,
+        restarts,
+    }
 }
 
 /// One role of a composed revision.
@@ -412,6 +444,7 @@ fn count(
         }
         reach.changed += 1;
         reach.note_version(row);
+        reach.note_restart(row, &target.role, delivery.effective);
     }
     local_gap(delivery.effective, target, verdict)
 }

@@ -18,7 +18,7 @@ use crate::search::ids;
 use crate::value::{Path, Value};
 use crate::variables::Mask;
 pub use ports::{bound_addresses, listens_on};
-use usage::{Component, in_use};
+pub(crate) use usage::{Component, in_use};
 
 /// Longer subjects are cut.
 const SUBJECT_CHARS_MAX: usize = 300;

@@ -73,7 +73,10 @@ impl Policy {
                 item.as_str()
                     .is_some_and(|id| names(Kind::Processor, processor, id))
             };
-            if !processors.iter().any(named) {
+            let is_moved = || {
+                type_of(processor) == "batch" && crate::durability::batches_in_queues(config, body)
+            };
+            if !processors.iter().any(named) && !is_moved() {
                 let path = Path::of(["service", "pipelines", id, "processors"]);
                 let list = body.at(&["processors"]).unwrap_or(body);
                 findings.push(match is_unresolved(list) {

@@ -58,6 +58,12 @@ pub struct Statement {
     /// Set only if records were dropped, because a verifier before 0.4.0 refuses the field. An unknown loss is a caveat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_loss: Option<QueueLoss>,
+    #[serde(
+        rename = "restartRisks",
+        default,
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub restart_risks: Vec<RestartRisk>,
     pub revision: u64,
     pub revision_hash: String,
     pub roles: Vec<Role>,
@@ -83,7 +89,8 @@ pub struct Caveat {
     pub by: String,
     /// The cause, or the operator's reason.
     pub detail: String,
-    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`, `leaked` or `data lost`.
+    /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`,
+    /// `leaked`, `data lost` or `restart risk`.
     pub kind: String,
     pub subject: String,
 }
@@ -95,6 +102,19 @@ pub struct QueueLoss {
     pub agents: u64,
     pub records: u64,
     pub unknown_agents: u64,
+}
+
+/// A component at which the rollout may have skipped or repeated records. See `muster.v1.RestartRisk`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestartRisk {
+    pub component: String,
+    /// Set in an overlay's certificate.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub family: String,
+    pub kind: String,
+    pub role: String,
+    pub text: String,
 }
 
 /// A Raft group's log index and the head of its audit hash chain.

@@ -57,6 +57,9 @@ pub struct Candidate {
     pub applied: bool,
     /// Its effective config contradicts that offer.
     pub drifted: bool,
+    /// Its effective config has all of that offer, and components or pipelines from a local file.
+    #[serde(default)]
+    pub extended: bool,
     /// As in [`Row::effective`].
     #[serde(with = "state::wire")]
     pub effective: Arc<str>,
@@ -297,6 +300,7 @@ impl Candidate {
             }),
             applied: delivery.is_some_and(|d| d.state == State::Applied),
             drifted: delivery.is_some_and(|d| d.effective == store::Match::No),
+            extended: delivery.is_some_and(|d| d.effective == store::Match::More),
             effective: row.effective.clone(),
             build: row.build.clone(),
             owned,

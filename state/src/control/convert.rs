@@ -4,6 +4,7 @@ use fleet::budget::Budget;
 use fleet::collector::{Collector, Package};
 use fleet::desired_state::{OwnerChange, PinTarget, RevisionNumber, Rollback, Scope, SnapshotPin};
 use fleet::digest::Digest;
+use fleet::durability::Durability;
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
 use fleet::governance::pin::Pin;
@@ -35,6 +36,8 @@ pub struct Settings {
     pub identity: Vec<String>,
     /// How its collectors send their own metrics. None if they do not.
     pub telemetry: Option<Box<Telemetry>>,
+    /// Where its collectors keep queues and file positions. None if Muster generates no storage.
+    pub durability: Option<Durability>,
 }
 
 /// Names of the plans that are always there and that nobody can change.
@@ -209,6 +212,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         missing_blocks,
         identity,
         telemetry,
+        durability_directory,
     }) = stored
     else {
         return Settings::default();
@@ -229,6 +233,9 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         },
         identity: identity.clone(),
         telemetry: telemetry.as_ref().map(telemetry_from_store).map(Box::new),
+        durability: (!durability_directory.is_empty()).then(|| Durability {
+            directory: durability_directory.clone(),
+        }),
     }
 }
 
@@ -256,6 +263,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         missing,
         identity,
         telemetry,
+        durability,
     } = settings;
     (*settings != Settings::default()).then(|| store::FamilySettings {
         owner_change_auto: *owner_change == OwnerChange::Auto,
@@ -264,6 +272,10 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         missing_blocks: *missing == components::Policy::Block,
         identity: identity.clone(),
         telemetry: telemetry.as_deref().map(telemetry_to_store),
+        durability_directory: durability
+            .as_ref()
+            .map(|it| it.directory.clone())
+            .unwrap_or_default(),
     })
 }
 
@@ -753,6 +765,9 @@ mod tests {
             },
             missing: components::Policy::Block,
             identity: vec!["k8s.pod.name".to_owned()],
+            durability: Some(Durability {
+                directory: "/data".into(),
+            }),
             telemetry: Some(Box::new(Telemetry {
                 ca_file: Some("/etc/ca.pem".to_owned()),
                 may_drop: BTreeMap::from([("agent".to_owned(), 90_000)]),

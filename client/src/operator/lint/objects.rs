@@ -192,6 +192,7 @@ impl Rules<'_> {
             false => it,
         }));
         findings.extend(checks::paste_warnings(family));
+        findings.extend(checks::restart_risks(family));
         // Without agents, a rule with a condition applies if the role's selector implies the condition.
         let census = Census::of(&family.roles, &family.policies);
         let variables = family.variables.as_ref();

@@ -26,6 +26,7 @@ pub(super) struct Lists {
     lost: BTreeMap<String, Vec<Uid>>,
     /// The collector versions whose components the config was checked against.
     pub versions: BTreeSet<String>,
+    restart_risks: Vec<store::RestartRisk>,
 }
 
 pub(super) enum Error {
@@ -65,7 +66,10 @@ pub(super) fn build(
     let assignment = preview::assign(cx, &candidates, revision, &plan, stored.back)
         .map_err(|error| Error::Unfit(format!("the fleet has changed: {}", chain(&error))))?;
     let list = |of: &Vec<Candidate>| of.iter().filter_map(|c| member(c, &assignment)).collect();
+    let risks = preview::restarts::of_members(cx, revision, &candidates)
+        .map_err(|error| Error::Unreadable(Fatal::because("read effective configs", error)))?;
     Ok(Lists {
+        restart_risks: risks.to_store(),
         members: candidates.iter().map(list).collect(),
         versions: versions(cx, &candidates),
         // One overlay's components do not change what a role accepts from another.
@@ -128,6 +132,7 @@ fn member(candidate: &Candidate, assignment: &Assignment) -> Option<Member> {
 impl Lists {
     /// Gives each role its waves and its number of members.
     pub(super) fn write_to(&self, stored: &mut store::Rollout, revision: &store::Revision) {
+        stored.restart_risks.clone_from(&self.restart_risks);
         let all = || self.members.iter().flatten();
         stored.absent = all().filter(|m| m.absent).count() as u64;
         let present = |list: &Vec<Member>| list.iter().filter(|m| !m.absent).count() as u64;

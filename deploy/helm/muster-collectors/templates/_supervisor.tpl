@@ -63,6 +63,7 @@ agent:
     {{- if $values.muster.caSecret }}
     MUSTER_METRICS_CA_FILE: /etc/muster/ca.crt
     {{- end }}
+    MUSTER_STORAGE_DIR: /var/lib/otelcol/supervisor
   description:
     non_identifying_attributes: {{- toYaml $attributes | nindent 6 }}
 capabilities:

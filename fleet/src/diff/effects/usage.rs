@@ -7,7 +7,7 @@ use crate::redact::{REDACTED, redact};
 use crate::search::ids;
 use crate::value::{Map, Path, Value};
 
-pub(super) struct Component<'a> {
+pub(crate) struct Component<'a> {
     pub kind: Kind,
     pub id: &'a str,
     /// Of the pipelines that it is in. Empty for an extension, and if the config does not show its pipelines.
@@ -17,7 +17,7 @@ pub(super) struct Component<'a> {
 }
 
 /// Where a reference or the host's local files hide a list, every component that could be in it counts as used.
-pub(super) fn in_use(config: &Value) -> Vec<Component<'_>> {
+pub(crate) fn in_use(config: &Value) -> Vec<Component<'_>> {
     let defined = |kind: Kind| -> Vec<&str> {
         let section = config.at(&[kind.section()]).and_then(Value::as_map);
         let ids = section.into_iter().flat_map(Map::keys);
@@ -65,12 +65,12 @@ impl Component<'_> {
     }
 
     /// `types` are written without underscores, which newer releases add to the same names.
-    pub(super) fn is_one_of(&self, types: &[&str]) -> bool {
+    pub(crate) fn is_one_of(&self, types: &[&str]) -> bool {
         types.contains(&type_of(self.id).replace('_', "").as_str())
     }
 
     /// Where one of its settings is in the config.
-    pub(super) fn path(&self, setting: &Path) -> Path {
+    pub(crate) fn path(&self, setting: &Path) -> Path {
         Path::of([self.kind.section(), self.id]).join(setting)
     }
 

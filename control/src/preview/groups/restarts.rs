@@ -1,0 +1,168 @@
+//! Finds the distinct restarts among a rollout's agents, and reads the effective configs that their risks depend on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fleet::family::delivery_hash;
+use fleet::restart::on_host;
+use fleet::value::Value;
+use partition::Candidate;
+use partition::client::agents::GetBody;
+use partition::control::{config_map, masks, variables};
+use proto::store;
+
+use super::super::changes::Written;
+use super::super::{Error, located};
+use super::{Base, Comparer, Delivered, addresses, unread};
+use crate::Context;
+use crate::restart_risks::Risks;
+
+/// Effective configs that are read for one role. Its other agents are judged by what they were sent.
+const READ_MAX: usize = 128;
+
+/// Effective configs by their addresses, each with a partition that stores it. Those that may have local components sort
+/// first, under `false`.
+pub(crate) type Hosts = BTreeMap<(bool, Arc<str>), usize>;
+
+/// The risks for the members that a rollout of `revision` would restart.
+pub(crate) fn of_members(
+    cx: &Context,
+    revision: &store::Revision,
+    candidates: &[Vec<Candidate>],
+) -> Result<Risks, Error> {
+    let mut comparer = Comparer::new(cx);
+    comparer.prefetch(candidates)?;
+    comparer.restart_risks(revision, candidates)
+}
+
+/// Adds the risks for hosts of one role whose config an overlay changes from `old` to `new`.
+pub(crate) fn of_hosts(
+    cx: &Context,
+    (revision, role): (&store::Revision, &str),
+    [old, new]: &[Value; 2],
+    hosts: &Hosts,
+    risks: &mut Risks,
+) -> Result<(), Error> {
+    let (place, mask) = ((&*revision.family, role), masks::of_revision(revision));
+    let read = Comparer::new(cx).read_hosts(hosts, place, risks)?;
+    for effective in effective_configs(hosts, &read) {
+        risks.add(place, &on_host(old, new, effective), &mask);
+    }
+    Ok(())
+}
+
+/// With one `None` for all hosts whose config is unknown.
+fn effective_configs<'v>(
+    hosts: &Hosts,
+    read: &'v BTreeMap<Arc<str>, Arc<Value>>,
+) -> Vec<Option<&'v Value>> {
+    let known = hosts.keys().filter_map(|(_, address)| read.get(address));
+    let mut configs: Vec<_> = known.map(|it| Some(&**it)).collect();
+    if configs.len() < hosts.len() {
+        configs.push(None);
+    }
+    configs
+}
+
+impl Comparer<'_> {
+    /// Needs [`Comparer::prefetch`].
+    pub(in crate::preview) fn restart_risks(
+        &mut self,
+        revision: &store::Revision,
+        candidates: &[Vec<Candidate>],
+    ) -> Result<Risks, Error> {
+        let (mut risks, mask) = (Risks::default(), self.mask(revision, candidates));
+        for (index, role) in revision.roles.iter().enumerate() {
+            let (config, rendered) = (
+                config_map(&role.config),
+                variables::rendered(revision, role),
+            );
+            let Some(target) = Written::new(String::new(), &config, rendered.clone()) else {
+                continue;
+            };
+            let (plain, place) = (delivery_hash(&config), ("", &*role.name));
+            let mut restarts: BTreeMap<_, Hosts> = BTreeMap::new();
+            for (partition, member) in located(candidates, index)
+                .filter(|(_, it)| !(it.unchanged || it.pinned || it.refuses))
+            {
+                let row = rendered
+                    .as_ref()
+                    .zip(member.row)
+                    .and_then(|(it, at)| it.rows.all().get(at as usize));
+                let next = row.map_or(plain, |(_, hash)| *hash);
+                let (delivered, agrees) = self.remote_config(partition, member)?;
+                // A replaced rollout may have delivered the target already.
+                if delivered
+                    .as_ref()
+                    .is_none_or(|(hash, _)| *hash != Some(next))
+                    || !agrees
+                {
+                    let hosts = restarts.entry((delivered, next)).or_default();
+                    hosts.insert(
+                        (agrees && !member.extended, member.effective.clone()),
+                        partition,
+                    );
+                }
+            }
+            let all: Hosts = restarts.values().flat_map(Hosts::clone).collect();
+            let read = self.read_hosts(&all, place, &mut risks)?;
+            for ((delivered, next), hosts) in restarts {
+                let old = delivered
+                    .and_then(|(hash, origin)| Some(self.written(&origin)?.document(hash)));
+                let (old, new) = (old.unwrap_or_default(), target.document(Some(next)));
+                for effective in effective_configs(&hosts, &read) {
+                    risks.add(place, &on_host(&old, &new, effective), &mask);
+                }
+            }
+        }
+        Ok(risks)
+    }
+
+    /// The delivery in a member's effective config, and whether that config agrees with it.
+    fn remote_config(
+        &mut self,
+        partition: usize,
+        member: &Candidate,
+    ) -> Result<(Option<Delivered>, bool), Error> {
+        Ok(match self.base(partition, member)? {
+            Base::Delivered(delivered) => (Some(delivered), true),
+            Base::Reported { .. } if member.applied => {
+                (member.delivery.as_ref().map(super::last_delivered), false)
+            }
+            Base::Reported { .. } => (self.before_offer((partition, member.uid)), false),
+        })
+    }
+
+    /// Reads in one round trip.
+    fn read_hosts(
+        &mut self,
+        hosts: &Hosts,
+        place: (&str, &str),
+        risks: &mut Risks,
+    ) -> Result<BTreeMap<Arc<str>, Arc<Value>>, Error> {
+        let mut reported = hosts.iter().filter(|((_, address), _)| !address.is_empty());
+        let chosen = reported.by_ref().take(READ_MAX);
+        let chosen: Vec<_> = chosen
+            .map(|((_, address), at)| (*at, address.clone()))
+            .collect();
+        if reported.next().is_some_and(|((is_all, _), _)| !is_all) {
+            risks.add_unread(place);
+        }
+        let bodies = chosen
+            .iter()
+            .flat_map(|(at, all)| addresses(all).map(|it| (*at, it)));
+        let missing = bodies.filter(|it| !self.fetched.contains_key(it));
+        let queries: Vec<_> = missing
+            .map(|(at, address)| (at, GetBody(address)))
+            .collect();
+        for (reply, (at, query)) in self.cx.scatter(&queries).into_iter().zip(queries) {
+            self.fetched
+                .insert((at, query.0), reply.transpose().map_err(unread)?.flatten());
+        }
+        let mut read = BTreeMap::new();
+        for bodies in chosen {
+            read.extend(self.running(&bodies)?.map(|config| (bodies.1, config)));
+        }
+        Ok(read)
+    }
+}

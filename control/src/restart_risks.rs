@@ -1,0 +1,175 @@
+//! Collects what restarting a rollout's agents can lose or repeat, for previews, rollouts and certificates.
+
+use std::collections::BTreeSet;
+
+use fleet::restart::{self, Risk, RiskKind};
+use fleet::value::Value;
+use fleet::variables::Mask;
+use partition::control::Documents;
+use proto::{api, store};
+
+/// In one preview, rollout or certificate. A last entry counts the rest.
+const RISKS_MAX: usize = 100;
+
+/// The kind of an entry that stands for risks which are not listed.
+const UNKNOWN: &str = "unknown";
+
+/// Sorted so that a long list loses the risks of a rollback first.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Entry {
+    rollback: bool,
+    family: String,
+    role: String,
+    component: String,
+    kind: String,
+    text: String,
+}
+
+/// Distinct risks.
+#[derive(Default)]
+pub struct Risks {
+    entries: BTreeSet<Entry>,
+    /// Queues that a rollback to an idle config would abandon. Every first config with a persistent queue has those, so a
+    /// preview does not warn of them.
+    first_queues: BTreeSet<Entry>,
+}
+
+impl Risks {
+    /// Adds the risks of one host's restart and of its rollback. `family` is empty except in an overlay's preview.
+    pub(crate) fn add(
+        &mut self,
+        (family, role): (&str, &str),
+        [before, after]: &[Value; 2],
+        mask: &Mask,
+    ) {
+        let entry = |mut risk: Risk, rollback| {
+            mask.hide_in_text(&mut risk.component);
+            mask.hide_in_text(&mut risk.text);
+            Entry {
+                rollback,
+                family: family.to_owned(),
+                role: role.to_owned(),
+                component: risk.component,
+                kind: risk.kind.name().to_owned(),
+                text: risk.text,
+            }
+        };
+        let forward = restart::risks(before, after);
+        self.entries
+            .extend(forward.into_iter().map(|it| entry(it, false)));
+        for risk in restart::risks(after, before) {
+            match risk.kind == RiskKind::AbandonedQueue && restart::is_idle(before) {
+                true => self.first_queues.insert(entry(risk, true)),
+                false => self.entries.insert(entry(risk, true)),
+            };
+        }
+    }
+
+    /// Records that agents of a role may have local components which were not examined.
+    pub(crate) fn add_unread(&mut self, (family, role): (&str, &str)) {
+        self.entries.insert(Entry {
+            family: family.to_owned(),
+            role: role.to_owned(),
+            kind: UNKNOWN.to_owned(),
+            text: "the agents run too many different configs to check the local files of all"
+                .to_owned(),
+            ..Entry::default()
+        });
+    }
+
+    pub(crate) fn into_api(self) -> Vec<api::RestartRisk> {
+        let shown = |it: Entry| api::RestartRisk {
+            text: match it.rollback {
+                true => format!("in a rollback, {}", it.text),
+                false => it.text,
+            },
+            kind: it.kind,
+            role: it.role,
+            component: it.component,
+            family: it.family,
+            rollback: it.rollback,
+        };
+        listed(&self.entries).into_iter().map(shown).collect()
+    }
+
+    pub(crate) fn to_store(&self) -> Vec<store::RestartRisk> {
+        let stored = |it: Entry| store::RestartRisk {
+            kind: it.kind,
+            role: it.role,
+            component: it.component,
+            text: it.text,
+            rollback: it.rollback,
+            resumed: false,
+        };
+        listed(&(&self.entries | &self.first_queues))
+            .into_iter()
+            .map(stored)
+            .collect()
+    }
+
+    fn add_stored(&mut self, family: &str, rollout: &store::Rollout, with_rollback: bool) {
+        let taken = rollout
+            .restart_risks
+            .iter()
+            .filter(|it| with_rollback || it.resumed || !it.rollback);
+        self.entries.extend(taken.cloned().map(|it| Entry {
+            rollback: it.rollback,
+            family: family.to_owned(),
+            role: it.role,
+            component: it.component,
+            kind: it.kind,
+            text: it.text,
+        }));
+    }
+}
+
+/// A risk that both directions have is listed once.
+fn listed(entries: &BTreeSet<Entry>) -> Vec<Entry> {
+    let is_repeated = |it: &Entry| {
+        it.rollback
+            && entries.contains(&Entry {
+                rollback: false,
+                ..it.clone()
+            })
+    };
+    let mut distinct = entries.iter().filter(|it| !is_repeated(it));
+    let mut listed: Vec<Entry> = distinct.by_ref().take(RISKS_MAX).cloned().collect();
+    if let Some(next) = distinct.next() {
+        listed.push(Entry {
+            rollback: next.rollback,
+            kind: UNKNOWN.to_owned(),
+            text: format!(
+                "the list is cut, and leaves out {} more",
+                distinct.count() + 1
+            ),
+            ..Entry::default()
+        });
+    }
+    listed
+}
+
+/// Call before a resume forgets the rollout's rollback.
+pub(crate) fn keep_rollback(rollout: &mut store::Rollout) {
+    for risk in &mut rollout.restart_risks {
+        risk.resumed |= rollout.roll_back.is_some();
+    }
+}
+
+/// The risks that a rollout has taken since it opened. An overlay's rollout has those of its children.
+pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRisk> {
+    let mut risks = Risks::default();
+    let has_gone_back = rollout.roll_back.is_some();
+    risks.add_stored("", rollout, has_gone_back);
+    // Its rollback also returns the agents of the rollouts that it replaced.
+    let replaced = rollout.replaced.iter().filter(|_| has_gone_back);
+    for earlier in replaced.filter_map(|it| documents.rollouts.get(&it.id)) {
+        risks.add_stored("", &earlier.value, true);
+    }
+    if rollout.overlay.is_some() {
+        let all = documents.rollouts.values().map(|doc| &doc.value);
+        for child in all.filter(|it| it.parent == rollout.id) {
+            risks.add_stored(&child.family, child, child.roll_back.is_some());
+        }
+    }
+    risks.into_api()
+}

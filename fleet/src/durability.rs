@@ -1,0 +1,247 @@
+//! The storage, persistent queues and file positions that `spec.durability` adds to a config.
+//!
+//! They go into a config file of their own, [`FILE`]. Delivery hashes cover it, so a change to what is generated, or to the
+//! lists of component types, turns unchanged manifests into new revisions.
+
+mod batching;
+#[cfg(test)]
+mod tests;
+mod unprotected;
+
+use crate::components::{Kind, canonical_type, type_of};
+use crate::diff::{Component, in_use};
+use crate::value::{Map, Value};
+
+pub(crate) use batching::batches_in_queues;
+pub(crate) use unprotected::unprotected;
+
+/// It sorts after ordinary names and before the file of overlays, which builds on its lists of processors.
+pub const FILE: &str = "~muster-durability.yaml";
+
+/// The ID of the generated storage extension.
+pub const STORAGE: &str = "file_storage/muster";
+
+/// Older collectors cannot batch by items in a persistent queue that counts requests.
+pub const FIRST_RELEASE: (u64, u64) = (0, 130);
+
+/// Ten times the collector's default, because requests enter the queue before they are batched.
+const QUEUE_REQUESTS: i64 = 10_000;
+
+/// Exporters whose `sending_queue` and `retry_on_failure` are on by default. Others may refuse to start with those keys.
+const QUEUED: [&str; 8] = [
+    "clickhouse",
+    "coralogix",
+    "kafka",
+    "otlpgrpc",
+    "otlphttp",
+    "signalfx",
+    "splunkhec",
+    "zipkin",
+];
+
+/// Exporters that have no backend to wait for.
+const LOCAL: [&str; 5] = ["debug", "file", "logging", "nop", "prometheus"];
+
+/// Receivers that have both `storage` and `retry_on_failure`.
+const TAILING: [&str; 3] = ["filelog", "journald", "windowseventlog"];
+
+/// `spec.durability` of a family.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Durability {
+    /// On the agent's host. It can contain references.
+    pub directory: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("`{0}` is given by a reference or has the wrong type: write it out")]
+    Opaque(&'static str),
+    #[error("it gives extension {STORAGE} another directory: remove that setting")]
+    OtherDirectory,
+}
+
+impl Durability {
+    /// Each role has a subdirectory, because a collector locks its files and two roles may share a host.
+    fn directory_of(&self, role: &str) -> String {
+        let separator = if self.directory.contains('\\') {
+            '\\'
+        } else {
+            '/'
+        };
+        let parent = self.directory.trim_end_matches(['/', '\\']);
+        format!("{parent}{separator}{role}")
+    }
+
+    /// The content of [`FILE`] for a role whose own files merge to `config`.
+    pub fn generate(&self, role: &str, config: &Value) -> Result<Map, Error> {
+        let mut additions = Additions::new(config);
+        additions.add_storage(self.directory_of(role).into())?;
+        additions.protect_components();
+        batching::move_into_queues(&mut additions);
+        Ok(additions.added)
+    }
+}
+
+/// The settings for receivers and exporters that were added to a config after its [`FILE`] was generated.
+pub fn for_added_components(config: &Value) -> Map {
+    let mut additions = Additions::new(config);
+    additions.protect_components();
+    additions.added
+}
+
+/// Whether a merged config starts the generated storage.
+pub(crate) fn is_on(config: &Value) -> bool {
+    let extensions = config
+        .at(&["service", "extensions"])
+        .and_then(Value::as_list);
+    extensions.is_some_and(|ids| ids.contains(&STORAGE.into()))
+}
+
+/// Whether it is a receiver that remembers how far it has read, and takes a `storage` for that.
+pub(crate) fn keeps_position(component: &Component<'_>) -> bool {
+    let tracks_rows = || {
+        let queries = component.settings.at(&["queries"]).and_then(Value::as_list);
+        queries
+            .into_iter()
+            .flatten()
+            .any(|it| text(it, &["tracking_column"]).is_some())
+    };
+    component.kind == Kind::Receiver
+        && (component.is_one_of(&TAILING)
+            || component.is_one_of(&["otlpjsonfile"])
+            || component.is_one_of(&["sqlquery"]) && tracks_rows())
+}
+
+/// The ID of the extension that stores an exporter's queue. `None` if the queue is in memory or off.
+pub(crate) fn queue_storage(exporter: &Value) -> Option<&str> {
+    text(exporter, &["sending_queue", "storage"]).filter(|_| !is_off(exporter, "sending_queue"))
+}
+
+/// Collectors report a setting that has no value as null or as an empty string.
+pub(crate) fn text<'v>(settings: &'v Value, path: &[&str]) -> Option<&'v str> {
+    settings.at(path)?.as_str().filter(|it| !it.is_empty())
+}
+
+fn is_off(settings: &Value, feature: &str) -> bool {
+    settings.at(&[feature, "enabled"]) == Some(&Value::Bool(false))
+}
+
+/// A collector refuses `wait_for_result` together with storage. A reference may turn it on.
+fn may_wait_for_result(exporter: &Value) -> bool {
+    let waits = exporter.at(&["sending_queue", "wait_for_result"]);
+    !matches!(waits, None | Some(Value::Null | Value::Bool(false)))
+}
+
+fn is_exporter_of(types: &[&str], id: &str) -> bool {
+    types.contains(&canonical_type(Kind::Exporter, type_of(id)).as_str())
+}
+
+/// Settings to merge over a config.
+struct Additions<'a> {
+    config: &'a Value,
+    added: Map,
+}
+
+impl<'a> Additions<'a> {
+    fn new(config: &'a Value) -> Self {
+        Additions {
+            config,
+            added: Map::new(),
+        }
+    }
+
+    /// Whether the config has no value at the path, and no reference above it that a new value would replace.
+    fn is_unset(&self, path: &[&str]) -> bool {
+        let is_open = |end| {
+            matches!(
+                self.config.at(&path[..end]),
+                None | Some(Value::Null | Value::Map(_))
+            )
+        };
+        (1..path.len()).all(is_open) && self.config.at(path).is_none_or(Value::is_null)
+    }
+
+    fn set(&mut self, path: &[&str], value: Value) {
+        let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
+        if let Value::Map(top) = path.iter().rfold(value, nest) {
+            self.added = crate::merge::over(std::mem::take(&mut self.added), &top);
+        }
+    }
+
+    fn set_default(&mut self, path: &[&str], value: Value) {
+        if self.is_unset(path) {
+            self.set(path, value);
+        }
+    }
+
+    fn add_storage(&mut self, directory: Value) -> Result<(), Error> {
+        let path = ["extensions", STORAGE, "directory"];
+        match self.config.at(&path) {
+            _ if self.is_unset(&path) => self.set(&path, directory),
+            Some(own) if *own == directory => {}
+            Some(_) => return Err(Error::OtherDirectory),
+            None => return Err(Error::Opaque("extensions")),
+        }
+        self.set_default(
+            &["extensions", STORAGE, "create_directory"],
+            Value::Bool(true),
+        );
+        // A Supervisor joins the files' lists, but `otelcol validate` takes the last, so the author's entries are repeated.
+        let path = ["service", "extensions"];
+        let mut started = match self.config.at(&path) {
+            Some(Value::List(own)) => own.clone(),
+            _ if self.is_unset(&path) => vec![],
+            _ => return Err(Error::Opaque("service.extensions")),
+        };
+        started.extend((!is_on(self.config)).then(|| STORAGE.into()));
+        self.set(&path, Value::List(started));
+        Ok(())
+    }
+
+    fn protect_components(&mut self) {
+        for component in in_use(self.config) {
+            // The settings of a component from a host's local file are unknown, so they could not be kept.
+            if self
+                .config
+                .at(&[component.kind.section(), component.id])
+                .is_none()
+            {
+                continue;
+            }
+            if keeps_position(&component) {
+                self.protect_receiver(&component);
+            } else if component.kind == Kind::Exporter && is_exporter_of(&QUEUED, component.id) {
+                self.protect_exporter(&component);
+            }
+        }
+    }
+
+    fn protect_receiver(&mut self, receiver: &Component<'_>) {
+        self.set_default(&["receivers", receiver.id, "storage"], STORAGE.into());
+        // Without retries it would drop what a full queue refuses, and read on.
+        if receiver.is_one_of(&TAILING) && !is_off(receiver.settings, "retry_on_failure") {
+            let retry = |key| ["receivers", receiver.id, "retry_on_failure", key];
+            self.set_default(&retry("enabled"), Value::Bool(true));
+            self.set_default(&retry("max_elapsed_time"), "0s".into());
+        }
+    }
+
+    fn protect_exporter(&mut self, exporter: &Component<'_>) {
+        let Component { id, settings, .. } = *exporter;
+        let queue = |key| ["exporters", id, "sending_queue", key];
+        let can_persist = self.is_unset(&queue("storage")) || queue_storage(settings).is_some();
+        if !can_persist || is_off(settings, "sending_queue") || may_wait_for_result(settings) {
+            return;
+        }
+        self.set_default(&queue("storage"), STORAGE.into());
+        if self.is_unset(&queue("sizer")) {
+            self.set_default(&queue("queue_size"), Value::Int(QUEUE_REQUESTS));
+        }
+        if !is_off(settings, "retry_on_failure") {
+            self.set_default(
+                &["exporters", id, "retry_on_failure", "max_elapsed_time"],
+                "0s".into(),
+            );
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Moves batching from `batch` processors into the persistent queues behind them.
+//!
+//! That processor acknowledges records before a queue has them, and drops them if the queue is full.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Additions, LOCAL, QUEUED, is_exporter_of, is_on, queue_storage};
+use crate::components::type_of;
+use crate::search::ids;
+use crate::value::{Map, Segment, Value};
+
+/// The collector's defaults.
+const BATCH_ITEMS: i64 = 8_192;
+const BATCH_TIMEOUT: &str = "200ms";
+const QUEUE_SIZE: i64 = 1_000;
+
+/// These split requests by access token before their queue, where batching would mix them again.
+const SPLITTING: [&str; 2] = ["signalfx", "splunkhec"];
+
+/// Following connectors takes quadratic time, so a config with more pipelines keeps its processors.
+const PIPELINES_MAX: usize = 256;
+
+/// The settings of a `batch` processor. The least is the one with the strictest limit.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Batch {
+    /// `i64::MAX` for no limit.
+    max_items: i64,
+    min_items: i64,
+    timeout: Value,
+}
+
+impl Batch {
+    /// `None` if the settings are unknown, or a queue cannot do the same.
+    fn of(config: &Value, id: &str) -> Option<Batch> {
+        let settings = config
+            .at(&["processors", id])
+            .filter(|it| it.as_str().is_none())?;
+        if !ids(settings.at(&["metadata_keys"]))?.is_empty() {
+            return None;
+        }
+        let (timeout, min_items) = match settings.at(&["timeout"]).filter(|it| !it.is_null()) {
+            // A queue needs a positive timeout, and sends at once if it has no minimum.
+            Some(timeout) if is_zero(timeout) => (None, 0),
+            timeout => (
+                timeout,
+                number(settings.at(&["send_batch_size"]), BATCH_ITEMS)?,
+            ),
+        };
+        Some(Batch {
+            max_items: match number(settings.at(&["send_batch_max_size"]), 0)? {
+                0 => i64::MAX,
+                limit => limit,
+            },
+            min_items,
+            timeout: timeout.cloned().unwrap_or_else(|| BATCH_TIMEOUT.into()),
+        })
+    }
+
+    /// The value of `sending_queue.batch`.
+    fn in_queue(self, queue_size: i64) -> Value {
+        let settings = [
+            ("sizer", "items".into()),
+            ("flush_timeout", self.timeout),
+            // Requests stay in the queue while their batch fills, so a batch must not need all of it.
+            ("min_size", Value::Int(self.min_items.min(queue_size / 2))),
+        ];
+        let limit = (self.max_items < i64::MAX).then_some(("max_size", Value::Int(self.max_items)));
+        let settings = settings.into_iter().chain(limit);
+        Value::Map(
+            settings
+                .map(|(key, value)| (key.to_owned(), value))
+                .collect(),
+        )
+    }
+}
+
+/// Leaves a pipeline as it is unless every exporter behind it can take the batching over.
+pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
+    if uses_metadata(additions.config) {
+        return;
+    }
+    let own = additions.config.as_map().cloned().unwrap_or_default();
+    let config = &Value::Map(crate::merge::over(own, &additions.added));
+    let mut moved: BTreeMap<(&str, i64), Batch> = BTreeMap::new();
+    for (name, pipeline) in pipelines(config) {
+        let processors = ids(pipeline.at(&["processors"])).unwrap_or_default();
+        let (batches, others): (Vec<_>, Vec<_>) = processors
+            .into_iter()
+            .partition(|id| type_of(id) == "batch");
+        // `None` is the least, so one that cannot move keeps them all.
+        let Some(batch) = batches
+            .iter()
+            .map(|id| Batch::of(config, id))
+            .min()
+            .flatten()
+        else {
+            continue;
+        };
+        let Some(queues) = queues_behind(config, pipeline).filter(|it| !it.is_empty()) else {
+            continue;
+        };
+        for queue in queues {
+            if moved.get(&queue).is_none_or(|other| batch < *other) {
+                moved.insert(queue, batch.clone());
+            }
+        }
+        let others = Value::List(others.into_iter().map(Value::from).collect());
+        additions.set(&["service", "pipelines", name, "processors"], others);
+    }
+    for ((id, size), batch) in moved {
+        additions.set_default(
+            &["exporters", id, "sending_queue", "batch"],
+            batch.in_queue(size),
+        );
+    }
+}
+
+/// Whether requests carry metadata such as a tenant. A queue batches for all pipelines of its exporter, and would mix them.
+fn uses_metadata(config: &Value) -> bool {
+    let is_about_metadata = |it: &Segment| matches!(it, Segment::Key(key) if key.starts_with("include_metadata") || key.ends_with("from_metadata_key"));
+    config.leaves().iter().any(|(path, value)| {
+        matches!(value, Value::Bool(true) | Value::String(_))
+            && path.segments().iter().any(is_about_metadata)
+    })
+}
+
+/// Whether durability batches the pipeline's data in queues, which satisfies a policy that requires `batch`.
+pub(crate) fn batches_in_queues(config: &Value, pipeline: &Value) -> bool {
+    let batches = |id: &&str| {
+        config
+            .at(&["exporters", id, "sending_queue", "batch"])
+            .is_some_and(|it| !it.is_null())
+    };
+    is_on(config) && senders_behind(config, pipeline).is_some_and(|all| all.iter().any(batches))
+}
+
+/// Each exporter behind a pipeline with the size of its queue. `None` if one has no persistent queue that can batch.
+fn queues_behind<'v>(config: &'v Value, pipeline: &'v Value) -> Option<Vec<(&'v str, i64)>> {
+    let queue = |id: &'v str| {
+        let settings = config
+            .at(&["exporters", id])
+            .filter(|_| is_exporter_of(&QUEUED, id) && !is_exporter_of(&SPLITTING, id))?;
+        queue_storage(settings)?;
+        Some((
+            id,
+            number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?,
+        ))
+    };
+    senders_behind(config, pipeline)?
+        .into_iter()
+        .map(queue)
+        .collect()
+}
+
+/// The exporters with a backend that a pipeline's data reaches, also through connectors. `None` if they are unknown.
+pub(super) fn senders_behind<'v>(
+    config: &'v Value,
+    pipeline: &'v Value,
+) -> Option<BTreeSet<&'v str>> {
+    if pipelines(config).nth(PIPELINES_MAX).is_some() {
+        return None;
+    }
+    let is_connector = |id: &str| config.at(&["connectors", id]).is_some();
+    let mut reached = BTreeSet::new();
+    let mut others: Vec<&Value> = pipelines(config).map(|(_, it)| it).collect();
+    let mut pending = vec![pipeline];
+    while let Some(next) = pending.pop() {
+        let exporters = ids(next.at(&["exporters"]))?;
+        let connectors: BTreeSet<&str> = exporters
+            .iter()
+            .copied()
+            .filter(|id| is_connector(id))
+            .collect();
+        let is_fed = |it: &mut &Value| {
+            !connectors.is_empty()
+                && ids(it.at(&["receivers"]))
+                    .is_none_or(|all| all.iter().any(|id| connectors.contains(id)))
+        };
+        pending.extend(others.extract_if(.., is_fed));
+        reached.extend(exporters);
+    }
+    reached.retain(|id| !is_connector(id) && !is_exporter_of(&LOCAL, id));
+    Some(reached)
+}
+
+pub(super) fn pipelines(config: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
+    pipelines.into_iter().flat_map(Map::iter)
+}
+
+/// Whether a duration is `0`, `0s` or the like.
+pub(super) fn is_zero(duration: &Value) -> bool {
+    let is_zero = |text: &str| text.starts_with('0') && !text.contains(|c| matches!(c, '1'..='9'));
+    *duration == Value::Int(0) || duration.as_str().is_some_and(is_zero)
+}
+
+/// `None` for a reference.
+fn number(setting: Option<&Value>, default: i64) -> Option<i64> {
+    match setting {
+        None | Some(Value::Null) => Some(default),
+        Some(Value::Int(number)) => Some(*number),
+        Some(_) => None,
+    }
+}

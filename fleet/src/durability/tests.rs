@@ -1,0 +1,226 @@
+use super::*;
+use crate::components::{Used, too_old};
+use crate::merge::over;
+use crate::restart::risks;
+use crate::validate::{Policy, Rule, check_policies};
+use crate::value::testing::flow;
+
+const BASE: &str = "{receivers: {otlp: {}, filelog: null, file_log/unused: {}}, processors: {batch: null, filter: {}},
+    exporters: {otlp: null, debug: {}},
+    service: {pipelines: {logs: {receivers: [otlp, filelog], processors: [filter, batch], exporters: [otlp, debug]}}}}";
+const PROCESSORS: [&str; 4] = ["service", "pipelines", "logs", "processors"];
+const BATCH: [&str; 4] = ["exporters", "otlp", "sending_queue", "batch"];
+
+fn in_directory(directory: &str) -> Durability {
+    Durability {
+        directory: directory.into(),
+    }
+}
+
+fn authored(change: &str) -> Value {
+    Value::Map(over(
+        flow(BASE).as_map().unwrap().clone(),
+        flow(change).as_map().unwrap(),
+    ))
+}
+
+/// [`BASE`] with a change, and with the generated file.
+fn durable(change: &str) -> Value {
+    let own = authored(change);
+    let generated = in_directory("/data").generate("agent", &own).unwrap();
+    Value::Map(over(own.as_map().unwrap().clone(), &generated))
+}
+
+fn named(config: &Value) -> Vec<String> {
+    risks(config, config)
+        .into_iter()
+        .map(|it| it.text)
+        .collect()
+}
+
+#[test]
+fn a_plain_config_is_protected_completely() {
+    let change = "{service: {extensions: [zpages]}}";
+    let generated = in_directory("/data").generate("agent", &authored(change));
+    let expected = "{extensions: {file_storage/muster: {directory: /data/agent, create_directory: true}},
+        receivers: {filelog: {storage: file_storage/muster, retry_on_failure: {enabled: true, max_elapsed_time: 0s}}},
+        exporters: {otlp: {retry_on_failure: {max_elapsed_time: 0s}, sending_queue: {storage: file_storage/muster,
+            queue_size: 10000, batch: {sizer: items, min_size: 5000, flush_timeout: 200ms}}}},
+        service: {extensions: [zpages, file_storage/muster], pipelines: {logs: {processors: [filter]}}}}";
+    assert_eq!(Value::Map(generated.unwrap()), flow(expected));
+    let config = durable(change);
+    assert_eq!(named(&config), [""; 0]);
+    assert_eq!(for_added_components(&config), Map::new());
+    let again = in_directory("/data").generate("agent", &config).unwrap();
+    assert_eq!(
+        Vec::from_iter(again.keys()),
+        ["service"],
+        "an imported config has the rest"
+    );
+}
+
+#[test]
+fn each_role_has_a_subdirectory() {
+    for (directory, expected) in [
+        ("/data/", "/data/a"),
+        ("/", "/a"),
+        (r"C:\otel\", r"C:\otel\a"),
+        ("${env:DIR}", "${env:DIR}/a"),
+    ] {
+        assert_eq!(in_directory(directory).directory_of("a"), expected);
+    }
+}
+
+#[test]
+fn the_authors_settings_are_kept() {
+    let own = "{receivers: {filelog: {storage: own, retry_on_failure: {enabled: true, max_elapsed_time: 0}}},
+        exporters: {otlp: {retry_on_failure: {max_elapsed_time: 0ms}, sending_queue: {storage: own, sizer: bytes, batch: {}}}}}";
+    let config = durable(own);
+    for path in [["receivers", "filelog"], ["exporters", "otlp"]] {
+        assert_eq!(config.at(&path), flow(own).at(&path));
+    }
+    assert_eq!(named(&config), [""; 0]);
+}
+
+#[test]
+fn an_exporter_that_cannot_take_storage_is_left_alone_and_named() {
+    for (id, settings, why) in [
+        (
+            "otlp_grpc",
+            "{sending_queue: {enabled: false}}",
+            "is disabled",
+        ),
+        (
+            "otlp_http",
+            "{sending_queue: {wait_for_result: true}}",
+            "wait_for_result",
+        ),
+        ("otlphttp", r#"{sending_queue: "${file:q}"}"#, "a reference"),
+        ("kafka/a", r#""${file:k}""#, "a reference"),
+        ("prometheusremotewrite", "{}", "does not know"),
+    ] {
+        let config = durable(&format!(
+            "{{exporters: {{{id}: {settings}}}, service: {{pipelines: {{logs: {{exporters: [{id}]}}}}}}}}"
+        ));
+        assert_eq!(config.at(&["exporters", id]), Some(&flow(settings)));
+        assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter, batch]")));
+        let named = named(&config);
+        assert!(
+            named.len() == 1 && named[0].contains(id) && named[0].contains(why),
+            "{named:?}"
+        );
+    }
+    let local = durable("{service: {pipelines: {logs: {exporters: [otlp/local]}}}}");
+    assert_eq!(local.at(&["exporters", "otlp/local"]), None);
+    assert!(named(&local)[0].contains("a local file"));
+}
+
+#[test]
+fn settings_that_still_drop_records_are_named() {
+    for (change, why) in [
+        (
+            "{receivers: {otlp: {protocols: {http: {include_metadata: true}}}}}",
+            "processor batch",
+        ),
+        (
+            "{exporters: {splunk_hec: {}}, service: {pipelines: {logs: {exporters: [splunk_hec]}}}}",
+            "processor batch",
+        ),
+        (
+            "{exporters: {otlp: {retry_on_failure: {enabled: false}}}}",
+            "first error",
+        ),
+        (
+            "{exporters: {otlp: {retry_on_failure: {max_elapsed_time: 0.5h}}}}",
+            "max_elapsed_time",
+        ),
+        (
+            "{receivers: {filelog: {retry_on_failure: {enabled: false}}}}",
+            "first error",
+        ),
+        (
+            "{processors: {batch: {metadata_keys: [tenant]}}}",
+            "processor batch",
+        ),
+        (
+            r#"{processors: {batch: {send_batch_size: "${env:N}"}}}"#,
+            "processor batch",
+        ),
+        (
+            r#"{service: {pipelines: {logs: {processors: "${file:p}"}}}}"#,
+            "processor batch",
+        ),
+    ] {
+        let named = named(&durable(change));
+        assert!(
+            named.len() == 1 && named[0].contains(why),
+            "{change}: {named:?}"
+        );
+    }
+}
+
+#[test]
+fn a_queue_batches_like_the_processor_that_it_replaces() {
+    for (change, expected) in [
+        ("{processors: {batch: {timeout: 5s, send_batch_size: 10, send_batch_max_size: 20}}}", "flush_timeout: 5s, min_size: 10, max_size: 20"),
+        ("{processors: {batch: {timeout: 0s}}}", "flush_timeout: 200ms, min_size: 0"),
+        ("{exporters: {otlp: {sending_queue: {queue_size: 10}}}}", "flush_timeout: 200ms, min_size: 5"),
+        (
+            "{connectors: {forward: {}}, processors: {batch/small: {send_batch_size: 1, send_batch_max_size: 2}},
+              service: {pipelines: {logs: {exporters: [forward]},
+                logs/out: {receivers: [forward], processors: [batch/small], exporters: [otlp, forward]}}}}",
+            "flush_timeout: 200ms, min_size: 1, max_size: 2",
+        ),
+    ] {
+        let config = durable(change);
+        assert_eq!(config.at(&BATCH), Some(&flow(&format!("{{sizer: items, {expected}}}"))));
+        assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter]")));
+    }
+}
+
+#[test]
+fn batching_in_the_queue_satisfies_a_policy_that_requires_batch() {
+    let rule = Rule::RequireProcessor {
+        pipeline: "logs".into(),
+        processor: "batch".into(),
+    };
+    let policies = [Policy { rule, only: None }];
+    assert_eq!(check_policies(&durable("{}"), &policies), []);
+    let without = durable("{service: {pipelines: {logs: {processors: []}}}}");
+    assert_eq!(check_policies(&without, &policies).len(), 1);
+}
+
+#[test]
+fn storage_that_cannot_be_added_is_an_error() {
+    for (change, error) in [
+        (r#"{extensions: "${file:e}"}"#, Error::Opaque("extensions")),
+        (
+            r#"{service: {extensions: "${env:E}"}}"#,
+            Error::Opaque("service.extensions"),
+        ),
+        (
+            "{extensions: {file_storage/muster: {directory: /other}}}",
+            Error::OtherDirectory,
+        ),
+    ] {
+        assert_eq!(
+            in_directory("/data").generate("agent", &authored(change)),
+            Err(error)
+        );
+    }
+}
+
+#[test]
+fn it_needs_file_storage_and_a_recent_collector() {
+    let used = Used::by(&durable("{}"));
+    assert!(used.extensions.contains("file_storage"));
+    let lacks = |version: &str| {
+        let facts = [("service.version".to_owned(), version.to_owned())];
+        too_old(&used, &std::collections::BTreeMap::from(facts))
+    };
+    assert_eq!(
+        lacks("0.129.1").unwrap(),
+        "support for `durability` (collector 0.130 or newer)"
+    );
+    assert_eq!(lacks("0.130.0"), None);
+}

@@ -1,0 +1,306 @@
+//! What a collector can lose or repeat when it restarts with another config, as far as the two configs show it.
+//!
+//! A queue in memory is not listed: it loses records only if it has a backlog, which takes metrics to see.
+
+mod host;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use crate::components::{Kind, is_same_type, type_of};
+use crate::diff::{Component, in_use};
+use crate::durability::{self, keeps_position, queue_storage, text};
+use crate::value::{Path, Segment, Value};
+use crate::{bridge, sensitive};
+
+pub use host::on_host;
+
+/// Agents choose the IDs in their local files, and rollouts store them.
+const ID_BYTES_MAX: usize = 128;
+
+/// Where `file_storage` writes on Linux if it is given no directory.
+const DEFAULT_DIRECTORY: &str = "/var/lib/otelcol/file_storage";
+
+/// Component types without underscores, and what each keeps in memory.
+const STATEFUL: [(Kind, &str, &str); 8] = [
+    (Kind::Receiver, "statsd", "the current interval's metrics"),
+    (Kind::Processor, "tailsampling", "open traces"),
+    (Kind::Processor, "groupbytrace", "open traces"),
+    (
+        Kind::Processor,
+        "cumulativetodelta",
+        "the last value of each series",
+    ),
+    (Kind::Processor, "deltatocumulative", "running totals"),
+    (
+        Kind::Processor,
+        "interval",
+        "the current interval's metrics",
+    ),
+    (Kind::Connector, "spanmetrics", "running totals"),
+    (Kind::Connector, "servicegraph", "unpaired spans"),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum RiskKind {
+    /// A receiver has no position to continue from, and starts at the end.
+    Skips,
+    /// The same, but it starts at the beginning.
+    Repeats,
+    Stateful,
+    /// No exporter reads a persistent queue any more.
+    AbandonedQueue,
+    /// The config has durability, which does not cover this component.
+    Unprotected,
+}
+
+impl RiskKind {
+    /// The API and certificates use these names.
+    pub fn name(self) -> &'static str {
+        match self {
+            RiskKind::Skips => "skips",
+            RiskKind::Repeats => "repeats",
+            RiskKind::Stateful => "stateful",
+            RiskKind::AbandonedQueue => "abandoned queue",
+            RiskKind::Unprotected => "unprotected",
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Risk {
+    pub kind: RiskKind,
+    /// Its ID, such as `file_log/app`.
+    pub component: String,
+    /// Of the component's settings.
+    pub path: Path,
+    /// Names the component and the cause. It quotes no setting's value.
+    pub text: String,
+}
+
+/// The risks of a restart from one merged config to another. Pass one config twice for those of every restart.
+pub fn risks(from: &Value, to: &Value) -> Vec<Risk> {
+    let mut collectors: BTreeMap<Path, [&Value; 2]> = BTreeMap::new();
+    for (side, merged) in [from, to].into_iter().enumerate() {
+        for (path, config) in bridge::configs(merged) {
+            collectors.entry(path).or_insert([&Value::Null; 2])[side] = config;
+        }
+    }
+    let mut all = Vec::new();
+    for (path, [old, new]) in collectors {
+        // A bridge restarts only the collectors whose resources change.
+        let resource = Path::of(path.segments().first().and_then(key));
+        if from != to && from.get(&resource) == to.get(&resource) {
+            continue;
+        }
+        let found = of_collector(&Collector::new(old), &Collector::new(new));
+        all.extend(found.into_iter().map(|it| Risk {
+            path: path.join(&it.path),
+            ..it
+        }));
+    }
+    all
+}
+
+/// Whether a config exports nothing, like that of a new Supervisor.
+pub fn is_idle(config: &Value) -> bool {
+    let exports = |it: &Component<'_>| it.kind == Kind::Exporter && !it.is_one_of(&["nop"]);
+    !bridge::configs(config)
+        .iter()
+        .any(|(_, it)| in_use(it).iter().any(exports))
+}
+
+fn key(segment: &Segment) -> Option<&str> {
+    match segment {
+        Segment::Key(key) => Some(key),
+        Segment::Index(_) => None,
+    }
+}
+
+fn of_collector(old: &Collector<'_>, new: &Collector<'_>) -> Vec<Risk> {
+    let mut found = Vec::new();
+    for component in new.used.values() {
+        found.extend(lost_position(component, old, new));
+        found.extend(created_receivers(component));
+    }
+    for component in old.used.values() {
+        found.extend(lost_state(component));
+        found.extend(abandoned_queue(component, old, new));
+        if durability::is_on(old.config)
+            && let Some(why) = durability::unprotected(old.config, component)
+        {
+            let what = format!("is not protected by durability: {why}");
+            found.push(risk(RiskKind::Unprotected, component, &what));
+        }
+    }
+    found
+}
+
+/// One collector's config, and its components in use.
+struct Collector<'a> {
+    config: &'a Value,
+    used: BTreeMap<(Kind, &'a str), Component<'a>>,
+}
+
+/// Equal for two storage extensions that hold the same data.
+#[derive(PartialEq)]
+enum Location<'a> {
+    /// `file_storage` names its files after the components that use it, so its own ID does not matter.
+    Directory(&'a str),
+    Other(&'a str, [Option<&'a Value>; 4]),
+}
+
+impl<'a> Collector<'a> {
+    fn new(config: &'a Value) -> Self {
+        let used = in_use(config)
+            .into_iter()
+            .filter(|it| !sensitive::branch::is_component(it.id));
+        Collector {
+            config,
+            used: used.map(|it| ((it.kind, it.id), it)).collect(),
+        }
+    }
+
+    fn location(&self, storage: &'a str) -> Location<'a> {
+        let settings = self.config.at(&["extensions", storage]);
+        match settings.filter(|_| type_of(storage) == "file_storage") {
+            Some(settings) => {
+                let directory = settings.as_str().or(text(settings, &["directory"]));
+                Location::Directory(
+                    directory
+                        .unwrap_or(DEFAULT_DIRECTORY)
+                        .trim_end_matches(['/', '\\']),
+                )
+            }
+            None => Location::Other(
+                storage,
+                ["datasource", "db", "endpoint", "prefix"].map(|key| settings?.at(&[key])),
+            ),
+        }
+    }
+}
+
+fn lost_position<'a>(
+    receiver: &Component<'a>,
+    old: &Collector<'a>,
+    new: &Collector<'a>,
+) -> Option<Risk> {
+    if !keeps_position(receiver) {
+        return None;
+    }
+    let Some(storage) = text(receiver.settings, &["storage"]) else {
+        let cause = match new.config.at(&["receivers", receiver.id]) {
+            None | Some(Value::String(_)) => "has no storage that Muster can see",
+            Some(_) => "has no storage",
+        };
+        return Some(without_position(receiver, receiver, cause));
+    };
+    let is_predecessor = |it: &Component<'a>| {
+        it.kind == Kind::Receiver
+            && !new.used.contains_key(&(it.kind, it.id))
+            && is_same_type(it.kind, type_of(it.id), type_of(receiver.id))
+    };
+    let before = old.used.get(&(Kind::Receiver, receiver.id));
+    let cause = match before.map(|it| text(it.settings, &["storage"])) {
+        Some(None) => "had no storage before",
+        Some(Some(earlier)) if old.location(earlier) != new.location(storage) => {
+            "gets another storage location"
+        }
+        None if old.used.values().any(is_predecessor) => {
+            "cannot use the positions of the receiver that it replaces"
+        }
+        _ => return None,
+    };
+    Some(without_position(receiver, receiver, cause))
+}
+
+/// The receivers without storage that a `receiver_creator` starts.
+fn created_receivers(creator: &Component<'_>) -> Vec<Risk> {
+    if !creator.is_one_of(&["receivercreator"]) || !creator.signals.contains("logs") {
+        return vec![];
+    }
+    let templates = creator.settings.at(&["receivers"]).and_then(Value::as_map);
+    let created = templates
+        .into_iter()
+        .flatten()
+        .map(|(id, template)| Component {
+            kind: Kind::Receiver,
+            id,
+            signals: creator.signals.clone(),
+            settings: template.at(&["config"]).unwrap_or(&Value::Null),
+        });
+    created
+        .filter(|it| keeps_position(it) && text(it.settings, &["storage"]).is_none())
+        .map(|it| {
+            without_position(
+                creator,
+                &it,
+                &format!("starts {} without storage", short(it.id)),
+            )
+        })
+        .collect()
+}
+
+fn without_position(named: &Component<'_>, reader: &Component<'_>, cause: &str) -> Risk {
+    let default = if reader.is_one_of(&["sqlquery"]) {
+        "beginning"
+    } else {
+        "end"
+    };
+    let (kind, effect) = match text(reader.settings, &["start_at"]).unwrap_or(default) {
+        "end" => (RiskKind::Skips, "skips what is written during the restart"),
+        "beginning" => (
+            RiskKind::Repeats,
+            "sends everything again after the restart",
+        ),
+        _ => (
+            RiskKind::Skips,
+            "skips or repeats records, depending on start_at",
+        ),
+    };
+    risk(kind, named, &format!("{cause}, so it {effect}"))
+}
+
+fn lost_state(component: &Component<'_>) -> Option<Risk> {
+    let mut stateful = STATEFUL.iter();
+    let (.., state) =
+        stateful.find(|(kind, name, _)| *kind == component.kind && component.is_one_of(&[name]))?;
+    let what = format!("keeps {state} in memory, which the restart clears");
+    Some(risk(RiskKind::Stateful, component, &what))
+}
+
+/// A queue's file is named after the exporter's ID as it is written, and after the signal.
+fn abandoned_queue<'a>(
+    exporter: &Component<'a>,
+    old: &Collector<'a>,
+    new: &Collector<'a>,
+) -> Option<Risk> {
+    let location = old.location(queue_storage(exporter.settings)?);
+    let next = new.used.get(&(exporter.kind, exporter.id));
+    let cause = match next.map(|it| (it, queue_storage(it.settings))) {
+        None => "is renamed or removed",
+        Some((_, None)) => "loses its storage",
+        Some((_, Some(storage))) if new.location(storage) != location => {
+            "gets another storage location"
+        }
+        Some((next, _)) if !exporter.signals.is_subset(&next.signals) => "stops exporting a signal",
+        Some(_) => return None,
+    };
+    let what = format!("{cause}, so records in its persistent queue stay unsent");
+    Some(risk(RiskKind::AbandonedQueue, exporter, &what))
+}
+
+fn risk(kind: RiskKind, component: &Component<'_>, what: &str) -> Risk {
+    let id = short(component.id);
+    Risk {
+        kind,
+        component: id.to_owned(),
+        path: component.path(&Path::root()),
+        text: format!("{} {id} {what}", component.kind),
+    }
+}
+
+fn short(id: &str) -> &str {
+    &id[..id.floor_char_boundary(ID_BYTES_MAX)]
+}

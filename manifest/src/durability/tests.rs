@@ -1,0 +1,119 @@
+use std::collections::BTreeMap;
+
+use super::*;
+use crate::{FamilySpec, Manifest, checks, compose, inline, parse, weakened};
+
+const CONFIG: &str = "{receivers: {filelog: {include: [/a]}}, processors: {batch: {}}, exporters: {otlp: {endpoint: a}}, \
+    service: {pipelines: {logs: {receivers: [filelog], processors: [batch], exporters: [otlp]}}}}";
+
+fn parsed(yaml: &str) -> Result<Manifest, String> {
+    let mut all = parse("", yaml, &BTreeMap::new()).map_err(|it| it[0].message.clone())?;
+    Ok(all.remove(0))
+}
+
+fn with_config(durability: &str, config: &str) -> Result<FamilySpec, String> {
+    let yaml = format!(
+        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: web}}\n\
+         spec: {{precedence: 1, durability: {durability}, roles: [{{name: agent, selector: '*', config: {config}}}]}}"
+    );
+    match parsed(&yaml)? {
+        Manifest::Family(family) => Ok(*family),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn family(durability: &str) -> Result<FamilySpec, String> {
+    with_config(durability, &format!("{CONFIG:?}"))
+}
+
+#[test]
+fn the_revision_hash_is_frozen() {
+    let hash = family("{directory: /data}").unwrap().revision_hash();
+    assert_eq!(
+        hash.to_hex(),
+        "c7d048fc2d2f5ca2d43ef51c7413d19e7029a795b9273aee7ad249a033bb8947"
+    );
+}
+
+#[test]
+fn an_export_has_the_setting_and_not_the_file() {
+    for durability in [
+        "{directory: /data}",
+        r"{directory: 'C:\Program Data\new'}",
+        r"{directory: '\\host\share'}",
+        "{directory: '${env:DIR:-/data}/q'}",
+        "{directory: '${var:dir}'}, variables: {by: zone, values: {a: {dir: /a}}}",
+    ] {
+        let family = family(durability).unwrap();
+        assert_eq!(checks::by_itself(&family), []);
+        assert_eq!(checks::restart_risks(&family), []);
+        let manifest = Manifest::Family(Box::new(family));
+        let exported = inline(&manifest);
+        assert!(!exported.contains("file_storage"), "{exported}");
+        assert_eq!(parsed(&exported).unwrap(), manifest);
+    }
+}
+
+#[test]
+fn mistakes_are_explained() {
+    let on = "{directory: /data}";
+    let resource =
+        "{ns/a: '{apiVersion: opentelemetry.io/v1beta1, kind: OpenTelemetryCollector, spec: {}}'}";
+    for (result, expected) in [
+        (family("true"), "use `{directory: PATH}`"),
+        (family("{}"), "directory is missing"),
+        (family("{directory: ''}"), "not an absolute path"),
+        (family("{directory: ~/data}"), "not an absolute path"),
+        (family("{directory: '${env:DIR'}"), "closing `}`"),
+        (family(r#"{directory: "C:\temp"}"#), "single quotes"),
+        (
+            with_config(on, &format!("{{'{FILE}': {CONFIG:?}}}")),
+            "is reserved",
+        ),
+        (
+            with_config(on, &format!("{{'~z': {CONFIG:?}}}")),
+            "sorts earlier",
+        ),
+        (with_config(on, resource), "opamp-bridge"),
+    ] {
+        let error = result.unwrap_err();
+        assert!(error.contains(expected), "{expected}: {error}");
+    }
+}
+
+#[test]
+fn turning_it_off_weakens_a_safeguard_and_is_a_lint_warning() {
+    let [on, off] = ["{directory: /data}", "false"].map(|it| family(it).unwrap());
+    assert!(weakened(&on, &off)[0].starts_with("durability is turned off"));
+    assert_eq!(weakened(&off, &on), [""; 0]);
+    let found = checks::restart_risks(&off);
+    assert_eq!(
+        (found.len(), &*found[0].path, checks::is_error(&found[0])),
+        (1, "receivers.filelog", false)
+    );
+}
+
+#[test]
+fn an_overlays_exporter_is_protected_also_if_the_family_has_the_same() {
+    for id in ["otlp/audit", "otlp"] {
+        let yaml = format!(
+            "apiVersion: muster/v1\nkind: Overlay\nmetadata: {{name: audit}}\n\
+             spec: {{config: 'exporters: {{{id}: {{endpoint: a}}}}', insert: [{{exporter: {id}, pipelines: [logs]}}]}}"
+        );
+        let Ok(Manifest::Overlay { spec, .. }) = parsed(&yaml) else {
+            panic!("{yaml}")
+        };
+        let roles = compose(
+            "web",
+            &family("{directory: /data}").unwrap().roles,
+            &[(&spec, &[])],
+        )
+        .unwrap();
+        let merged = merged_config(&roles[0].config).unwrap();
+        assert_eq!(
+            merged.at(&["exporters", id, "sending_queue", "storage"]),
+            Some(&text("file_storage/muster"))
+        );
+        assert_eq!(fleet::restart::risks(&merged, &merged), []);
+    }
+}
