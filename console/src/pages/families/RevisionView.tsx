@@ -62,6 +62,7 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
             'Composed from': revision.original > 0n && <RevisionLink family={family.name} number={revision.original} />,
             Overlays: revision.overlays.length > 0 && <OverlayLinks overlays={revision.overlays} />,
             Telemetry: <Telemetry family={family} revision={revision} />,
+            Durability: revision.durabilityDirectory ? <code>{revision.durabilityDirectory}</code> : 'Off',
             Approvals: (
               <span className="prewrap">
                 {[revision.approvals > 0 ? `${revision.approvals} required` : 'None required', ...approvals].join('\n')}

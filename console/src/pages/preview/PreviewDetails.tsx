@@ -3,6 +3,7 @@ import { AgentLinks } from '../../components/AgentLinks'
 import { Effects } from '../../components/Effects'
 import { LeakTests } from '../../components/LeakTests'
 import { OverlayLinks } from '../../components/links'
+import { RestartRisks } from '../../components/RestartRisks'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { count, plural, sum } from '../../model/format'
@@ -20,6 +21,7 @@ export function PreviewDetails({ preview, children }: { preview: PreviewResponse
   return (
     <>
       <Effects effects={preview.effects} />
+      <RestartRisks risks={preview.restartRisks} />
       {children}
       {overlay ? <OverlayPreviewCards preview={preview} overlay={overlay} /> : <FamilyPreviewCards preview={preview} />}
       {schedule.length > 0 && (

@@ -1,6 +1,7 @@
 import { Link, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
+import { RestartRisks } from '../../components/RestartRisks'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { count, duration, plural } from '../../model/format'
@@ -54,6 +55,7 @@ export default function RolloutPage() {
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
             <RolloutFailures rollout={rollout} />
             <QueueLossNotice loss={rollout.queueLoss} />
+            <RestartRisks risks={rollout.restartRisks} taken />
             <div className="with-aside wide">
               <div className="stack">
                 {rollout.overlay ? <OverlayRollout rollout={rollout} /> : <FamilyRollout rollout={rollout} />}
