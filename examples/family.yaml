@@ -4,6 +4,8 @@ kind: Family
 metadata: {name: logs, owner: platform}
 spec:
   precedence: 100
+  telemetry: true
+  durability: {directory: "${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability"}
   roles:
     - name: agent
       selector: "role = agent"

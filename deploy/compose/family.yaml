@@ -3,6 +3,8 @@ kind: Family
 metadata: {name: logs}
 spec:
   precedence: 100
+  telemetry: {interval: 5s}
+  durability: {directory: /var/lib/otelcol/durability}
   roles:
     - name: agent
       selector: "role = agent"

@@ -24,8 +24,10 @@ spec:
 
 
 def copy_starter(directory: Path) -> Path:
-    """Removes memory_limiter, k8s_attributes and k8s_cluster. The rest of the family is unchanged."""
+    """Removes memory_limiter, k8s_attributes and k8s_cluster. A short telemetry interval keeps gates quick."""
     shutil.copytree(DEPLOY / "helm/muster-collectors/starter", directory)
+    manifest = directory / "family.yaml"
+    manifest.write_text(manifest.read_text().replace("interval: 15s", "interval: 1s"))
     for role in ROLES:
         path = directory / f"{role}.yaml"
         config = yaml.safe_load(path.read_text())

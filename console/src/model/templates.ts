@@ -20,8 +20,11 @@ metadata:
   name: ${team ? `${team}-family\n  owner: ${JSON.stringify(team)}` : 'my-family'}
 spec:
   precedence: ${precedence}
-  # true: collectors send their own metrics, for usage charts and the flow check.
-  telemetry: false
+  # Collectors send their own metrics, for usage charts and the flow check.
+  telemetry: true
+  # Queues and file positions survive a restart. Needs the file_storage extension.
+  durability:
+    directory: \${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability
   roles:
     - name: agent
       selector: ${JSON.stringify(ofTeam(selector || 'role = agent', team))}

@@ -6,6 +6,7 @@ metadata: { name: pii-redaction, owner: platform-security }
 spec:
   precedence: 100
   telemetry: { interval: 1s } # for a short demo; `telemetry: true` exports every 60 s
+  durability: { directory: /var/lib/otelcol/supervisor/durability }
   roles:
     - name: gateway
       selector: "role = gateway"

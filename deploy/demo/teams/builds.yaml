@@ -5,6 +5,7 @@ metadata: { name: builds, owner: tooling }
 spec:
   precedence: 220
   telemetry: { interval: 1s }
+  durability: { directory: /var/lib/otelcol/supervisor/durability }
   roles:
     - name: host
       selector: "role = build"

@@ -5,6 +5,7 @@ metadata: { name: checkout, owner: payments }
 spec:
   precedence: 200
   telemetry: { interval: 1s }
+  durability: { directory: /var/lib/otelcol/supervisor/durability }
   roles:
     - name: host
       selector: "role = checkout"

@@ -5,6 +5,7 @@ metadata: { name: databases, owner: data }
 spec:
   precedence: 210
   telemetry: { interval: 1s }
+  durability: { directory: /var/lib/otelcol/supervisor/durability }
   roles:
     - name: host
       selector: "role = postgres"

@@ -4,6 +4,9 @@ metadata: {name: kubernetes}
 spec:
   precedence: 100
   identity: [workload.id]
+  telemetry: {interval: 15s}
+  # The chart's emptyDir: queues outlive a rollout, but not their pod.
+  durability: {directory: /var/lib/otelcol/durability}
   roles:
     - name: gateway
       selector: "role = gateway, k8s.cluster.name"
