@@ -12,7 +12,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import authoring, changes, console, fleet, idle, million, queries, recovery, sensitive, wave
+from . import authoring, changes, console, durability, fleet, idle, million, queries, recovery, sensitive, wave
 from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
@@ -20,7 +20,7 @@ HEADLINE = [fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, cha
 OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
-    *(sensitive.masking, sensitive.counts, sensitive.leaks),
+    *(sensitive.masking, sensitive.counts, sensitive.leaks, durability.durability),
     *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
