@@ -40,7 +40,7 @@ const QUEUED: [&str; 8] = [
 ];
 
 /// Exporters that have no backend to wait for.
-const LOCAL: [&str; 5] = ["debug", "file", "logging", "nop", "prometheus"];
+pub(crate) const LOCAL: [&str; 5] = ["debug", "file", "logging", "nop", "prometheus"];
 
 /// Receivers that have both `storage` and `retry_on_failure`.
 const TAILING: [&str; 3] = ["filelog", "journald", "windowseventlog"];

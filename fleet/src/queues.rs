@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::durability::{LOCAL, queue_storage};
 use crate::telemetry::DEFAULT_INTERVAL_MS;
+use crate::usage::loss::QUEUE_FULL;
 use crate::value::Value;
 use crate::wording::plural;
 
@@ -12,9 +14,6 @@ pub const IN_FLIGHT_DEFAULT: u64 = 10;
 
 /// A queue that holds data while it forms batches, or counts items or bytes, has a backlog from this fill on.
 const BACKLOG_FILL: f32 = 0.5;
-
-/// Exporter types that wait for no backend.
-const LOCAL: [&str; 5] = ["debug", "logging", "nop", "file", "prometheus"];
 
 /// A queue that may have a backlog, by its collector's latest metrics.
 #[derive(Clone, Debug, PartialEq)]
@@ -84,8 +83,7 @@ impl Exporter {
         own.retain(|key, _| key != "sending_queue" && key != "retry_on_failure");
         own.extend(queue("num_consumers").map(|it| ("num_consumers".to_owned(), it.clone())));
         Exporter {
-            is_persistent: !text("storage").is_empty()
-                && queue("enabled") != Some(&Value::Bool(false)),
+            is_persistent: queue_storage(settings).is_some(),
             consumers: counts_requests.then_some(consumers.unwrap_or(IN_FLIGHT_DEFAULT)),
             sending: [Value::Map(own), authenticator.cloned().unwrap_or_default()],
         }
@@ -134,12 +132,18 @@ impl Exporters {
         persistent.map(|(id, _)| id.as_str())
     }
 
+    /// Whether this persistent queue is so full that data may wait in memory before it, where no counter sees its loss.
+    pub fn is_full_on_disk(&self, queue: &Queue) -> bool {
+        f64::from(queue.fill) >= QUEUE_FULL && self.persistent().any(|id| id == queue.exporter)
+    }
+
     /// Whether this queue has a backlog in memory. `written` is the config as it was delivered, since a collector leaves
     /// `sizer` out of the one that it reports.
     pub fn has_backlog(&self, written: &Exporters, queue: &Queue) -> bool {
         let [running, written] = [self, written].map(|it| it.by_id.get(&queue.exporter));
-        running.is_some_and(|it| !it.is_persistent && it.is_backed_up(queue))
-            && written.is_none_or(|it| it.is_backed_up(queue))
+        self.is_full_on_disk(queue)
+            || running.is_some_and(|it| !it.is_persistent && it.is_backed_up(queue))
+                && written.is_none_or(|it| it.is_backed_up(queue))
     }
 
     /// Whether `next` removes this exporter or changes how it sends, which may be the repair that its backlog needs.

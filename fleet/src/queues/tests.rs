@@ -41,7 +41,8 @@ fn only_a_used_exporter_with_a_backend_and_no_storage_has_a_memory_queue() {
     assert!(!exporters("file/archive", Value::Null).has_memory_queue());
     let stored = with_queue("storage", "file_storage".into());
     assert!(!stored.has_memory_queue() && stored.persistent().eq(["otlp"]));
-    assert!(!stored.has_backlog(&plain, &queue(900, true)));
+    assert!(!stored.has_backlog(&plain, &queue(800, true)));
+    assert!(stored.has_backlog(&plain, &queue(1000, true)), "it is full");
 }
 
 #[test]

@@ -58,11 +58,7 @@ pub struct Statement {
     /// Set only if records were dropped, because a verifier before 0.4.0 refuses the field. An unknown loss is a caveat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue_loss: Option<QueueLoss>,
-    #[serde(
-        rename = "restartRisks",
-        default,
-        skip_serializing_if = "Vec::is_empty"
-    )]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restart_risks: Vec<RestartRisk>,
     pub revision: u64,
     pub revision_hash: String,

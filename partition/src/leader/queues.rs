@@ -138,13 +138,18 @@ impl Queues for Partition {
 
     fn exposure(&self, uid: Uid, agent: &store::Agent) -> Exposure {
         let running = self.exporters_of(agent).running;
+        let usages = self.usages();
+        let queues = usages.series(uid).map_or(&[][..], |it| it.queues(now_ms()));
+        if queues.iter().any(|it| running.is_full_on_disk(it)) {
+            return Exposure::Unmeasured;
+        }
         if !running.has_memory_queue() {
             return Exposure::Nothing;
         }
         if running.interval_ms.is_none() {
             return Exposure::Unmeasured;
         }
-        let so_far = self.usages().series(uid).map(Series::failed);
+        let so_far = usages.series(uid).map(Series::failed);
         Exposure::Measured {
             so_far: so_far.unwrap_or_default(),
             persistent: running.persistent().map(str::to_owned).collect(),

@@ -30,7 +30,7 @@ async fn rolls_out_with(scene: &Scene, name: &str, expected: &[&str]) {
     let id = complete(scene, name).await.id;
     assert_eq!(risks(scene, &format!("rollout get {id}")), expected);
     let certificate = json(scene, &format!("rollout certificate {id}"));
-    assert_eq!(named(&certificate["statement"]["restartRisks"]), expected);
+    assert_eq!(named(&certificate["statement"]["restart_risks"]), expected);
     for command in ["get", "certificate"] {
         let text = scene.cli.ok(&["rollout", command, &id]);
         assert_eq!(

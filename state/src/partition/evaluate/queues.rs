@@ -39,7 +39,7 @@ pub struct Hold {
 pub enum Exposure {
     #[default]
     Nothing,
-    /// It has memory queues, and sends no own metrics.
+    /// It has data in memory that no metrics cover.
     Unmeasured,
     Measured {
         so_far: Failed,
