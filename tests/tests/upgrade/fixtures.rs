@@ -77,7 +77,12 @@ fn assert_whole(cli: &Cli, lists: &Path) {
         // A backup cannot hold the audit event of its own completion.
         recorded.retain(|item| !item.contains(&"cluster.backup".into()));
         assert!(!recorded.is_empty() && !recorded.concat().contains(&Value::Null));
-        let now = items(cli.json(&[noun, "list"]));
+        let limit: &[&str] = if noun == "audit" {
+            &["--limit=500"]
+        } else {
+            &[]
+        };
+        let now = items(cli.json(&[&[noun, "list"], limit].concat()));
         for item in recorded {
             assert!(now.contains(&item), "{noun}: {item:?} is not in {now:?}");
         }
@@ -151,5 +156,42 @@ fn the_data_and_the_backups_of_5798b93_open_with_their_overlays_policies_variabl
         let config = cli.ok(&["families", "get", "sites", "--config"]);
         assert!(config.contains("batch/second"), "{config}");
         cli.ok(&["rollout", "certificate", "overlay/second-batch"]);
+    }
+}
+
+#[test]
+fn the_data_and_the_backups_of_4b617ce7_open_with_their_patterns_exceptions_and_shared_configs() {
+    let commit = "4b617ce7";
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        assert_unchanged(&cli, "sites.yaml");
+        assert_unchanged(&cli, "pods.yaml");
+        let certificate = cli.ok(&["rollout", "certificate", "overlay/personal-data"]);
+        assert!(certificate.contains("employee-id"), "{certificate}");
+        let overlay = cli.ok(&["overlays", "export", "personal-data"]);
+        assert!(overlay.contains("masked upstream"), "{overlay}");
+        assert_each_pod_has_its_own_config(&cli);
+    }
+}
+
+fn assert_each_pod_has_its_own_config(cli: &Cli) {
+    let pods = cli.json(&["agents", "list", "-l", "role = pod"]);
+    let pods = pods["agents"].as_array().unwrap();
+    assert_eq!(pods.len(), 12);
+    for pod in pods {
+        let pod = cli.json(&["agents", "get", pod["uid"].as_str().unwrap()]);
+        let mut attributes = pod["attributes"].as_array().unwrap().iter();
+        let address = &attributes.find(|it| it["key"] == "k8s.pod.ip").unwrap()["value"];
+        let endpoint = format!("{}:4318", address.as_str().unwrap());
+        let config = pod["effective"][0]["body"].as_str().unwrap();
+        assert!(
+            config.contains(&endpoint) && config.contains("transform/personal-data"),
+            "{endpoint}: {config}"
+        );
     }
 }
