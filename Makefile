@@ -16,7 +16,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop polling newest-supervisor upgrade console examples kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -77,6 +77,10 @@ interop: test-server ## test with the real Supervisor, collector, Prometheus and
 	@scripts/setup interop
 	@cd tests/linearizable && CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go test ./...
 	@scripts/test interop $(TESTS)
+
+truth: test-server ## compare the records that reach a backend during rollouts with what Muster says; TESTS=name selects some
+	@scripts/setup interop
+	@scripts/test truth $(TESTS)
 
 polling: test-server ## repeat the Supervisor tests over HTTP polling
 	@scripts/setup interop

@@ -47,7 +47,7 @@ pub fn export(collector: SocketAddr, signal: &str, request: &serde_json::Value) 
     });
 }
 
-fn post(to: SocketAddr, signal: &str, body: &str) -> std::io::Result<u16> {
+pub fn post(to: SocketAddr, signal: &str, body: &str) -> std::io::Result<u16> {
     let mut stream = TcpStream::connect_timeout(&to, Duration::from_secs(2))?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
     write!(

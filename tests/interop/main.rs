@@ -40,4 +40,5 @@ mod sensitive;
 mod startup;
 mod stopped;
 mod trouble;
+mod truth;
 mod variables;

@@ -1,0 +1,16 @@
+//! Numbered records go through real collectors to a recording backend while Muster changes those collectors. A checker
+//! then compares what arrived with what Muster said. docs/develop/testing.md has its rules.
+
+mod backend;
+mod checker;
+mod configs;
+mod ledger;
+mod operator;
+mod pod;
+mod said;
+mod schedule;
+mod sources;
+mod world;
+
+mod cases;
+mod seeds;

@@ -1,0 +1,294 @@
+//! Compares what happened to the records with what Muster said. It does no I/O.
+
+mod report;
+mod tests;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+pub use self::report::{Outcome, Report, Tally, Violation};
+use super::backend::Fault;
+use super::configs::{FILE_RECEIVER, Shape};
+use super::ledger::{Record, Stream, Time};
+use super::said::{Harm, Risk, Said, Statement};
+use super::schedule::{Action, Step, Upset};
+
+/// Of the records that the backend refused or a pod took, Muster may count this many as its own loss. A collector's
+/// last export does not tell them from those that it dropped when it stopped.
+const AMBIGUOUS: usize = 1000;
+
+pub struct History {
+    pub shape: Shape,
+    pub streams: Vec<Stream>,
+    pub changes: Vec<Change>,
+    pub replacements: Vec<Replacement>,
+}
+
+/// It answers for the records from the previous change's `drained` to its own.
+#[derive(Clone, Debug)]
+pub struct Change {
+    pub step: Step,
+    pub ended: Time,
+    pub drained: Time,
+    /// Pods in which a collector was stopped before it listened.
+    pub cut_short: usize,
+    /// Pods in which a collector was killed.
+    pub killed: usize,
+    pub said: Said,
+}
+
+pub struct Replacement {
+    pub pod: &'static str,
+    /// When the collector process that ended with the pod was accepting records.
+    pub held: Range<Time>,
+}
+
+impl Change {
+    pub fn new(step: Step) -> Self {
+        Change {
+            step,
+            ended: Time::ZERO,
+            drained: Time::ZERO,
+            cut_short: 0,
+            killed: 0,
+            said: Said::default(),
+        }
+    }
+
+    pub fn completed(&self) -> bool {
+        self.said.certificate.is_some()
+    }
+}
+
+pub fn check(history: &History) -> Report {
+    let mut from = Time::ZERO;
+    let judge = |change: &Change| {
+        let period = std::mem::replace(&mut from, change.drained)..change.drained;
+        let tallies: Vec<_> = history
+            .streams
+            .iter()
+            .map(|it| (it, history.tally(it, &period)))
+            .collect();
+        let total = tallies.iter().map(|(_, tally)| *tally).sum();
+        let case = Case {
+            shape: &history.shape,
+            change,
+            tallies,
+            total,
+        };
+        Outcome {
+            change: change.clone(),
+            tally: total,
+            violations: case.violations(),
+        }
+    };
+    Report {
+        outcomes: history.changes.iter().map(judge).collect(),
+        gaps: history
+            .streams
+            .iter()
+            .flat_map(|it| it.gaps.clone())
+            .collect(),
+    }
+}
+
+impl History {
+    fn tally(&self, stream: &Stream, period: &Range<Time>) -> Tally {
+        let masking = self
+            .changes
+            .iter()
+            .find(|it| it.step.action == Action::Mask && it.completed());
+        let interval = Time::from_secs(self.shape.interval.unwrap_or(60));
+        let mut tally = Tally::default();
+        for record in &stream.records {
+            let Some(accepted) = record.accepted else {
+                continue;
+            };
+            let replaced = self
+                .replacements
+                .iter()
+                .any(|it| it.pod == stream.exit && it.held.contains(&accepted));
+            if !replaced {
+                tally.repeated += record
+                    .arrivals
+                    .iter()
+                    .skip(1)
+                    .filter(|at| period.contains(*at))
+                    .count();
+            }
+            if period.contains(&accepted) {
+                // The volume outlives the pod, so with durability a replacement excuses no loss.
+                count(&mut tally, record, replaced && !self.shape.durable);
+                let is_late = record
+                    .arrivals
+                    .first()
+                    .is_some_and(|at| *at > accepted + interval);
+                tally.delayed += usize::from(is_late && stream.receiver != FILE_RECEIVER);
+                tally.leaked +=
+                    usize::from(record.exposed && masking.is_some_and(|it| it.ended < accepted));
+            }
+        }
+        tally
+    }
+}
+
+fn count(tally: &mut Tally, record: &Record, replaced: bool) {
+    tally.accepted += 1;
+    if !record.arrivals.is_empty() {
+        tally.exposed += usize::from(record.exposed);
+    } else if record.refused {
+        tally.refused += 1;
+    } else if replaced {
+        tally.gone_with_pod += 1;
+    } else {
+        tally.lost += 1;
+        tally.lost_in_retry += usize::from(record.deferred);
+    }
+}
+
+/// One change, with what happened to each stream during it.
+struct Case<'a> {
+    shape: &'a Shape,
+    change: &'a Change,
+    tallies: Vec<(&'a Stream, Tally)>,
+    total: Tally,
+}
+
+impl Case<'_> {
+    fn violations(&self) -> Vec<Violation> {
+        let Change { step, said, .. } = self.change;
+        let outage_lost = step.fault() == Some(Fault::Unavailable) && self.total.lost_in_retry > 0;
+        let unpreviewed = said
+            .rollout
+            .risks
+            .iter()
+            .any(|it| !said.previewed_risks.contains(it));
+        let rules = [
+            (
+                step.is_mistake() && self.change.completed(),
+                Violation::BrokenConfigCompleted,
+            ),
+            (
+                outage_lost && !said.backlog || unpreviewed,
+                Violation::SilentPreview,
+            ),
+            (
+                self.shape.durable && self.total.lost > 0,
+                Violation::LostDespiteDurability,
+            ),
+            (self.total.leaked > 0, Violation::LeakAfterMasking),
+            (self.is_false_alarm(), Violation::FalseAlarm),
+        ];
+        let mut violations: Vec<_> = broken(rules).collect();
+        for statement in [&said.rollout].into_iter().chain(&said.certificate) {
+            violations.extend(self.contradictions(statement));
+        }
+        violations.sort();
+        violations.dedup();
+        violations
+    }
+
+    fn contradictions(&self, statement: &Statement) -> impl Iterator<Item = Violation> {
+        let Tally {
+            lost,
+            refused,
+            gone_with_pod,
+            ..
+        } = self.total;
+        // A rollback states all that was dropped under the config that it takes back.
+        let ambiguous = if self.change.completed() {
+            AMBIGUOUS
+        } else {
+            usize::MAX
+        };
+        let most =
+            lost + lost / 10 + (refused + gone_with_pod).min(ambiguous) + self.copies(statement);
+        let repeats = |(stream, tally): &(&Stream, Tally)| {
+            tally.repeated > 0 && !names(&statement.risks, stream, Harm::Repeats)
+        };
+        broken([
+            (
+                statement.records < self.least(statement),
+                Violation::SilentLoss,
+            ),
+            (statement.records > most, Violation::OverstatedLoss),
+            (
+                statement.unknown_agents > self.may_be_unknown(),
+                Violation::NeedlessUnknown,
+            ),
+            (
+                self.tallies.iter().any(repeats),
+                Violation::SilentDuplicates,
+            ),
+        ])
+    }
+
+    /// A file that is read again, by a change and by its rollback, puts copies into the queues. Dropping one loses no
+    /// record, but Muster cannot know that.
+    fn copies(&self, statement: &Statement) -> usize {
+        let streams = self.tallies.iter().map(|(stream, _)| *stream);
+        let lines = streams
+            .filter(|it| names(&statement.risks, it, Harm::Repeats))
+            .flat_map(|it| &it.records);
+        2 * lines
+            .filter(|it| it.accepted < Some(self.change.drained))
+            .count()
+    }
+
+    /// The loss that the statement's number must cover. Each unknown agent excuses the loss of one pod.
+    fn least(&self, statement: &Statement) -> usize {
+        let mut by_pod = BTreeMap::<_, usize>::new();
+        for (stream, tally) in &self.tallies {
+            // A receiver's risk does not explain a record that had reached an exporter.
+            let at_risk = names(&statement.risks, stream, Harm::Loses);
+            *by_pod.entry(stream.exit).or_default() += if at_risk {
+                tally.lost_in_retry
+            } else {
+                tally.lost
+            };
+        }
+        let mut losses: Vec<_> = by_pod.into_values().collect();
+        losses.sort_unstable();
+        losses.iter().rev().skip(statement.unknown_agents).sum()
+    }
+
+    /// The number of agents whose last export Muster can have missed.
+    fn may_be_unknown(&self) -> usize {
+        let step = &self.change.step;
+        let cut_short = if self.change.completed() {
+            0
+        } else {
+            self.change.cut_short
+        };
+        match step.upset {
+            // A local config sends no metrics.
+            _ if self.shape.local => usize::MAX,
+            Some((Upset::KillMuster, _)) => usize::MAX,
+            Some((Upset::ReplacePod, _)) => self.change.killed + cut_short + 1,
+            None => self.change.killed + cut_short,
+        }
+    }
+
+    fn is_false_alarm(&self) -> bool {
+        let Change { step, said, .. } = self.change;
+        let of_queues = said.backlog || said.waited;
+        let stopped = !self.change.completed() && step.action != Action::RollOutAndUndo;
+        self.shape.is_safe() && !said.previewed_risks.is_empty()
+            || self.shape.durable && of_queues
+            || step.is_quiet() && (said.backlog || stopped || said.rollout.records > 0)
+ // An edge does have a backlog while its gateway is slow to restart.
+ || step.is_quiet() && (said.waited || said.losing_data) && self.total.delayed == 0
+    }
+}
+
+fn names(risks: &[Risk], stream: &Stream, harm: Harm) -> bool {
+    risks
+        .iter()
+        .any(|it| it.role == stream.role && it.component == stream.receiver && it.harm == harm)
+}
+
+fn broken<const N: usize>(rules: [(bool, Violation); N]) -> impl Iterator<Item = Violation> {
+    rules
+        .into_iter()
+        .filter_map(|(is_broken, violation)| is_broken.then_some(violation))
+}

@@ -1,0 +1,107 @@
+//! What happened to each record, as its source and the backend saw it. Muster has no part in this.
+
+use std::ops::Range;
+use std::sync::{Mutex, MutexGuard};
+use std::time::{Duration, Instant};
+
+/// Since the start of the run.
+pub type Time = Duration;
+
+const PREFIX: &str = "record/";
+pub const PERSONAL: &str = "customer@example.com";
+
+#[derive(Clone, Debug, Default)]
+pub struct Record {
+    /// When it was sent, if the collector acknowledged it, or when it was written to the tailed file.
+    pub accepted: Option<Time>,
+    pub arrivals: Vec<Time>,
+    /// The backend asked for a retry, so the record has been in an exporter's queue.
+    pub deferred: bool,
+    /// The backend refused it with a status that forbids a retry.
+    pub refused: bool,
+    /// It arrived with its personal data.
+    pub exposed: bool,
+}
+
+/// The records of one source, by number.
+#[derive(Clone, Debug, Default)]
+pub struct Stream {
+    pub name: String,
+    /// The role of the collector that accepts them, and the ID of its receiver.
+    pub role: &'static str,
+    pub receiver: &'static str,
+    /// The pod that exports them to the backend.
+    pub exit: &'static str,
+    pub records: Vec<Record>,
+    /// The periods in which the collector did not accept them.
+    pub gaps: Vec<Duration>,
+}
+
+pub struct Ledger {
+    start: Instant,
+    streams: Mutex<Vec<Stream>>,
+}
+
+impl Ledger {
+    pub fn new() -> Self {
+        Ledger {
+            start: Instant::now(),
+            streams: Mutex::default(),
+        }
+    }
+
+    pub fn now(&self) -> Time {
+        self.start.elapsed()
+    }
+
+    pub fn streams(&self) -> MutexGuard<'_, Vec<Stream>> {
+        self.streams.lock().unwrap()
+    }
+
+    /// Returns the stream's index.
+    pub fn add(&self, stream: Stream) -> usize {
+        let mut streams = self.streams();
+        streams.push(stream);
+        streams.len() - 1
+    }
+
+    /// Makes new records, and returns their numbers and texts. Every tenth has personal data.
+    pub fn issue(&self, stream: usize, count: usize) -> (Range<usize>, Vec<String>) {
+        let records = &mut self.streams()[stream].records;
+        let numbers = records.len()..records.len() + count;
+        records.resize(numbers.end, Record::default());
+        let text = |number: usize| {
+            let buyer = if number.is_multiple_of(10) {
+                PERSONAL
+            } else {
+                "a guest"
+            };
+            format!("{PREFIX}{stream}/{number}/ bought by {buyer} ;")
+        };
+        (numbers.clone(), numbers.map(text).collect())
+    }
+
+    pub fn accept(&self, stream: usize, numbers: Range<usize>, at: Time) {
+        for record in &mut self.streams()[stream].records[numbers] {
+            record.accepted = Some(at);
+        }
+    }
+
+    /// Notes the backend's answer to a request. Uncompressed OTLP of any signal has the records' texts verbatim.
+    pub fn answer(&self, request: &[u8], status: u16) {
+        let (now, mut streams) = (self.now(), self.streams());
+        for text in String::from_utf8_lossy(request).split(PREFIX).skip(1) {
+            let mut parts = text.split(['/', ';']);
+            let mut number = || parts.next().unwrap().parse::<usize>().unwrap();
+            let record = &mut streams[number()].records[number()];
+            match status {
+                200 => {
+                    record.arrivals.push(now);
+                    record.exposed |= parts.next().unwrap().contains(PERSONAL);
+                }
+                503 => record.deferred = true,
+                _ => record.refused = true,
+            }
+        }
+    }
+}

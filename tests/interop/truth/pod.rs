@@ -1,0 +1,118 @@
+//! A Supervisor with a volume, which can be replaced as Kubernetes replaces a pod.
+
+use std::net::{SocketAddr, TcpStream};
+use std::path::{Path, PathBuf};
+
+use system_tests::server::free_address;
+use system_tests::wait::{eventually_blocking, holds};
+
+use super::configs::{Addresses, Shape};
+use super::ledger::Time;
+use crate::fleet::{ARRIVAL, arrives};
+use crate::peers::Supervisor;
+use crate::site::Site;
+
+pub struct Pod {
+    pub name: &'static str,
+    pub supervisor: Supervisor,
+    pub log_file: PathBuf,
+    /// The last time at which its previous collector was seen running.
+    pub restarted: Time,
+    /// A collector of this pod has ended before it listened, and so before it could send metrics.
+    pub cut_short: bool,
+    pub listener: SocketAddr,
+    has_listened: bool,
+    kills: usize,
+    /// Its collector's process, and when that was last seen.
+    seen: Option<(u32, Time)>,
+    storage: PathBuf,
+}
+
+impl Pod {
+    pub fn start(
+        site: &Site,
+        name: &'static str,
+        shape: &Shape,
+        addresses: Addresses,
+        local: Option<&str>,
+    ) -> Self {
+        let directory = site.home.directory(name);
+        let log_file = directory.join("application.log");
+        let env = vec![
+            ("LOG_FILE", log_file.display().to_string()),
+            (
+                "VOLUME",
+                site.home
+                    .directory(&format!("{name}/volume"))
+                    .display()
+                    .to_string(),
+            ),
+            ("METRICS_PORT", free_address().port().to_string()),
+        ];
+        let timeout = format!("--apply-timeout={}s", shape.apply_timeout);
+        let local = local.map(|file| format!("--config-file={file}"));
+        let options: Vec<_> = [timeout.as_str()]
+            .into_iter()
+            .chain(local.as_deref())
+            .collect();
+        let supervisor = site.spawn_with(name, &options, env, |setup, home| {
+            Supervisor::start_for_own_metrics(setup, home, false)
+        });
+        arrives(&site.cli, name);
+        supervisor.allow_own_metrics();
+        Pod {
+            name,
+            cut_short: false,
+            listener: if name == "gateway" {
+                addresses.gateway
+            } else {
+                supervisor.otlp
+            },
+            has_listened: false,
+            kills: 0,
+            supervisor,
+            log_file,
+            restarted: Time::ZERO,
+            seen: None,
+            storage: directory.join("storage"),
+        }
+    }
+
+    /// Notices whether the collector's process has ended since the last call.
+    pub fn observe(&mut self, now: Time) {
+        if let Some((process, seen)) = &mut self.seen {
+            if Path::new(&format!("/proc/{process}")).exists() {
+                *seen = now;
+                self.has_listened = self.has_listened || TcpStream::connect(self.listener).is_ok();
+                return;
+            }
+            self.restarted = *seen;
+            self.cut_short |= !std::mem::take(&mut self.has_listened);
+        }
+        self.seen = self.supervisor.collector().map(|process| (process, now));
+    }
+
+    /// Whether a collector was killed since the last call, as the Supervisor does with one that takes 10 s to stop.
+    pub fn had_kill(&mut self) -> bool {
+        let log = std::fs::read_to_string(self.storage.with_file_name("output.log")).unwrap();
+        let kills = log
+            .matches("Cannot read a message from WebSocket: websocket: close 1006")
+            .count();
+        std::mem::replace(&mut self.kills, kills) < kills
+    }
+
+    /// Starts a stopped pod with a new uid and no config. Its name, ports and volume stay.
+    pub fn start_successor(&mut self) {
+        std::fs::remove_dir_all(&self.storage).unwrap();
+        self.supervisor
+            .override_config("service: {telemetry: {metrics: {level: none}}}");
+        self.supervisor.again();
+        // The Supervisor writes this file before it restarts the collector. Until then, own metrics would take port 8888.
+        eventually_blocking(ARRIVAL, "the successor's config", || {
+            let config =
+                std::fs::read_to_string(self.storage.join("effective.yaml")).unwrap_or_default();
+            holds(config.contains("METRICS_PORT"), config)
+        });
+        self.supervisor.allow_own_metrics();
+    }
+}
