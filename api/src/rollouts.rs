@@ -470,6 +470,14 @@ impl RolloutService for Api {
         self.verb(request, Verb::RollBack).await
     }
 
+    async fn promote_rollout(
+        &self,
+        request: Request<api::PromoteRolloutRequest>,
+    ) -> Reply<api::Rollout> {
+        let actor = self.require(&request, Act::MoveRollout)?;
+        self.reply(ops::promote(&self.node, request.get_ref(), &actor).await)
+    }
+
     async fn answer_check(&self, request: Request<api::AnswerCheckRequest>) -> Reply<api::Rollout> {
         let actor = self.require(&request, Act::MoveRollout)?;
         let answered = ops::manual_checks::answer(&self.node, request.get_ref(), &actor);

@@ -118,6 +118,12 @@ impl RolloutService for Scripted {
     async fn answer_check(&self, _: Request<AnswerCheckRequest>) -> Answer<Rollout> {
         Err(Status::failed_precondition("no check asks a person now"))
     }
+    async fn promote_rollout(
+        &self,
+        _: Request<proto::api::PromoteRolloutRequest>,
+    ) -> Answer<Rollout> {
+        Err(Status::failed_precondition("no check asks a person now"))
+    }
 
     async fn review_rollout(&self, _: Request<ReviewRolloutRequest>) -> Answer<Rollout> {
         Err(Status::failed_precondition(

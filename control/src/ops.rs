@@ -20,6 +20,7 @@ pub mod overlays;
 pub mod ownership;
 pub mod pins;
 mod preview;
+mod promote;
 mod regions;
 pub mod rehearsal;
 pub mod retry;
@@ -43,6 +44,7 @@ pub use error::{Conflict, Denied, ENTRY_BYTES_MAX, Error, Invalid, NotFound, Ref
 pub use fleet::source::Kind;
 pub use objects::Outcome;
 pub use preview::{preview, schedule_lines};
+pub use promote::promote;
 pub use start::start;
 pub use steer::steer;
 

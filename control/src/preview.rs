@@ -5,6 +5,7 @@
 mod assignment;
 pub(crate) mod backlog;
 mod baseline;
+pub(crate) mod canary;
 mod changes;
 mod findings;
 mod groups;

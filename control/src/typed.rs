@@ -142,6 +142,7 @@ pub fn check(spec: &CheckSpec) -> api::Check {
         Check::Leaks => (CheckKind::Leaks, String::new()),
         Check::PromQl(expression) => (CheckKind::Promql, expression.clone()),
         Check::Webhook(url) => (CheckKind::Webhook, redact_text(url)),
+        Check::Promote => (CheckKind::Promote, String::new()),
         Check::Manual(who) => (CheckKind::Manual, who.clone()),
         Check::Unknown { kind, .. } => (CheckKind::Unspecified, kind.clone()),
     };
@@ -170,7 +171,7 @@ pub fn verdict(verdict: &Verdict) -> api::Verdict {
 pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
     use api::WaitingKind as Kind;
     match waiting {
-        Waiting::EarlierRole { .. } => Kind::Role,
+        Waiting::EarlierRole { .. } | Waiting::Canary { .. } => Kind::Role,
         Waiting::EarlierWave { .. } => Kind::Wave,
         Waiting::Freeze { .. } => Kind::Freeze,
         Waiting::Converging { .. } | Waiting::Families { .. } => Kind::Members,
@@ -181,6 +182,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::Rollback { .. } => Kind::Rollback,
         Waiting::FailuresRemain { .. }
         | Waiting::ManualApproval { .. }
+        | Waiting::Promotion
         | Waiting::Approvals { .. }
         | Waiting::LacksOverlay { .. }
         | Waiting::Decision

@@ -216,6 +216,7 @@ fn word(word: &str, at: &str, reader: &mut Reader) -> Option<Check> {
         "no restart loop" => Check::NoRestartLoop,
         "flow" => Check::Flow,
         "resource regression" => Check::Resources,
+        "promote" => Check::Promote,
         other if ASKING.contains(&other) => {
             reader.mistake(format!(
                 "{at} is `{other}`, which requires a value: write {{{other}: …}}"
@@ -224,7 +225,7 @@ fn word(word: &str, at: &str, reader: &mut Reader) -> Option<Check> {
         }
         other => {
             reader.mistake(format!(
-                "{at} is `{other}`: use one of converged, healthy, no restart loop, flow, resource regression, \
+                "{at} is `{other}`: use one of converged, healthy, no restart loop, flow, resource regression, promote, \
                  or {{promql: EXPR}}, {{webhook: URL}}, {{person: WHO}}"
             ));
             return None;

@@ -87,6 +87,8 @@ fn waiting() -> Vec<Reason> {
         CheckInconclusive { name: "promql `up == 1`", detail: "no response within 5 s" };
         Unsupported { name: "check `slo`" };
         ManualApproval { name: "sre-on-call" };
+        Canary { name: "agent" };
+        Promotion {};
         Approvals { done: 0, needed: 1, voided: 0 };
         Approvals { done: 1, needed: 2, voided: 1 };
         Families { done: 3, needed: 20 };

@@ -21,8 +21,10 @@ impl Api {
         let mut checks = Vec::new();
         for family in listed(parent) {
             for waiting in self.node.waiting.of(&family.child) {
-                if matches!(waiting.reason, Waiting::ManualApproval { .. })
-                    && !checks.contains(&waiting)
+                if matches!(
+                    waiting.reason,
+                    Waiting::ManualApproval { .. } | Waiting::Promotion
+                ) && !checks.contains(&waiting)
                 {
                     checks.push(waiting);
                 }

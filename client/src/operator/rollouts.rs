@@ -11,6 +11,7 @@ use crate::operator::rollout::{Until, read, show};
 use crate::operator::{certificate, start, watch};
 use crate::output::{Output, notice, unreadable_warnings};
 use crate::render::rollout as render;
+use crate::render::text::clean;
 
 const WATCH_EXAMPLES: &str = "\
 On a terminal, the display updates in place. Otherwise each change prints one line (one object with
@@ -87,6 +88,11 @@ pub enum Command {
         after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/mask-emails legacy --reason 'frozen until the audit ends'"
     )]
     Skip(SkipArgs),
+    /// Let a rollout go on past the `promote` step of its open waves
+    #[command(
+        after_help = "You can promote a rollout that you started. A wave that is promoted early still has to soak and\npass its other checks.\n\nExamples:\n  muster rollout promote pii-redaction --reason 'staging looks good'\n  muster rollout promote pii-redaction --wait"
+    )]
+    Promote(PromoteArgs),
     /// Pass a manual approval check so that the rollout can continue
     #[command(
         after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
@@ -190,6 +196,17 @@ pub struct RollbackArgs {
     until: Until,
 }
 
+#[derive(Args)]
+pub struct PromoteArgs {
+    #[command(flatten)]
+    verb: VerbArgs,
+    /// Watch the rollout until it ends; exits with 7 unless it completes
+    #[arg(short, long)]
+    wait: bool,
+    #[command(flatten)]
+    until: Until,
+}
+
 impl From<VerbArgs> for ProceedArgs {
     fn from(verb: VerbArgs) -> Self {
         ProceedArgs {
@@ -244,6 +261,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             verb(Verb::Rollback, args, client, out).await
         }
         Command::Skip(args) => skip(args, client, out).await,
+        Command::Promote(args) => promote(args, client, out).await,
         Command::Pass(args) => decide_check(args, true, client, out).await,
         Command::Fail(args) => decide_check(args, false, client, out).await,
         Command::Certificate(args) => certificate::export(args, client, out).await,
@@ -322,6 +340,23 @@ async fn skip(args: SkipArgs, client: &Client, out: Output) -> Result<(), Failur
     };
     let call = client.call(&action, Overlays::skip_families, &request);
     show(&call.await?, client, out).await
+}
+
+async fn promote(args: PromoteArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let request = api::PromoteRolloutRequest {
+        id: read(client, &args.verb.rollout).await?.id,
+        reason: args.verb.reason,
+        idempotency_key: idempotency_key(),
+    };
+    let action = format!("promote rollout {}", args.verb.rollout);
+    let rollout = client
+        .call(&action, Rollouts::promote_rollout, &request)
+        .await?;
+    notice(format_args!("rollout {} promoted", clean(&rollout.id)));
+    match args.wait {
+        true => watch::run(rollout, args.until, client, out).await,
+        false => show(&rollout, client, out).await,
+    }
 }
 
 async fn decide_check(

@@ -239,7 +239,9 @@ async fn confirm_preview(
     notice(render_preview::preview(&preview, false, &style));
     check_blocked(&preview, request)?;
     check_reach(&preview, request)?;
-    confirm(yes, &question(&preview, request.back))?;
+    let first = preview.before_canary.iter();
+    let first: String = first.map(|it| clean(&it.message) + ". ").collect();
+    confirm(yes, &(first + &question(&preview, request.back)))?;
     request.preview = preview.id;
     request.revision = preview.revision;
     Ok(())

@@ -181,6 +181,7 @@ pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<
             _ if has_evidence || !is_new(&result.reason) => return None,
             Outcome::Fail if !check.observe => (Tone::Bad, result.reason.clone()),
             Outcome::Pass | Outcome::Inconclusive if is_built_in => return None,
+            Outcome::Inconclusive if kind == CheckKind::Promote => return None,
             Outcome::Pass => (Tone::Good, format!("Check {} passed", check.check)),
             _ => (Tone::InProgress, result.reason.clone()),
         };

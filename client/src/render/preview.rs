@@ -40,7 +40,7 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Effects", effects::list(&effects, style)),
         ("Restart risks", list(&risks)),
         ("Needs", lines(&preview.needs)),
-        ("Findings", findings(&preview.findings, style)),
+        ("Findings", findings(&other_findings(preview), style)),
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
         ("Left out", left_out(preview, style)),
@@ -60,8 +60,9 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         waves(preview)
     };
     format!(
-        "{}{sections}\n{waves}{}",
+        "{}{}{sections}\n{waves}{}",
         title(preview, style),
+        before_canary(preview, style),
         reach(preview, style)
     )
 }
@@ -116,6 +117,26 @@ fn title(preview: &api::PreviewResponse, style: &Style) -> String {
     let what = style.paint(Tone::Title, &what);
     let hash = short(&preview.revision_hash);
     format!("Preview {} of {what} ({hash})\n", clean(&preview.id))
+}
+
+fn before_canary(preview: &api::PreviewResponse, style: &Style) -> String {
+    let line = |it: &api::BeforeCanary| {
+        format!(
+            "\n{}.\nIf the canary does not depend on them, set `interleave: true` in the plan.\n",
+            style.paint(Tone::Bad, &clean(&it.message))
+        )
+    };
+    preview.before_canary.as_ref().map(line).unwrap_or_default()
+}
+
+/// Without the one that [`before_canary`] shows.
+fn other_findings(preview: &api::PreviewResponse) -> Vec<api::Finding> {
+    let shown = preview.before_canary.as_ref().map(|it| &it.message);
+    let others = preview
+        .findings
+        .iter()
+        .filter(|it| Some(&it.message) != shown);
+    others.cloned().collect()
 }
 
 /// For example `Waves: gateway 1 + 1; agent 1 + 3 + 33`.

@@ -367,7 +367,10 @@ fn approval_finding(approval: &store::PersonAnswer) -> Finding {
         }),
     };
     Finding {
-        check: Check::Manual(approval.who.clone()),
+        check: match approval.who.as_str() {
+            "" => Check::Promote,
+            who => Check::Manual(who.to_owned()),
+        },
         verdict,
         age_ms: 0,
     }

@@ -44,6 +44,8 @@ pub async fn activate(
         match started {
             Ok(rollout) => {
                 let preview = preview::shown(&cx.control.read(), &rollout.preview);
+                let first = preview.iter().flat_map(|it| &it.before_canary);
+                (outcome.findings).extend(first.map(|it| checks::warning("", it.message.clone())));
                 outcome.findings.extend(preview.iter().flat_map(left_out));
                 outcome.rollout = rollout.id;
             }

@@ -256,6 +256,11 @@ pub enum Refused {
     ChecksClosed(String, &'static str),
     #[error("rollout {0} has no pending manual check: `muster rollout get {0}` shows what it waits for")]
     NoPendingCheck(String),
+    #[error("rollout {0} has no open wave to promote: `muster rollout get {0}` shows what it waits for")]
+    NothingToPromote(String),
+    #[error("rollout {0} has a `promote` step and no manual approval: use `muster rollout promote {0}` or `muster rollout \
+             rollback {0}`")]
+    OnlyPromotion(String),
     #[error("rollout {0} has several pending manual checks: use --check with one of {1}")]
     SeveralChecks(String, String),
 

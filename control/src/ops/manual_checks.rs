@@ -84,7 +84,13 @@ fn find_checks(id: &str, rollout: &Rollout, check: &str) -> Result<Vec<PendingCh
     }
     let all = pending_checks(rollout);
     if all.is_empty() {
-        return Err(Refused::NoPendingCheck(id).into());
+        let mut steps = super::promote::steps(rollout);
+        return Err(
+            match steps.any(|(role, wave)| role.judged().contains(&wave)) {
+                true => Refused::OnlyPromotion(id).into(),
+                false => Refused::NoPendingCheck(id).into(),
+            },
+        );
     }
     let is_named = |waiting: &&PendingCheck| {
         check.is_empty()

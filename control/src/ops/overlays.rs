@@ -47,6 +47,9 @@ pub(super) fn check_supported(
     if super::objects::families(manifests).any(|it| it.settings.durability.is_some()) {
         check_release(documents, "0.4.0", "`durability`")?;
     }
+    if manifests.iter().any(super::promote::is_used_by) {
+        check_release(documents, "0.4.0", "the `promote` check")?;
+    }
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
         Manifest::Overlay { spec, .. } => {
@@ -79,7 +82,11 @@ pub(super) fn check_upgraded(documents: &Documents) -> Result<(), Refused> {
     check_release(documents, FIRST_RELEASE, features)
 }
 
-fn check_release(documents: &Documents, first: &str, what: &'static str) -> Result<(), Refused> {
+pub(super) fn check_release(
+    documents: &Documents,
+    first: &str,
+    what: &'static str,
+) -> Result<(), Refused> {
     match documents.node_before(first) {
         Some(node) => Err(Refused::OldNode(
             node.address.clone(),

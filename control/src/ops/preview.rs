@@ -58,7 +58,12 @@ pub(super) fn described(
         ..preview.shown.clone()
     };
     let failed = history::warning(&cx.control.read(), &preview.revision);
-    shown.findings.splice(0..0, failed);
+    let first = shown
+        .before_canary
+        .iter()
+        .map(|it| checks::warning("", it.message.clone()));
+    shown.findings.splice(0..0, first.chain(failed));
+    (shown.findings).extend(preview::canary::second_operator(&preview.rollout.plan));
     shown
 }
 

@@ -48,13 +48,13 @@ pub(super) fn obstacle(
     }
 }
 
-/// Why the plan's waves cannot be filled from a family's agents. It reads them all, unless the plan fits any family.
-pub(super) fn misfit(
+/// The family's rollout, or why its agents cannot fill the plan's waves. It reads them all, unless the plan fits any family.
+pub(super) fn waves(
     cx: &Context,
     documents: &Documents,
     revision: &store::Revision,
     plan: &PlanSpec,
-) -> Option<String> {
+) -> Option<Result<fleet::rollout::Rollout, String>> {
     let fits_any = |(at, wave): (usize, &WaveSpec)| {
         let takes_any = wave.selector.is_none() && wave.zone.is_none() && wave.group_by.is_none();
         takes_any
@@ -68,11 +68,13 @@ pub(super) fn misfit(
     }
     let name = &revision.family;
     let (candidates, _) = candidates(cx, name, documents.precedence(revision), revision).ok()?;
-    let error = assign(cx, &candidates, revision, plan, false).err()?;
-    Some(format!(
-        "family {name} cannot use this plan: {}",
-        partition::chain(&error)
-    ))
+    Some(match assign(cx, &candidates, revision, plan, false) {
+        Ok(assignment) => Ok(assignment.rollout),
+        Err(error) => Err(format!(
+            "family {name} cannot use this plan: {}",
+            partition::chain(&error)
+        )),
+    })
 }
 
 /// `revisions` are the composed ones, by family.

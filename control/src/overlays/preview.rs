@@ -21,7 +21,7 @@ use proto::store::{self, OverlayFamily};
 use super::fit;
 use super::progress::{Progress, is_urgent, listed};
 use super::revisions::{roles, with_version};
-use crate::preview::{Error, Preview, backlog, restarts, short_id};
+use crate::preview::{Error, Preview, backlog, canary, restarts, short_id};
 use crate::restart_risks::Risks;
 use crate::{Context, checks, leak_tests, survey, typed};
 
@@ -65,12 +65,14 @@ pub(crate) fn compute(
         family.add_effects(documents, &mut effects);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
+    let first = Vec::from_iter(families.iter().flat_map(|it| it.before_canary.clone()));
     let (mut stored, previews) = in_stage_order(families);
     inherit_rollback(documents, &request.family, &mut stored);
     findings.extend(backlog::of_families(cx, &previews, &plan, request.back));
     let mut shown = response(request, &version, &previews);
     (shown.findings, shown.effects) = (findings, effects.finish());
     shown.restart_risks = restart_risks(cx, documents, &revisions, &reach)?;
+    shown.before_canary = canary::before_canary(&first);
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
         families: previews,
@@ -266,6 +268,8 @@ struct Candidate {
     shown: FamilyPreview,
     /// `None` if it cannot be composed, or if the family's first rollout is still open.
     revision: Option<store::Revision>,
+    /// See [`fleet::rollout::Rollout::before_canary`].
+    before_canary: Vec<(String, u64)>,
 }
 
 impl Candidate {
@@ -303,6 +307,7 @@ impl Candidate {
             stored,
             shown,
             revision,
+            before_canary: vec![],
         }
     }
 
@@ -323,7 +328,14 @@ impl Candidate {
     fn check_plan(&mut self, cx: &Context, documents: &Documents, plan: &PlanSpec, back: bool) {
         let will_run = self.stored.changes && self.shown.blocked.is_empty();
         if let Some(revision) = self.revision.as_ref().filter(|_| will_run && !back) {
-            self.shown.blocked = fit::misfit(cx, documents, revision, plan).unwrap_or_default();
+            match fit::waves(cx, documents, revision, plan) {
+                Some(Ok(rollout)) => {
+                    let named = |(role, agents)| (format!("{}/{role}", revision.family), agents);
+                    self.before_canary = rollout.before_canary().into_iter().map(named).collect();
+                }
+                Some(Err(why)) => self.shown.blocked = why,
+                None => {}
+            }
         }
     }
 

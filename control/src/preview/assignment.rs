@@ -140,7 +140,10 @@ fn place(
         }
         roles.push(assigned);
     }
-    waves::check_everybody(&plan.waves, &found).map_err(Unassignable::Nobody)?;
+    // If no agent changes, there is no canary to skip.
+    if !placed.is_empty() {
+        waves::check_everybody(&plan.waves, &found).map_err(Unassignable::Nobody)?;
+    }
     let rollout = planned(revision, plan, (back, order), (&roles, &continue_at));
     let assignment = Assignment {
         placed,

@@ -9,7 +9,7 @@ use partition::Candidate;
 use partition::client::agents::GetRow;
 use proto::api;
 
-use super::{Assignment, EXAMPLES, Inputs, baseline, located, members};
+use super::{Assignment, EXAMPLES, Inputs, baseline, canary, located, members};
 use crate::typed;
 
 /// More role conflicts than this would not help an operator to find the overlapping selectors.
@@ -26,6 +26,7 @@ impl Inputs<'_> {
         let index = |name: &str| self.roles.iter().position(|role| role.name == name);
         let indexes = assignment.rollout.roles.iter().flat_map(|r| index(&r.name));
         shown.roles = indexes.map(|i| self.role(i, plan, assignment)).collect();
+        shown.before_canary = canary::before_canary(&assignment.rollout.before_canary());
         shown.left_out = self.left_out();
         let conflict = |c: &Candidate| {
             let roles = c.conflict.as_ref()?.join(" and ");

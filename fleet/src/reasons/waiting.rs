@@ -11,6 +11,8 @@ pub enum Waiting {
     EarlierRole { name: String },
     #[error("Waiting for wave {earlier_wave} of role {name} to pass first")]
     EarlierWave { name: String, earlier_wave: u64 },
+    #[error("Waiting for the canary to pass in role {name}")]
+    Canary { name: String },
     #[error("Waiting for role {name}, which must be updated first, but {} {}", count_verb(agents, "is", "are"), status_text(*status))]
     RoleBehind {
         name: String,
@@ -149,6 +151,8 @@ pub enum Waiting {
     // Operators.
     #[error("Needs approval from {name}")]
     ManualApproval { name: String },
+    #[error("Waiting for an operator to promote it")]
+    Promotion,
     #[error("Has {done} of {needed} approvals, and starts once it has them all{}", clause(voided, format!(" ({voided} voided by a change to the revision or plan)")))]
     Approvals { done: u64, needed: u64, voided: u64 },
     #[error("{done} of {} done", families(needed))]

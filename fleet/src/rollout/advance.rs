@@ -6,6 +6,7 @@ use crate::offer::Failure;
 use crate::queues::Draining;
 use crate::reasons::{Cause, Located, Waiting};
 
+use super::canary::Progress;
 use super::complete::Outstanding;
 use super::gate::Verdict;
 use super::plan::{Plan, Step};
@@ -151,7 +152,11 @@ impl<'a> Pass<'a> {
         let judged = role.judged();
         let verdicts = judged.map(|wave| self.rollout.judge(&aged, wave, self.observed));
         let verdicts: Vec<_> = verdicts.collect();
-        let mut undecided = verdicts.iter().filter(|verdict| **verdict != Verdict::Pass);
+        // A wave soaks without its promotion, so that promoting it takes effect at once.
+        let unpromoted = Verdict::Inconclusive(Waiting::Promotion);
+        let needs_promotion = verdicts.contains(&unpromoted);
+        let mut undecided =
+            (verdicts.iter()).filter(|it| **it != Verdict::Pass && **it != unpromoted);
         let deciding = undecided.next().cloned().unwrap_or(Verdict::Pass);
         self.plan.verdicts.extend(verdicts);
         match deciding {
@@ -165,11 +170,11 @@ impl<'a> Pass<'a> {
                 }];
             }
             Verdict::Inconclusive(reason) => self.inconclusive(role, wave, clock, reason),
-            Verdict::Pass => self.soak(role, wave, clock),
+            Verdict::Pass => self.soak(role, wave, clock, needs_promotion),
         }
     }
 
-    fn soak(&mut self, role: &'a Role, wave: u32, clock: Clock) {
+    fn soak(&mut self, role: &'a Role, wave: u32, clock: Clock, needs_promotion: bool) {
         let spec = self.rollout.wave(role, wave);
         let soaked = role.soaked_ms + self.elapsed_ms;
         let counts = self.observed.waves(&role.name).get(wave as usize);
@@ -199,6 +204,10 @@ impl<'a> Pass<'a> {
         // The wave has met its deadline, so its clock stops.
         if let Some(kept) = self.plan.clocks.get_mut(&role.name) {
             kept.open_ms = role.clock.open_ms;
+        }
+        if needs_promotion {
+            let reason = self.untested_canary(role).unwrap_or(Waiting::Promotion);
+            return self.wait(Located::wave(&role.name, wave, reason));
         }
         match role.open_waves as usize == role.wave_ends.len() {
             true => self.finish_role(role),
@@ -270,7 +279,8 @@ impl<'a> Pass<'a> {
     /// Opens the role's next wave, unless another role comes first or the wave lacks authority.
     fn open(&mut self, role: &Role) {
         let wave = role.opens(role.open_waves).end - 1;
-        if let Some(reason) = self.earlier_role(role, wave) {
+        let earlier = self.earlier_role(role, wave);
+        if let Some(reason) = earlier.or_else(|| self.awaited_canary(role, wave)) {
             self.wait(Located::role(&role.name, reason));
         } else if let Some(reason) = self.rollout.role_behind(role, wave, self.observed) {
             self.block(Located::wave(&role.name, wave, reason));
@@ -293,9 +303,41 @@ impl<'a> Pass<'a> {
             }
             // An interleaved wave waits only for waves that are no later in the plan.
             let earlier_wave = self.rollout.waves_before(role, wave, before) as u64;
-            let is_pending = earlier_wave > 0 && u64::from(before.open_waves) <= earlier_wave;
+            let is_pending = earlier_wave > 0
+                && match self.rollout.is_canary(role, wave) {
+                    // The earlier role's next wave waits for this one.
+                    true => self.canary(before) == Progress::Pending,
+                    false => u64::from(before.open_waves) <= earlier_wave,
+                };
             is_pending.then_some(Waiting::EarlierWave { name, earlier_wave })
         })
+    }
+
+    fn canary(&self, role: &Role) -> Progress {
+        self.rollout.canary_progress(role, self.observed)
+    }
+
+    fn awaited_canary(&self, role: &Role, wave: u32) -> Option<Waiting> {
+        if self.rollout.is_canary(role, wave) {
+            return None;
+        }
+        let mut awaited = self.rollout.awaited_canaries(role).into_iter();
+        let name = awaited
+            .find(|it| self.canary(it) < Progress::Passed)?
+            .name
+            .clone();
+        Some(Waiting::Canary { name })
+    }
+
+    /// An operator is asked to promote only once the canary has got as far as it can in the other roles too.
+    fn untested_canary(&self, role: &Role) -> Option<Waiting> {
+        let awaited = self.rollout.awaited_canaries(role).into_iter();
+        let mut moving = awaited.filter(|it| it.open_waves > 0 || self.rollout.plan.interleave);
+        let name = moving
+            .find(|it| self.canary(it) == Progress::Pending)?
+            .name
+            .clone();
+        Some(Waiting::Canary { name })
     }
 
     fn finish_role(&mut self, role: &'a Role) {

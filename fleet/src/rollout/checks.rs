@@ -35,6 +35,8 @@ pub enum Check {
     Webhook(String),
     /// Approval by the named person or team. Manifests and the store call it `person`.
     Manual(String),
+    /// A manual step that any operator may pass, including the one who started the rollout.
+    Promote,
     /// Stored by a newer release. Always inconclusive.
     Unknown { kind: String, text: String },
 }
@@ -118,6 +120,7 @@ impl Check {
             Check::PromQl(_) => "promql",
             Check::Webhook(_) => "webhook",
             Check::Manual(_) => "person",
+            Check::Promote => "promote",
             Check::Unknown { .. } => "unknown",
         }
     }
@@ -141,13 +144,14 @@ impl Check {
         let name = self.to_string();
         Verdict::Inconclusive(match (self, finding) {
             // A manual approval does not expire.
-            (Check::Manual(_), Some(finding)) => return finding.verdict.clone(),
+            (Check::Manual(_) | Check::Promote, Some(finding)) => return finding.verdict.clone(),
             (_, Some(finding)) if finding.age_ms <= RESULT_AGE_MS_MAX => {
                 return finding.verdict.clone();
             }
             (Check::Manual(approver), None) => Waiting::ManualApproval {
                 name: approver.clone(),
             },
+            (Check::Promote, None) => Waiting::Promotion,
             (Check::Flow | Check::Resources, None) => Waiting::TelemetryOff { name },
             (Check::Unknown { kind, .. }, None) => Waiting::Unsupported {
                 name: format!("check `{kind}`"),

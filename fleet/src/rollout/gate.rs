@@ -222,6 +222,9 @@ impl WaveSpec {
                 Verdict::Inconclusive(reason @ Waiting::ManualApproval { .. }) => {
                     manual = Some(reason)
                 }
+                Verdict::Inconclusive(reason @ Waiting::Promotion) => {
+                    manual = manual.or(Some(reason))
+                }
                 Verdict::Inconclusive(reason) if spec.check.is_external() => {
                     external = external.or(Some(reason))
                 }

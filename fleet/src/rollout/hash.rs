@@ -81,6 +81,7 @@ fn check(CheckSpec { check, observe }: &CheckSpec) -> String {
         Check::Flow => "Flow",
         Check::Resources => "Resources",
         Check::Leaks => "Leaks",
+        Check::Promote => "Promote",
         Check::PromQl(query) => &format!("PromQl({query:?})"),
         Check::Webhook(url) => &format!("Webhook({url:?})"),
         Check::Manual(approver) => &format!("Person({approver:?})"),

@@ -71,7 +71,7 @@ impl Rollout {
 
 impl Role {
     /// This wave's index in the plan.
-    fn plan_wave(&self, wave: usize) -> usize {
+    pub(super) fn plan_wave(&self, wave: usize) -> usize {
         self.wave_specs.get(wave).map_or(wave, |at| *at as usize)
     }
 }

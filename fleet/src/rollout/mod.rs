@@ -7,6 +7,7 @@
 //! converged, is unchanged or is a named exception: see [`Outstanding`].
 
 mod advance;
+mod canary;
 mod checks;
 mod complete;
 mod gate;
@@ -52,7 +53,7 @@ pub use state::State;
 /// - failed members that keep the rollout from completing
 /// - members that are still updating, once no outcome has arrived for longer than the offer timeout
 ///
-/// Soaks, freezes, backlogs, and waits for an earlier role to finish or for the first agent of a role do not count.
+/// Soaks, freezes, backlogs, and waits for an earlier role, a chosen canary, a promotion or the first agent of a role do not count.
 pub const INCONCLUSIVE_MS_MAX: u64 = 15 * 60_000;
 
 /// Gates ignore older evidence. The controller reconciles twice a second, so this allows for ten failed passes.

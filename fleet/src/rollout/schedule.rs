@@ -34,10 +34,14 @@ pub struct ScheduleEntry {
 /// Roles without waves are left out.
 pub fn schedule(rollout: &Rollout) -> Schedule {
     let order: Vec<&Role> = rollout.in_order();
-    let entries = match rollout.plan.interleave {
+    let mut entries = match rollout.plan.interleave {
         true => interleaved(rollout, &order),
         false => order.iter().flat_map(|r| sequential(rollout, r)).collect(),
     };
+    entries.sort_by_cached_key(|entry| {
+        let role = order.iter().find(|role| role.name == entry.role);
+        role.map(|role| rollout.canary_phase(role, entry.opens.start))
+    });
     let rollback_order = order.iter().rev().filter(|role| !role.wave_ends.is_empty());
     Schedule {
         entries,
@@ -86,7 +90,7 @@ fn entry(rollout: &Rollout, role: &Role, opens: Range<u32>) -> ScheduleEntry {
     let spec = rollout.wave(role, wave);
     let before = rollout.before(role).into_iter();
     let PlanSpec { interleave, .. } = rollout.plan;
-    let after: Vec<String> = before
+    let mut after: Vec<String> = before
         .filter_map(|before| match interleave {
             true => match rollout.waves_before(role, wave, before) {
                 0 => None,
@@ -95,6 +99,10 @@ fn entry(rollout: &Rollout, role: &Role, opens: Range<u32>) -> ScheduleEntry {
             false => (opens.start == 0).then(|| before.name.clone()),
         })
         .collect();
+    let leaves_canary = opens.start == u32::from(rollout.is_canary(role, 0));
+    if leaves_canary && !rollout.awaited_canaries(role).is_empty() {
+        after.push("the canary".to_owned());
+    }
     ScheduleEntry {
         role: role.name.clone(),
         waves: waves(role),

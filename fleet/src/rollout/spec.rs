@@ -196,6 +196,11 @@ impl PlanSpec {
         self
     }
 
+    /// The checks of all its gates.
+    pub fn checks(&self) -> impl Iterator<Item = &CheckSpec> {
+        self.waves.iter().flat_map(|wave| &wave.gate.checks)
+    }
+
     pub fn sizes(&self) -> Vec<Size> {
         self.waves.iter().map(|wave| wave.size).collect()
     }

@@ -218,6 +218,7 @@ fn approvals(node: &Node) -> Vec<Condition> {
         }
     }
     for (stored, rollout) in running {
+        found.extend(promotions(&stored, &node.waiting.of(&stored.id)));
         // A manual check is due only once the rest of its gate has passed.
         let is_manual = |it: &Located<Waiting>| matches!(it.reason, Waiting::ManualApproval { .. });
         if !node.waiting.of(&stored.id).iter().any(is_manual) {
@@ -251,6 +252,13 @@ fn approvals(node: &Node) -> Vec<Condition> {
         }
     }
     found
+}
+
+fn promotions(rollout: &store::Rollout, waiting: &[Located<Waiting>]) -> Vec<Condition> {
+    let command = format!("muster rollout promote {}", rollout.id);
+    let due = waiting.iter().filter(|it| it.reason == Waiting::Promotion);
+    due.map(|it| approval(rollout, "promotion", &it.to_string(), &command))
+        .collect()
 }
 
 fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -> Condition {

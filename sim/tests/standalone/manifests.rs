@@ -76,6 +76,7 @@ pub fn plan(name: &str, text: &str) -> String {
         let words: Vec<_> = ["size"].into_iter().chain(text.split(' ')).collect();
         let key = |pair: &[&str]| match pair {
             ["person", who] => format!("gate: {{checks: [converged, healthy, {{person: {who}}}]}}"),
+            ["then", check] => format!("gate: {{checks: [converged, healthy, {check}]}}"),
             pair => pair.join(": "),
         };
         format!(

@@ -143,14 +143,8 @@ impl Script {
                 };
                 ops::approval::approve(&self.world.server.cx, &request, "reviewer").await?;
             }
-            "pass" | "fail" => {
-                let request = api::AnswerCheckRequest {
-                    id: self.rollout("").id,
-                    fail: verb == "fail",
-                    ..Default::default()
-                };
-                ops::manual_checks::answer(&self.world.server.cx, &request, "reviewer").await?;
-            }
+            "pass" | "fail" => self.answer(verb == "fail").await?,
+            "promote" => self.promote().await?,
             "pin" => self.pin(name, tail).await?,
             "unpin" => self.unpin().await?,
             "freeze" => self.freeze(tail, duration_ms(name)).await?,
@@ -392,10 +386,30 @@ impl Script {
             family.is_applied &= back;
         }
         self.rollouts.push(rollout.id.clone());
-        Ok(format!(
-            "{}: {} to revision {revision}",
-            rollout.id, rollout.family
-        ))
+        let (id, family) = (rollout.id, rollout.family);
+        let warning = preview.before_canary.unwrap_or_default().message;
+        Ok(format!("{id}: {family} to revision {revision}\n{warning}"))
+    }
+
+    async fn answer(&self, fail: bool) -> ops::Result<()> {
+        let request = api::AnswerCheckRequest {
+            id: self.rollout("").id,
+            fail,
+            ..Default::default()
+        };
+        ops::manual_checks::answer(&self.world.server.cx, &request, "reviewer")
+            .await
+            .map(drop)
+    }
+
+    async fn promote(&self) -> ops::Result<()> {
+        let request = api::PromoteRolloutRequest {
+            id: self.rollout("").id,
+            ..Default::default()
+        };
+        ops::promote(&self.world.server.cx, &request, OPERATOR)
+            .await
+            .map(drop)
     }
 
     async fn steer(&self, verb: Verb, family: &str) -> ops::Result<String> {

@@ -435,6 +435,7 @@ fn check(stored: &store::Check) -> CheckSpec {
         "no restart loop" => Check::NoRestartLoop,
         "flow" => Check::Flow,
         "resource regression" => Check::Resources,
+        "promote" => Check::Promote,
         "promql" => Check::PromQl(text()),
         "webhook" => Check::Webhook(text()),
         "person" => Check::Manual(text()),

@@ -55,7 +55,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
     (
         "editor approver admin",
         Reach::Own,
-        "StartRollout PauseRollout ResumeRollout HaltRollout RollbackRollout AnswerCheck",
+        "StartRollout PauseRollout ResumeRollout HaltRollout RollbackRollout PromoteRollout AnswerCheck",
     ),
     (
         "approver admin",

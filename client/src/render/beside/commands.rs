@@ -85,6 +85,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
             ("approve", format!("rollout pass {id} --check {name}")),
             ("refuse", format!("rollout fail {id} --check {name}")),
         ],
+        Kind::Promotion => vec![("promote", format!("rollout promote {id}")), roll_back],
         Kind::Decision => vec![("resume", format!("rollout resume {lead}")), roll_back],
         Kind::FamilyStopped => vec![
             ("see why", format!("rollout get {}", reason.family)),

@@ -1,6 +1,7 @@
 //! Tests of [`plan`], and their shared fixtures.
 
 mod apply;
+mod canary;
 mod gates;
 mod losses;
 mod order;
