@@ -5,6 +5,7 @@
 
 pub mod approvals;
 pub mod authority;
+mod baseline;
 pub mod certificate;
 pub mod checks;
 pub mod controller;

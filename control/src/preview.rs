@@ -153,8 +153,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     let keys = Vec::from_iter(inputs.unused_rows());
     against.extend(crate::checks::errors(&request.family, &keys));
     shown.findings.extend(keys);
-    let baselines = baseline::warnings(&inputs.roles, candidates);
-    shown.findings.extend(baselines);
+    shown.findings.extend(inputs.baseline_warnings());
 
     // The hash covers the plan as requested, without the checks that telemetry and overlays add.
     let stored_plan = plan_to_store("", &plan).encode_to_vec();
@@ -212,7 +211,7 @@ impl<'a> Inputs<'a> {
         // A revision that must be composed again gets its own number only when its rollout starts.
         let revision = Arc::new(store::Revision {
             number: requested.number,
-            ..overlays::revisions::deliverable(&documents, requested)?
+            ..crate::baseline::target(&documents, requested, request.baseline)?
         });
         let precedence = documents.precedence(&revision);
         let (mut candidates, unknown_builds) = cx

@@ -1,8 +1,31 @@
-//! Whether a rollback that has no revision to return to sends an agent the baseline.
+//! Whether a rollback that has no revision to return to sends an agent the baseline, and which one.
 //!
 //! The baseline replaces the remote config that the agent had before, so an agent that still runs that is left alone.
 
+use std::sync::LazyLock;
+
+use crate::digest::Digest;
+use crate::family::{default_baseline, delivery_hash, nop_baseline};
 use crate::offer::{Failure, State, failure_of};
+
+/// A Supervisor turns this feature gate on if the collector has it, and otherwise needs the `nop` components.
+pub const NO_PIPELINES_GATE: &str = "service.AllowNoPipelines";
+
+/// Whether a collector of this `service.version` predates [`NO_PIPELINES_GATE`].
+pub fn needs_pipeline(version: &str) -> bool {
+    crate::telemetry::is_before(version, (0, 122))
+}
+
+/// What an agent gets for a role's `baseline`. One whose `last` offer was the `nop` baseline keeps that, to avoid a restart.
+pub fn delivery(baseline: Digest, last: Option<Digest>, version: Option<&str>) -> Digest {
+    static DEFAULTS: LazyLock<[Digest; 2]> =
+        LazyLock::new(|| [default_baseline(), nop_baseline()].map(|it| delivery_hash(&it)));
+    let [default, nop] = *DEFAULTS;
+    match baseline == default && (last == Some(nop) || version.is_some_and(needs_pipeline)) {
+        true => nop,
+        false => baseline,
+    }
+}
 
 /// Time for a Supervisor to stop a failed collector (up to 10 s) and start the last working config.
 const RESTART_MS: u64 = 20_000;
@@ -57,6 +80,21 @@ pub fn decide(outcome: &Outcome<'_>) -> Action {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_old_collectors_and_agents_that_have_it_get_the_nop_baseline() {
+        let [default, nop] = [default_baseline(), nop_baseline()].map(|it| delivery_hash(&it));
+        let own = Digest::of("test", &[]);
+        for (baseline, last, version, expected) in [
+            (default, Some(own), Some("0.122.0"), default),
+            (default, None, None, default),
+            (default, Some(own), Some("0.121.0"), nop),
+            (default, Some(nop), Some("0.158.0"), nop),
+            (own, Some(nop), Some("0.121.0"), own),
+        ] {
+            assert_eq!(delivery(baseline, last, version), expected, "{version:?}");
+        }
+    }
 
     #[test]
     fn the_baseline_goes_only_to_agents_that_lost_their_earlier_config() {

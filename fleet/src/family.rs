@@ -298,9 +298,22 @@ pub fn revision_hash(precedence: i64, roles: &[Role], policies: &[String]) -> Di
     Digest::of("muster.revision.v1", &parts)
 }
 
-/// A pipeline that does nothing and merges over local files: never an empty map, which would stop the collector.
+/// Sets nothing, so local files stay in effect and no component is needed. An empty map would stop the collector.
 pub fn default_baseline() -> ConfigMap {
-    let body = "receivers:\n  nop: {}\nexporters:\n  nop: {}\nservice:\n  pipelines:\n    metrics/muster-baseline:\n      receivers: [nop]\n      exporters: [nop]\n";
+    baseline_of(
+        "# Muster's default baseline: only local config files are in effect.\nservice: {}\n",
+    )
+}
+
+/// The default baseline of collectors that [need a pipeline](crate::baseline::needs_pipeline). Releases before 0.4.0 sent
+/// it to every agent.
+pub fn nop_baseline() -> ConfigMap {
+    baseline_of(
+        "receivers:\n  nop: {}\nexporters:\n  nop: {}\nservice:\n  pipelines:\n    metrics/muster-baseline:\n      receivers: [nop]\n      exporters: [nop]\n",
+    )
+}
+
+fn baseline_of(body: &str) -> ConfigMap {
     let file = ConfigFile {
         body: body.to_owned(),
         content_type: "text/yaml".to_owned(),

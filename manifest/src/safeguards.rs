@@ -100,7 +100,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         };
         if !old.baseline.is_empty() && new.baseline.is_empty() {
             found.push(format!(
-                "the baseline of role {name} is removed: a rollback gives a no-op pipeline to agents that have no earlier revision"
+                "the baseline of role {name} is removed: a rollback gives the default baseline to agents that have no earlier revision"
             ));
         }
         for first in old.after.iter().filter(|first| !new.after.contains(first)) {

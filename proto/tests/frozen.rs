@@ -603,6 +603,7 @@ fn revisions_are_frozen() {
     let revision = store::Revision {
         tests: vec![],
         composition: None,
+        baseline_of: 0,
         overlay: None,
         variables: None,
         family: text("edge"),

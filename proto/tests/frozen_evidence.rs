@@ -78,3 +78,12 @@ fn the_phases_of_a_downgrade_are_frozen() {
     let phases = [store::PackagePhase::Deferred, store::PackagePhase::Due];
     assert_eq!(phases.map(i32::from), [4, 5]);
 }
+
+#[test]
+fn a_baseline_revision_is_frozen() {
+    let revision = store::Revision {
+        baseline_of: 1,
+        ..store::Revision::default()
+    };
+    assert_eq!(hex::encode(revision.encode_to_vec()), "f00101");
+}

@@ -31,7 +31,7 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
             completed.insert(family);
         }
         // Without this record a Git source would roll out again a revision that the family went back from.
-        let to = documents.original_number(family, rollout.to);
+        let to = documents.rank(family, rollout.to);
         let is_highest = targets
             .range((family, to)..=(family, u64::MAX))
             .next()

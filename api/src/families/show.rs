@@ -205,6 +205,7 @@ pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
         findings: checks::found(stored),
         overlays: refs(stored),
         original: stored.composition.as_ref().map_or(0, |it| it.original),
+        baseline_of: stored.baseline_of,
         failure: None,
     }
 }

@@ -36,6 +36,9 @@ pub struct PreviewArgs {
     /// Preview a return to the earlier revision given by --revision
     #[arg(long, requires = "revision")]
     pub back: bool,
+    /// Preview a return to the roles' baselines
+    #[arg(long, conflicts_with = "revision")]
+    pub baseline: bool,
     /// Preview replacing the family's open rollout (see `muster rollout start --supersede`)
     #[arg(
         long,
@@ -69,7 +72,8 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
         family: args.family,
         revision: args.revision,
         plan: args.plan,
-        back: args.back,
+        back: args.back || args.baseline,
+        baseline: args.baseline,
         supersede: args.supersede.map_or("", Supersede::name).to_owned(),
     };
     let preview = create(&request, client).await?;

@@ -49,8 +49,8 @@ pub async fn history(family: &str, client: &Client) -> Result<History, Failure> 
     })
 }
 
-/// The target of `muster rollout back` without a revision.
-pub async fn stable(family: &str, client: &Client) -> Result<u64, Failure> {
+/// The target of `muster rollout back` without a revision. `None` is the baseline.
+pub async fn stable(family: &str, client: &Client) -> Result<Option<u64>, Failure> {
     let history = history(family, client).await?;
     let (name, argument) = (clean(family), shell_quote(family));
     let name_one = format!("name a revision: muster rollout back {argument} REVISION");
@@ -66,7 +66,9 @@ pub async fn stable(family: &str, client: &Client) -> Result<u64, Failure> {
         ..Default::default()
     };
     let call = client.call("list rollouts", Rollouts::list_rollouts, &request);
-    before_stable(&history, &call.await?.rollouts).ok_or_else(|| {
+    let before = before_stable(&history, &call.await?.rollouts);
+    let before = before.filter(|it| *it != 0 || !family.starts_with(PREFIX));
+    before.map(|it| (it != 0).then_some(it)).ok_or_else(|| {
         let what = match history.stable {
             0 => format!("{name} has no stable revision"),
             stable => format!("no rollout of {name} shows a stable revision before r{stable}"),
@@ -78,6 +80,7 @@ pub async fn stable(family: &str, client: &Client) -> Result<u64, Failure> {
                     shell_quote(overlay)
                 )
             }
+            None if history.stable != 0 => format!("{name_one}, or pass --baseline"),
             _ => name_one,
         };
         Failure::new(Code::Conflict, what).hint(hint)
@@ -85,22 +88,26 @@ pub async fn stable(family: &str, client: &Client) -> Result<u64, Failure> {
 }
 
 /// The revision that the stable one replaced when it was rolled out. The next lower number may be one that failed, or
-/// that an operator went back from. `rollouts` is newest first.
+/// that an operator went back from. `rollouts` is newest first. 0 is the baseline.
 fn before_stable(history: &History, rollouts: &[api::Rollout]) -> Option<u64> {
     // Adding an overlay gives the same content a new number.
     let original = |number: u64| {
         let found = history.revisions.iter().find(|it| it.number == number);
-        found
-            .map(|it| it.original)
-            .filter(|it| *it != 0)
-            .unwrap_or(number)
+        match found {
+            Some(it) if it.baseline_of != 0 => 0,
+            Some(it) if it.original != 0 => it.original,
+            _ => number,
+        }
     };
     let stable = original(history.stable);
+    if stable == 0 {
+        return (history.stable != 0).then_some(0);
+    }
     rollouts
         .iter()
         .filter(|it| rollout_state(it) == RolloutState::Completed && original(it.to) == stable)
         .map(|it| original(it.from))
-        .find(|from| (1..stable).contains(from))
+        .find(|from| *from < stable)
 }
 
 #[cfg(test)]
@@ -131,7 +138,7 @@ mod tests {
     #[test]
     fn previous_revision_is_the_one_that_the_stable_one_replaced() {
         assert_eq!(before(&[]), None);
-        assert_eq!(before(&[(0, 1)]), None);
+        assert_eq!(before(&[(0, 1)]), Some(0));
         assert_eq!(before(&[(0, 1), (1, 3)]), Some(1));
         // Going back twice does not undo the first step.
         assert_eq!(before(&[(0, 1), (1, 2), (2, 3), (3, 2)]), Some(1));

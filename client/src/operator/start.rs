@@ -45,7 +45,8 @@ Examples:
 
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
-rollout that is still open, use `muster rollout rollback ROLLOUT` instead.
+rollout that is still open, use `muster rollout rollback ROLLOUT` instead. Before the first revision
+comes the baseline, which by default leaves only local config files in effect.
 
 Examples:
   muster rollout back pii-redaction                                    # to the previous stable revision
@@ -78,6 +79,9 @@ pub struct BackArgs {
     /// Revision to return to; must have been active before [default: the preview's, or the previous stable one]
     #[arg(value_parser = revision)]
     revision: Option<u64>,
+    /// Return to the roles' baselines, which is the default after a family's first rollout
+    #[arg(long, conflicts_with = "revision")]
+    baseline: bool,
     /// Rollout plan [default: the preview's, or one canary, then all other agents]
     #[arg(long, default_value = "", hide_default_value = true)]
     plan: String,
@@ -145,14 +149,16 @@ pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Fa
 
 pub async fn back(args: BackArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let revision = match args.revision {
-        Some(revision) => revision,
+        Some(revision) => Some(revision),
+        None if args.baseline => None,
         // The server takes it from the preview.
-        None if args.options.preview.is_some() => 0,
+        None if args.options.preview.is_some() => Some(0),
         None => previous::stable(&args.family, client).await?,
     };
     let request = api::StartRolloutRequest {
         family: args.family,
-        revision,
+        revision: revision.unwrap_or(0),
+        baseline: revision.is_none(),
         plan: args.plan,
         back: true,
         ..Default::default()
@@ -231,6 +237,7 @@ async fn confirm_preview(
         revision: request.revision,
         plan: request.plan.clone(),
         back: request.back,
+        baseline: request.baseline,
         supersede: request.supersede.clone(),
     };
     let preview = preview::create(&preview, client).await?;
@@ -258,6 +265,9 @@ fn question(preview: &api::PreviewResponse, back: bool) -> String {
         };
     }
     match back {
+        true if render_preview::is_baseline(preview) => {
+            format!("Return {members} of {family} to the baseline?")
+        }
         true => format!("Return {members} of {family} to r{revision}?"),
         false => format!("Start the rollout of {family} r{revision} to {members}?"),
     }

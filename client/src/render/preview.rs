@@ -85,6 +85,7 @@ pub fn needs_reach(preview: &api::PreviewResponse) -> bool {
 pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRequest) -> String {
     let (family, revision, id) = (clean(&preview.family), preview.revision, clean(&preview.id));
     let mut command = match start.back {
+        true if is_baseline(preview) => format!("muster rollout back {family} --baseline"),
         true => format!("muster rollout back {family} {revision}"),
         false => format!("muster rollout start {family} --revision {revision}"),
     };
@@ -112,8 +113,18 @@ pub fn start_command(preview: &api::PreviewResponse, start: &api::StartRolloutRe
     command
 }
 
+/// Whether it previews a return to the baselines of its revision.
+pub fn is_baseline(preview: &api::PreviewResponse) -> bool {
+    preview.request.as_ref().is_some_and(|it| it.baseline)
+}
+
 fn title(preview: &api::PreviewResponse, style: &Style) -> String {
-    let what = format!("{} r{}", clean(&preview.family), preview.revision);
+    let part = if is_baseline(preview) {
+        "the baseline of "
+    } else {
+        ""
+    };
+    let what = format!("{part}{} r{}", clean(&preview.family), preview.revision);
     let what = style.paint(Tone::Title, &what);
     let hash = short(&preview.revision_hash);
     format!("Preview {} of {what} ({hash})\n", clean(&preview.id))

@@ -310,8 +310,11 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
         (Verb::RollBack, State::Completed) if stored.overlay.is_some() && stored.from == 0 => {
             format!("remove the overlay with `muster overlays delete {family}`, then roll that out")
         }
+        (Verb::RollBack, State::Completed) if stored.from == 0 => {
+            format!("go back to the baseline with `muster rollout back {family}`")
+        }
         (Verb::RollBack, State::Completed) => {
-            format!("go back to an earlier revision with `muster rollout back {family} REVISION`")
+            format!("go back to an earlier revision with `muster rollout back {family}`")
         }
         _ if state.is_final() => {
             format!("start a new one with `muster rollout start {family}`")

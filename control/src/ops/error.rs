@@ -249,6 +249,19 @@ pub enum Refused {
     #[error("rollout {0} has no pending review: list those that do with `muster rollout list --unreviewed`")]
     NoPendingReview(String),
 
+    // Baselines.
+    #[error("{0} has no baseline: remove it with `muster overlays delete {0}`, then roll that out")]
+    OverlayBaseline(String),
+    #[error("family {0} has no stable revision to go back from: undo an open rollout with `muster rollout rollback {0}`")]
+    NoBaseline(String),
+    #[error("family {0} can return only to the baseline of its stable revision, which is now {1}: run `muster rollout back \
+             {0} --baseline`")]
+    OtherBaseline(String, u64),
+    #[error("family {0} is at its baseline already: go forward with `muster rollout start {0}`")]
+    AtBaseline(String),
+    #[error("{} is a baseline: return to it with `muster rollout back {} --baseline`", .0, .0.family)]
+    ForwardToBaseline(RevisionName),
+
     // Manual checks.
     #[error("{0} started rollout {1}: another operator must approve this manual check")]
     OwnCheck(String, String),

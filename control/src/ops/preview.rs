@@ -25,7 +25,7 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
     parse_supersede(&request.supersede)?;
     let preview = compute(cx, request.clone()).await?;
     if request.back {
-        check_rollback_has_effect(&cx.control.read(), &preview.shown)?;
+        check_rollback_has_effect(&cx.control.read(), &preview)?;
     }
     let (family, revision) = (&request.family, preview.shown.revision);
     let warnings = cx
@@ -177,23 +177,27 @@ pub(super) fn parse_supersede(text: &str) -> Result<Option<SupersedeMode>, Inval
 
 /// For `rollout back`: checks that the family can return to the revision, and defaults to the rollback plan.
 pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewRequest) -> Result<()> {
+    if request.baseline {
+        resolve_baseline(documents, request)?;
+    }
     if !request.back {
         return Ok(());
     }
     let name = &request.family;
-    let original = |number| documents.original_number(name, number);
-    let (family, to) = (
-        lookup::head(documents, name)?,
-        RevisionNumber(original(request.revision)),
-    );
+    let original = |number| documents.rank(name, number);
+    let family = lookup::head(documents, name)?;
+    let to = RevisionNumber(if request.baseline {
+        0
+    } else {
+        original(request.revision)
+    });
     // Elsewhere 0 means the latest revision, but a rollback must name its target.
     let target = documents.revisions.get(&(name.clone(), request.revision));
     let target = &target
         .ok_or_else(|| lookup::no_revision(family, request.revision))?
         .value;
     let [stable, last_stable] = [family.stable, documents.last_stable(family)]
-        .map(original)
-        .map(RevisionNumber::stored);
+        .map(|number| (number != 0).then(|| RevisionNumber(original(number))));
     revisions::rollback_target(name, stable, last_stable, to, Some(life(target)))
         .map_err(Refused::from)?;
     let current = documents
@@ -211,11 +215,37 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
     Ok(())
 }
 
+/// Only the stable revision's baselines count as going back. Those of another may lack the family's current approvals.
+fn resolve_baseline(documents: &Documents, request: &mut PreviewRequest) -> Result<()> {
+    let name = request.family.clone();
+    let stable = documents.last_stable(lookup::head(documents, &name)?);
+    if overlays::is_overlay(&name) {
+        return Err(Refused::OverlayBaseline(name).into());
+    } else if stable == 0 {
+        return Err(Refused::NoBaseline(name).into());
+    } else if ![0, stable].contains(&request.revision) {
+        return Err(Refused::OtherBaseline(name, stable).into());
+    }
+    super::overlays::check_release(documents, "0.4.0", "a return to the baseline")?;
+    (request.revision, request.back) = (stable, true);
+    Ok(())
+}
+
 pub(super) fn check_rollback_has_effect(
     documents: &Documents,
-    preview: &PreviewResponse,
+    preview: &Preview,
 ) -> Result<(), Refused> {
+    let (target, preview) = (&preview.revision, &preview.shown);
     let name = &preview.family;
+    if target.baseline_of != 0 {
+        let is_stable = documents
+            .stable_revision(name)
+            .is_some_and(|it| it.hash == target.hash);
+        return match is_stable && preview.changed == 0 {
+            true => Err(Refused::AtBaseline(name.clone())),
+            false => Ok(()),
+        };
+    }
     let to = RevisionNumber(documents.original_number(name, preview.revision));
     let stable = stable(documents, name);
     Ok(revisions::check_has_effect(
@@ -232,21 +262,26 @@ pub(super) fn check_forward(
     revision: &store::Revision,
 ) -> Result<(), Refused> {
     let name = &revision.family;
+    if revision.baseline_of != 0 {
+        return Err(Refused::ForwardToBaseline(revision.into()));
+    }
     let stable = stable(documents, name);
-    let original = |number| RevisionNumber(documents.original_number(name, number));
+    let original = |number| RevisionNumber(documents.rank(name, number));
     let open = lookup::open_rollouts(documents, name).map(|it| (it.id.as_str(), original(it.to)));
     let open = open.max_by_key(|(_, to)| *to);
     let to = (original(revision.number), life(revision));
     Ok(revisions::check_forward(name, stable, open, to)?)
 }
 
-/// The number under which the team applied the stable revision.
+/// The number under which the team applied the stable revision. `None` at the baseline.
 fn stable(documents: &Documents, family: &str) -> Option<RevisionNumber> {
-    RevisionNumber::stored(documents.original_number(family, documents.head(family)?.value.stable))
+    RevisionNumber::stored(documents.rank(family, documents.head(family)?.value.stable))
 }
 
 fn life(revision: &store::Revision) -> Lifecycle {
     match revision.state() {
+        // A family can return to a baseline that has never run.
+        RevisionState::Validated if revision.baseline_of != 0 => Lifecycle::Superseded,
         RevisionState::Unspecified | RevisionState::Draft => Lifecycle::Draft,
         RevisionState::Validated => Lifecycle::Validated,
         RevisionState::Approved => Lifecycle::Approved,

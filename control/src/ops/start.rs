@@ -24,7 +24,6 @@ use crate::Context;
 use crate::approvals::{check_approvals, demanded};
 use crate::controller::prepare::supersede_with;
 use crate::failures::{check_empty_roles, check_retestable};
-use crate::overlays::revisions::deliverable;
 use crate::preview::{self, Preview, plan_of, short_id};
 
 /// A request that has passed the checks against its preview.
@@ -44,6 +43,7 @@ pub async fn start(
     caller: &dyn Caller,
 ) -> Result<store::Rollout> {
     fill_from_preview(&cx.control.read(), &mut request)?;
+    request.back |= request.baseline;
     let key = once("rollout.start", &request.family, &request.idempotency_key);
     if cx.control_ledger.has_done(&key)? {
         return started_with(&cx.control.read(), &request.family, &key);
@@ -144,6 +144,7 @@ fn fill_from_preview(
         request.supersede = previewed.supersede;
     }
     request.back |= previewed.back;
+    request.baseline |= previewed.baseline;
     Ok(())
 }
 
@@ -167,10 +168,11 @@ fn resolve(
         revision: request.revision,
         plan: request.plan.clone(),
         back: request.back,
+        baseline: request.baseline,
         supersede: request.supersede.clone(),
     };
     resolve_rollback(documents, &mut wanted)?;
-    if let Some(revision) = documents.revision(&request.family, request.revision) {
+    if let Some(revision) = documents.revision(&wanted.family, wanted.revision) {
         validation::check_usable(&revision.value)?;
     }
     let plan = plan_of(documents, &wanted.plan)?;
@@ -227,7 +229,9 @@ fn preview_command(request: &StartRolloutRequest, revision: u64) -> String {
         "" => "muster preview FAMILY".to_owned(),
         family => format!("muster preview {family}"),
     };
-    if request.back {
+    if request.baseline {
+        command += " --baseline";
+    } else if request.back {
         command += &format!(" --revision {revision} --back");
     } else if revision != 0 {
         command += &format!(" --revision {revision}");
@@ -349,14 +353,15 @@ impl Start<'_> {
         refusals.into_iter().flatten().collect()
     }
 
-    /// The revision to deliver. It is stored now if the family's overlays have changed since the requested one was.
+    /// The revision to deliver. It is stored now if it is a new baseline, or the family's overlays have changed.
     fn stage_revision(
         &self,
         tx: &mut Transaction<'_>,
         requested: &store::Revision,
     ) -> Result<store::Revision> {
         let documents = tx.documents;
-        let revision = deliverable(documents, requested).map_err(preview::Error::from)?;
+        let revision = crate::baseline::target(documents, requested, self.request.baseline);
+        let revision = revision.map_err(preview::Error::from)?;
         if revision.hash != self.preview.revision.hash {
             return Err(Conflict::Family(revision.family).into());
         }
@@ -385,7 +390,7 @@ impl Start<'_> {
         validation::check_not_rejected(documents.original(revision))?;
         // A rollback needs no free precedence: the family keeps its current one. See `Documents::precedence`.
         if self.request.back {
-            return check_rollback_has_effect(documents, &self.preview.shown);
+            return check_rollback_has_effect(documents, &self.preview);
         }
         let taken = documents.has_precedence(&revision.family, revision.precedence);
         if let Some(other) = taken.filter(|_| revision.overlay.is_none()) {

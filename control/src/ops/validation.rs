@@ -225,7 +225,7 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
 }
 
 /// The content of a composed manifest as a revision, without number, author or findings.
-pub(super) fn revision_of(
+pub(crate) fn revision_of(
     composed: &FamilySpec,
     composition: Option<store::Composition>,
 ) -> store::Revision {

@@ -182,6 +182,15 @@ fn with_overlays(
 /// An error if these roles would escape an overlay that the family's stable revision has.
 pub(crate) fn escape(documents: &Documents, family: &str, next: &[Role]) -> Option<api::Finding> {
     let stable = documents.stable_revision(family)?;
+    // A detour through the baseline must not hide that a pipeline was renamed.
+    let left = documents
+        .revisions
+        .get(&(family.to_owned(), stable.baseline_of));
+    let left = left.map(|it| store::Revision {
+        roles: it.value.roles.clone(),
+        ..stable.clone()
+    });
+    let stable = left.as_ref().unwrap_or(stable);
     lost_pipeline(documents, stable, next).or_else(|| lost_counts(documents, stable, next))
 }
 

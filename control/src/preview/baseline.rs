@@ -1,11 +1,43 @@
 //! Warns when a rollback would deliver a role's baseline.
 
+use std::collections::BTreeSet;
+
 use fleet::family::Role;
 use fleet::wording::plural;
 use proto::api::Finding;
 
+use super::Inputs;
 use crate::checks::warning;
 use partition::Candidate;
+use partition::control::overlays::uses;
+
+impl Inputs<'_> {
+    pub(super) fn baseline_warnings(&self) -> Vec<Finding> {
+        if self.revision.baseline_of == 0 {
+            return warnings(&self.roles, &self.candidates);
+        }
+        let mut found = Vec::new();
+        for role in self.roles.iter().filter(|it| it.baseline.is_empty()) {
+            let stops = "the default baseline stops every pipeline that is not in a local file";
+            found.push(warning(&role.name, stops.to_owned()));
+            let overlays = uses(&self.revision).iter();
+            for used in overlays.filter(|it| !it.exempt_roles.contains(&role.name)) {
+                let message = format!(
+                    "the family keeps overlay {}, but pipelines in local files run without it",
+                    used.name
+                );
+                found.push(warning(&role.name, message));
+            }
+        }
+        let rollouts = self.documents.of_family(&self.revision.family);
+        let previous: BTreeSet<_> = rollouts.flat_map(|it| &it.value.takes_from).collect();
+        found.extend(previous.into_iter().map(|family| {
+            let message = format!("agents that were taken from family {family} get the baseline too, and do not return to it");
+            warning("", message)
+        }));
+        found
+    }
+}
 
 /// How many of these members run no revision yet.
 pub(super) fn agents<'a>(members: impl Iterator<Item = &'a Candidate>) -> u64 {
@@ -15,7 +47,7 @@ pub(super) fn agents<'a>(members: impl Iterator<Item = &'a Candidate>) -> u64 {
 }
 
 /// One warning for each role with members that run no revision yet.
-pub(super) fn warnings(roles: &[Role], candidates: &[Vec<Candidate>]) -> Vec<Finding> {
+fn warnings(roles: &[Role], candidates: &[Vec<Candidate>]) -> Vec<Finding> {
     let of_role = |(index, role): (u32, &Role)| {
         let members = candidates
             .iter()

@@ -68,7 +68,9 @@ impl Inputs<'_> {
             &self.roles,
         ));
         findings.extend(checks::closed_ports(self.cx, &self.roles, variables));
-        findings.extend(escape(&self.documents, family, &self.roles));
+        if self.revision.baseline_of == 0 {
+            findings.extend(escape(&self.documents, family, &self.roles));
+        }
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));

@@ -131,6 +131,14 @@ impl<'a, F: Facts> Subject<'a, F> {
         let family = family.to_owned();
         Some(Condition::LacksComponents { family, components })
     }
+
+    pub(super) fn baseline(&self, role: &SnapshotRole) -> Digest {
+        crate::baseline::delivery(
+            role.baseline,
+            self.delivery,
+            self.facts.get("service.version"),
+        )
+    }
 }
 
 impl Ownership<'_> {

@@ -17,6 +17,8 @@ pub struct SnapshotRollout {
     pub rollback_target: Option<RevisionNumber>,
     /// The target revision.
     pub to: RevisionNumber,
+    /// It is a `muster rollout back`. Numbers do not show that, since a baseline or a composed revision gets a new one.
+    pub back: bool,
     /// The targets of the rollouts that it has superseded. Its rollback returns their agents too.
     pub replaced: Vec<RevisionNumber>,
     /// While false, members that have the target keep it and no other member is offered it.
@@ -146,7 +148,7 @@ impl SnapshotRollout {
     }
 
     fn is_downgrade(&self) -> bool {
-        self.from > Some(self.to)
+        self.back && self.from != Some(self.to)
     }
 }
 

@@ -69,6 +69,7 @@ fn rollout() -> SnapshotRollout {
         kept: [].into(),
         opened: Epoch(10),
         since: Epoch(10),
+        back: false,
         replaced: vec![],
         rolls_back: false,
         ended: false,

@@ -137,7 +137,7 @@ fn the_hashes_of_deliveries_and_revisions_are_frozen() {
         "384c7f2e50e9c1dd1b573f75a7c6961a960a33da0013ca186ede4e111b6f7618"
     );
     assert_eq!(
-        delivery_hash(&default_baseline()).to_hex(),
+        delivery_hash(&nop_baseline()).to_hex(),
         "4fd78d31abd37c8c8b8bec71de02827db8034bd59fe5b7357b61bf74a914a99a"
     );
     let policies = ["require redaction".to_owned()];

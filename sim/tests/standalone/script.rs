@@ -343,6 +343,7 @@ impl Script {
                 .map_or("", |pair| pair[1])
         };
         let revision = match (back, option("revision")) {
+            (true, _) if words[0] == "baseline" => 0,
             (true, _) => words[0].parse().expect("a revision"),
             (false, "latest") => 0,
             (false, "") if family == OVERLAY => 0,
@@ -361,17 +362,15 @@ impl Script {
             .map(|(id, how)| ((id, family.clone(), revision), how));
         self.world.reactions.extend(failures);
         let cx = &self.world.server.cx;
-        let preview = Box::pin(ops::preview(
-            cx,
-            api::PreviewRequest {
-                family,
-                revision,
-                plan,
-                back,
-                supersede,
-            },
-        ))
-        .await?;
+        let request = api::PreviewRequest {
+            family,
+            revision,
+            plan,
+            back,
+            supersede,
+            baseline: back && revision == 0,
+        };
+        let preview = Box::pin(ops::preview(cx, request)).await?;
         let reach = match option("reach") {
             "confirmed" => preview.members,
             number => number.parse().unwrap_or(0),

@@ -270,7 +270,7 @@ impl Documents {
         let Some(stable) = stable.filter(|stable| *stable != 0) else {
             return self.gone.get(family).map_or(0, |g| g.value.approvals);
         };
-        let first = self.original_number(family, stable);
+        let first = self.rank(family, stable);
         let since = (family.to_owned(), first)..=(family.to_owned(), u64::MAX);
         let since = self.revisions.range(since).map(|(_, r)| &r.value);
         let since = since.filter(|revision| overlays::original_number(revision) >= first);

@@ -84,6 +84,14 @@ impl Documents {
         found.map_or(number, |doc| original_number(&doc.value))
     }
 
+    /// A revision's place in its family's order: its original number, or 0 for a baseline, which precedes all others.
+    pub fn rank(&self, family: &str, number: u64) -> u64 {
+        match self.revisions.get(&(family.to_owned(), number)) {
+            Some(doc) if doc.value.baseline_of != 0 => 0,
+            _ => self.original_number(family, number),
+        }
+    }
+
     /// The revision that a team applied. It holds the approvals and the rejection of those composed from it.
     pub fn original<'r>(&'r self, revision: &'r store::Revision) -> &'r store::Revision {
         let original = revision.composition.as_ref().map_or(0, |it| it.original);

@@ -291,6 +291,7 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
         from: RevisionNumber::stored(stored.from),
         rollback_target: RevisionNumber::stored(stored.way_back),
         to: RevisionNumber(stored.to),
+        back: stored.back,
         replaced: (stored.replaced.iter().map(|it| RevisionNumber(it.to))).collect(),
         running: stored.state() == RolloutState::Running,
         open_waves: stored

@@ -142,6 +142,7 @@ mod tests {
                 kept: [].into(),
                 opened: Epoch(1),
                 since: Epoch(1),
+                back: false,
                 replaced: vec![],
                 rolls_back: false,
                 ended: false,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::{Desired, Reason};
 use fleet::digest::Digest;
-use fleet::family::ConfigMap;
+use fleet::family::{ConfigMap, delivery_hash, nop_baseline};
 use fleet::value::{Path, Value};
 
 use crate::control::{Documents, config_map, role as to_role, variables};
@@ -26,7 +26,8 @@ pub fn delivered_config(
     let revision = documents.revision(family, number)?;
     let role = revision.value.roles.iter().find(|r| r.name == role)?;
     if baseline {
-        return Some(to_role(role)?.baseline());
+        let nop = Some(nop_baseline()).filter(|it| delivery_hash(it) == hash);
+        return nop.or_else(|| Some(to_role(role)?.baseline()));
     }
     match variables::rendered(&revision.value, role) {
         Some(rendered) => rendered.config(hash),

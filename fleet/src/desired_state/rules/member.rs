@@ -172,7 +172,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
 
     /// A skipped member is not left behind if its role is new in the target, or if it runs a first rollout's baseline.
     fn is_left_behind(&self) -> bool {
-        let runs_baseline = || self.agent.delivery == Some(self.wave.target.baseline);
+        let runs_baseline = || self.agent.delivery == Some(self.agent.baseline(self.wave.target));
         self.is_skipped()
             && self.is_in_listed_role()
             && (self.previous_role().is_some() || self.rollout.from.is_none() && !runs_baseline())

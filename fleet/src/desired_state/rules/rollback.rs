@@ -80,10 +80,14 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
         if owner != family.name {
             let other = self.case.snapshot.family(owner);
             let returned = other.and_then(|other| self.case.return_to(other, role));
-            return returned.unwrap_or_else(|| Destination::baseline(family, target));
+            return returned.unwrap_or_else(|| Destination::baseline(self.agent, family, target));
         }
         self.destination_in_family(role).unwrap_or_else(|| {
-            Destination::baseline(family, family.role(self.rollout.to, role).unwrap_or(target))
+            Destination::baseline(
+                self.agent,
+                family,
+                family.role(self.rollout.to, role).unwrap_or(target),
+            )
         })
     }
 
@@ -125,7 +129,7 @@ impl<'a, F: Facts> Claims<'_, 'a, F> {
         let would_join = |r: &&SnapshotRole| r.selector == target.selector || agent.matches(r);
         let destination = (rollout.from.zip(previous.filter(would_join)))
             .and_then(|(from, role)| Destination::config(agent, family, from, role))
-            .unwrap_or_else(|| Destination::baseline(family, target));
+            .unwrap_or_else(|| Destination::baseline(agent, family, target));
         let needs_rollback = agent.offered_by.is_empty()
             && kept(target).is_some_and(|hash| agent.delivery == Some(hash))
             && previous.is_none_or(|previous| kept(previous) != kept(target));
@@ -170,7 +174,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             Destination::config(agent, family, revision, role)
         });
         let role = family.role(rolled_back.to, owner.1);
-        let destination = config.or(role.map(|role| Destination::baseline(family, role)))?;
+        let destination = config.or(role.map(|role| Destination::baseline(agent, family, role)))?;
         (!destination.is_reached(agent)).then(|| destination.decision(agent.offered_by))
     }
 
@@ -246,11 +250,15 @@ impl<'a> Destination<'a> {
         })
     }
 
-    fn baseline(family: &'a SnapshotFamily, role: &'a SnapshotRole) -> Self {
+    fn baseline<F: Facts>(
+        agent: &Subject<'_, F>,
+        family: &'a SnapshotFamily,
+        role: &'a SnapshotRole,
+    ) -> Self {
         Destination {
             owner: (&family.name, &role.name),
             revision: None,
-            delivery: role.baseline,
+            delivery: agent.baseline(role),
         }
     }
 

@@ -64,6 +64,7 @@ fn member(has_backlog: bool, exposure: Exposure) -> World {
         from: None,
         rollback_target: None,
         to: RevisionNumber(1),
+        back: false,
         replaced: vec![],
         running: true,
         open_waves: [("agent".into(), 1)].into(),

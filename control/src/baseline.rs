@@ -1,0 +1,64 @@
+//! Makes a revision from the baselines of another, so that a family can go back from its first one.
+//!
+//! Returning to it is an ordinary `rollout back`, which also covers new agents, offline agents and overlays. It is stored
+//! when that rollout starts, and is never the family's latest revision.
+
+use fleet::baseline::needs_pipeline;
+use fleet::family::nop_baseline;
+use manifest::{ComposeError, spec_of};
+use partition::control::overlays::original_number;
+use partition::control::{Documents, is_draft};
+use partition::ledger::now_ms;
+use proto::store::{self, RevisionState};
+
+use crate::ops::lookup;
+use crate::ops::validation::revision_of;
+use crate::overlays::revisions::{compose_spec, deliverable};
+
+/// What a rollout of the revision, or of its baselines, delivers. The result may not be stored yet.
+pub(crate) fn target(
+    documents: &Documents,
+    requested: &store::Revision,
+    baseline: bool,
+) -> Result<store::Revision, ComposeError> {
+    if !baseline || requested.baseline_of != 0 {
+        return deliverable(documents, requested);
+    }
+    let new = revision(documents, requested)?;
+    let same = lookup::revisions(documents, &requested.family).find(|it| {
+        (it.baseline_of, &it.hash) == (new.baseline_of, &new.hash)
+            && !is_draft(it)
+            && documents.original(it).rejected.is_empty()
+    });
+    Ok(same.cloned().unwrap_or(new))
+}
+
+/// It keeps the selectors and the safeguards, and drops what only the configs used.
+fn revision(
+    documents: &Documents,
+    source: &store::Revision,
+) -> Result<store::Revision, ComposeError> {
+    let family = lookup::family(documents, &source.family).cloned();
+    let mut spec = spec_of(&family.unwrap_or_default(), source);
+    let has_old_collectors = source.versions.iter().any(|it| needs_pipeline(it));
+    for role in &mut spec.roles {
+        role.config = match role.baseline.is_empty() && has_old_collectors {
+            true => nop_baseline(),
+            false => role.baseline(),
+        };
+        role.collector = None;
+    }
+    (spec.variables, spec.settings.telemetry) = (None, None);
+    let (composed, composition) = compose_spec(documents, &spec)?;
+    let newest = lookup::revisions(documents, &source.family).next_back();
+    let baseline_of = original_number(source);
+    Ok(store::Revision {
+        number: newest.map_or(0, |it| it.number) + 1,
+        baseline_of,
+        author: source.author.clone(),
+        created_ms: now_ms(),
+        note: format!("baseline of r{baseline_of}"),
+        state: RevisionState::Validated.into(),
+        ..revision_of(&composed, composition)
+    })
+}
