@@ -87,12 +87,34 @@ pub fn imported(
     {
         import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
     }
+    if import.telemetry_interval_ms.is_none() {
+        turn_telemetry_on(&mut import, peers.iter().chain([&agent]));
+    }
     let config = &import.config;
     (import.variables).retain(|it| config.get(&it.path).is_some());
     match import.config.at(&["service", "pipelines"]) {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
     }
+}
+
+/// Without own metrics, no gate could see that the imported config loses data.
+fn turn_telemetry_on<'a>(import: &mut Import, mut agents: impl Iterator<Item = &'a Source<'a>>) {
+    let is_old = |agent: &Source<'_>| {
+        let version = agent.attributes.get("service.version");
+        version.is_some_and(|it| telemetry::is_too_old(it))
+    };
+    let why = match telemetry::Telemetry::default().overlay(&import.config) {
+        Err(error) => error.to_string(),
+        Ok(_) if agents.any(is_old) => "a collector is too old for it".to_owned(),
+        Ok(_) => {
+            import.telemetry_interval_ms = Some(telemetry::DEFAULT_INTERVAL_MS);
+            return;
+        }
+    };
+    import.warnings.push(format!(
+        "spec.telemetry is off, so no gate checks that data flows ({why})"
+    ));
 }
 
 /// Also returns whether it had the counter of an overlay, which belongs to no family and brings a reader of its own.

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::baseline::NO_PIPELINES_GATE;
 use fleet::components::{self, Available, Kind, Used, is_same_type};
 use fleet::family::{ConfigFile, ConfigMap};
 use fleet::leak_test::LeakTest;
@@ -24,6 +25,7 @@ pub struct Candidate {
     available: Available,
     /// It is no collector, or a wrapper that loses the exit code.
     accepts_anything: bool,
+    needs_pipeline: bool,
     /// Kind, type, and `deprecated` or `unmaintained`.
     retiring: Vec<(Kind, String, String)>,
 }
@@ -46,6 +48,7 @@ impl Candidate {
         let wrong = [(String::new(), ConfigFile { body, content_type })].into();
         Candidate {
             accepts_anything: validate(&collector.path, &wrong, &[]).await == Verdict::Sound,
+            needs_pipeline: !validate::has_gate(&collector.path, NO_PIPELINES_GATE).await,
             collector,
             available,
             retiring,
@@ -57,7 +60,10 @@ impl Candidate {
         let config = config_map(stable);
         let used = used(&config);
         let verdict = validate(&self.collector.path, &config, &stable.feature_gates).await;
-        let for_supervisor = components::lacking(&supervisors_components(), &self.available);
+        let for_supervisor = components::lacking(
+            &supervisors_components(self.needs_pipeline),
+            &self.available,
+        );
         let outcome = match (verdict, for_supervisor.filter(|_| stable.supervised)) {
             _ if self.accepts_anything => Outcome::new(
                 Readiness::Unknown,
@@ -184,9 +190,11 @@ fn config_map(stable: &StableConfig) -> ConfigMap {
 }
 
 /// What a Supervisor adds to every config, and starts a collector with before it has one.
-fn supervisors_components() -> Used {
-    let config =
-        proto::yaml::parse("{extensions: {opamp: }, receivers: {nop: }, exporters: {nop: }}");
+fn supervisors_components(needs_pipeline: bool) -> Used {
+    let config = proto::yaml::parse(match needs_pipeline {
+        true => "{extensions: {opamp: }, receivers: {nop: }, exporters: {nop: }}",
+        false => "{extensions: {opamp: }}",
+    });
     Used::by(&config.unwrap_or_default())
 }
 

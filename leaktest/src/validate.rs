@@ -130,6 +130,18 @@ pub(crate) async fn components(binary: &Path) -> Option<Value> {
     proto::yaml::parse(&stdout).ok().filter(|_| code == Some(0))
 }
 
+/// Whether the `featuregate` command lists this gate, which is how a Supervisor finds out.
+pub(crate) async fn has_gate(binary: &Path, gate: &str) -> bool {
+    let mut command = command(binary);
+    let listed = tokio::time::timeout(TIMEOUT, output(command.arg("featuregate"))).await;
+    let Ok(Ok((Some(0), stdout, _))) = listed else {
+        return false;
+    };
+    stdout
+        .lines()
+        .any(|line| line.split_whitespace().next() == Some(gate))
+}
+
 async fn run(binary: &Path, files: &Files, gates: &[String], round: usize) -> Verdict {
     let mut command = command(binary);
     command.arg("validate").current_dir(files.dir.path());
