@@ -1,6 +1,7 @@
 import { AgentService } from '../src/gen/muster/v1/agents_pb'
+import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
-import { act, button, card, link, rolloutStatus } from './support/console'
+import { act, button, card, heading, link, rolloutStatus } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
@@ -35,4 +36,59 @@ test('a bad canary is diagnosed and rolled back', async ({ page, server }) => {
   await expect(rolloutStatus(page)).toHaveText('rolled back')
   const revisions = async () => (await server.api(AgentService).listAgents({})).agents.map(({ revision }) => revision)
   await expect.poll(revisions).toEqual([1n, 1n, 1n, 1n])
+})
+
+test('one operator promotes a canary, and can take a first rollout back', async ({ page, server }) => {
+  await server.simulate({ gateway: 1, agent: 2 })
+  const agents = family().split('  roles:\n')[1] ?? ''
+  await server.apply(`${family({ role: 'gateway' })}${agents}      after: [gateway]\n`)
+  await server.apply(`${plan('quick')}---\n${plan('reviewed', '{size: 1, gate: {checks: [{person: sre}]}}')}`)
+  const running = async (wanted: bigint) =>
+    (await server.api(AgentService).listAgents({})).agents.filter(({ revision }) => revision === wanted).length
+  const choosePlan = async (name: string) => {
+    const before = page.url()
+    await page.getByLabel('Plan', { exact: true }).selectOption(name)
+    await expect(page).not.toHaveURL(before)
+  }
+
+  await test.step('the preview and the confirmation say what precedes the canary', async () => {
+    await page.goto(`/families/logs?canary=${encodeURIComponent('host.name = agent-*1')}`)
+    await act(page, 'Preview canary', { 'Plan name': 'staged' })
+    const warning = '1 agent outside the canary changes first'
+    await expect(page.locator('.notice').first()).toContainText(warning)
+    // The console's own plan, without the minutes that it soaks for.
+    const { yaml } = await server.api(FamilyService).getManifest({ object: { case: 'plan', value: 'staged' } })
+    await server.apply(yaml.replaceAll(/soak: "?\w+"?/g, 'soak: 0s').replace('staged', 'hurried'))
+    await page.reload()
+    await choosePlan('hurried')
+    await button(page, 'Start rollout').click()
+    await expect(page.getByRole('dialog')).toContainText(warning)
+    await button(page.getByRole('dialog'), 'Start rollout').click()
+  })
+
+  await test.step('the starter promotes', async () => {
+    await expect(button(page, 'Promote')).toBeVisible()
+    expect(await running(1n)).toBe(2)
+    await act(page, 'Promote')
+    await expect(rolloutStatus(page)).toHaveText('completed')
+  })
+
+  await test.step('the family goes back to its baseline', async () => {
+    await button(page, 'Preview rollback to the baseline').click()
+    await expect(heading(page, 'Preview of rollback to the baseline of r1')).toBeVisible()
+    await choosePlan('quick')
+    await act(page, 'Start rollout')
+    await expect(rolloutStatus(page)).toHaveText('completed')
+    expect(await running(2n)).toBe(3)
+  })
+
+  await test.step('it goes forward again, and a manual approval needs another operator', async () => {
+    await page.goto('/families/logs')
+    await button(page, 'Preview r1').click()
+    await expect(heading(page, 'Preview of r1')).toBeVisible()
+    await choosePlan('reviewed')
+    await expect(page.getByText('needs a second operator')).toBeVisible()
+    await act(page, 'Start rollout')
+    await expect(button(page, 'Pass sre')).toHaveAccessibleDescription(/another operator must pass/)
+  })
 })

@@ -139,7 +139,7 @@ test('changing some of the agents of a family keeps its policies, or warns', asy
     await replaceAll(page, '4317', '4318')
     await act(page, 'Save')
     await act(page, 'Preview canary')
-    await expect(card(page, 'Role agent').getByRole('row').nth(1)).toContainText(/host\.name = agent-\*1.*manual/)
+    await expect(card(page, 'Role agent').getByRole('row').nth(1)).toContainText(/host\.name = agent-\*1.*promote/)
   })
 
   await test.step('a copy has their config and policies', async () => {

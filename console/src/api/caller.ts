@@ -7,11 +7,14 @@ export const CallerContext = createContext<Caller | undefined>(undefined)
 /** A token that a signed-in operator created acts as `PERSON via TOKEN`. */
 const person = (actor: string) => actor.split(' via ')[0]
 
+export function useIsCaller(actor: string | undefined): boolean {
+  const caller = useContext(CallerContext)
+  return Boolean(caller && actor && person(caller.name) === person(actor))
+}
+
 /** Why the caller cannot approve a revision of this author, or `undefined` if that is someone else. */
 export function useAuthorDenial(author: string | undefined): string | undefined {
-  const caller = useContext(CallerContext)
-  const isOwn = caller && author && person(caller.name) === person(author)
-  return isOwn ? 'You wrote this revision, so another operator must approve it.' : undefined
+  return useIsCaller(author) ? 'You wrote this revision, so another operator must approve it.' : undefined
 }
 
 /** A grant does not say whether it holds outside a team, so these name the roles that have it. */

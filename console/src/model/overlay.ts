@@ -18,7 +18,11 @@ export const revisionOf = (family: string, number: bigint) => (overlayName(famil
 export const GENERATED_FILE = '~muster-overlays.yaml'
 
 /** A composed revision gets a new number, so its age is that of the team's revision that it was made from. */
-export function isEarlier(revisions: Pick<RevisionSummary, 'number' | 'original'>[], number: bigint, than: bigint) {
-  const origin = (wanted: bigint) => revisions.find((candidate) => candidate.number === wanted)?.original || wanted
+export function isEarlier(revisions: Partial<RevisionSummary>[], number: bigint, than: bigint) {
+  const origin = (wanted: bigint) => {
+    const found = revisions.find((candidate) => candidate.number === wanted)
+    // A baseline precedes every revision.
+    return found?.baselineOf ? 0n : found?.original || wanted
+  }
   return origin(number) < origin(than)
 }

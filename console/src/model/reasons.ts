@@ -97,6 +97,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `Waiting for a result from check ${r.name}${r.durationMs > 0n ? ` (the last is ${time(r.durationMs)} old)` : ''}`,
   [Kind.CHECK_INCONCLUSIVE]: (r) => `Check ${r.name} is undecided and will be retried${aside(r.detail)}`,
   [Kind.UNSUPPORTED]: (r) => `This version of Muster cannot read ${r.name}. Upgrade every node`,
+  [Kind.CANARY]: (r) => `Waiting for the canary to pass in role ${r.name}`,
+  [Kind.PROMOTION]: () => 'Waiting for you to promote it',
   [Kind.MANUAL_APPROVAL]: (r) => `Needs approval from ${r.name}`,
   [Kind.APPROVALS]: (r) =>
     `Has ${count(r.done)} of ${plural(r.needed, 'approval')}${r.voided > 0n ? ` (${count(r.voided)} voided by a change to the revision or plan)` : ''}`,

@@ -1,8 +1,9 @@
 import type { RevisionSummary } from '../gen/muster/v1/families_pb'
 import { RevisionState } from '../gen/muster/v1/types_pb'
+import { isEarlier } from './overlay'
 import { revisionStatus, type Status } from './status'
 
-type Summary = Pick<RevisionSummary, 'number' | 'revisionState' | 'failure'>
+type Summary = Pick<RevisionSummary, 'number' | 'revisionState' | 'failure'> & { baselineOf?: bigint }
 
 export const failureLabel = ({ rolledBack }: { rolledBack: boolean }) => (rolledBack ? 'rolled back' : 'halted')
 
@@ -17,7 +18,18 @@ const isAbandoned = ({ revisionState, failure }: Summary) =>
 /** An edit starts from the stable revision, unless that would drop work that is saved and still to be rolled out. */
 export function startingRevision(revisions: Summary[], { stable, latest }: { stable: bigint; latest: bigint }): bigint {
   const newest = revisions.find(({ number }) => number === latest)
-  return stable > 0n && newest && isAbandoned(newest) ? stable : latest
+  const isBaseline = revisions.some(({ number, baselineOf }) => number === stable && baselineOf)
+  return stable > 0n && !isBaseline && newest && isAbandoned(newest) ? stable : latest
+}
+
+/** Whether no revision ran before this one, apart from those that the family has left for the baseline. */
+export function followsBaseline(revisions: RevisionSummary[], number: bigint): boolean {
+  const ran = revisions.filter((it) => it.revisionState === RevisionState.SUPERSEDED && it.baselineOf === 0n)
+  const kept = ran.filter((it) => !revisions.some(({ baselineOf }) => baselineOf === (it.original || it.number)))
+  return (
+    revisions.some((it) => it.number === number && it.baselineOf === 0n) &&
+    !kept.some((it) => isEarlier(revisions, it.number, number))
+  )
 }
 
 const FAILURES_MAX = 3

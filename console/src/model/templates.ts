@@ -77,12 +77,12 @@ const bareTerms = (selector: string) => selector.trim().replace(/^\{(.*)\}$/s, '
 
 /** A name for the plan of a canary, so that the same selector finds the same plan again. */
 export const canaryPlanName = (selector: string) =>
-  `canary-${selector.toLowerCase()}`
+  `staged-${selector.toLowerCase()}`
     .replace(/[^a-z0-9]+/g, '-')
     .slice(0, 63)
     .replace(/-$/, '')
 
-/** In each role, updates the agents that match `selector` first, and waits for an operator before it goes on. */
+/** Updates the agents that match `selector` first, and goes on when an operator promotes them. */
 export const canaryPlan = (name: string, selector: string) => `apiVersion: muster/v1
 kind: Plan
 metadata:
@@ -93,7 +93,7 @@ spec:
       selector: ${JSON.stringify(selector)}
       soak: 2m
       gate:
-        checks: [converged, healthy, no restart loop, {person: canary}]
+        checks: [converged, healthy, no restart loop, promote]
     - size: 10%
       soak: 5m
     - size: 50%

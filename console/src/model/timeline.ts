@@ -20,6 +20,7 @@ const ACTIONS = new Map<string, [title: string, tone: Tone]>([
   ['wave.open', ['Wave opened', 'info']],
   ['wave.refill', ['Wave refilled', 'warn']],
   ['role.finish', ['Role {} finished', 'ok']],
+  ['rollout.promote', ['Promoted', 'info']],
   ['check.answer', ['Manual check answered', 'info']],
   ['rollout.complete', ['Completed', 'ok']],
   ['rollout.stop', ['Gate failed', 'bad']],

@@ -99,7 +99,7 @@ function Choice({ selector, owners }: { selector: string; owners: { value: strin
               <p className="grow">
                 <strong className="block">Try a change on them first</strong>
                 Edit <FamilyLink name={family} /> and make these agents the first wave of their roles. They keep its
-                policies, and the rest of each role follows when you pass the canary.
+                policies, and the other agents follow when you promote the canary.
               </p>
               <div>
                 <LinkButton

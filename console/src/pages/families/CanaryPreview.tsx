@@ -20,7 +20,7 @@ export function CanaryPreview({ family, revision, selector }: { family: string; 
       variant="primary"
       wide
       title="Preview with a canary plan"
-      description="Saves this plan. In each role it updates the chosen agents first, then waits until an operator passes the check. A role with none of them does not wait."
+      description="Saves this plan. It updates the chosen agents first, then waits until you promote them. The preview says if role order makes other agents change before them."
       permission={Permission.EDIT}
       wholeFleet
       run={async ({ idempotencyKey }) => {

@@ -2,6 +2,7 @@ import { Link, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
+import { BackToBaseline } from '../../components/BackToBaseline'
 import { OverlayLinks, RevisionLink } from '../../components/links'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { RolloutTable } from '../../components/RolloutTable'
@@ -73,6 +74,12 @@ export default function FamilyPage() {
                   {revisionBadge(skipped).label}.
                 </Notice>
               )}
+              {stable && stable.baselineOf > 0n && (
+                <Notice tone="warn">
+                  The family went back from {revision(stable.baselineOf)} to its baseline,{' '}
+                  <RevisionLink family={name} number={stable.number} />.
+                </Notice>
+              )}
               {family.source && <SyncNotice family={family} />}
               {family.rollout && (
                 <Notice tone="info">
@@ -120,6 +127,7 @@ function Actions({ family, shown, revisions }: { family: Family; shown: Revision
       >
         {start === family.latest ? 'Edit' : `Edit from ${revision(start)}`}
       </LinkButton>
+      <BackToBaseline family={family.name} from={shown.number} />
       {canary && <CanaryPreview family={family.name} revision={shown.number} selector={canary} />}
       <Button
         variant={shown.failure || canary ? 'default' : 'primary'}

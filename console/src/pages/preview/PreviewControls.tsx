@@ -15,6 +15,7 @@ import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Button } from '../../ui/Button'
 import { Select, TextField } from '../../ui/fields'
+import { BeforeCanary } from './BeforeCanary'
 
 function requestOf({ family, revision, request }: PreviewResponse) {
   return {
@@ -22,6 +23,7 @@ function requestOf({ family, revision, request }: PreviewResponse) {
     revision,
     plan: request?.plan ?? '',
     back: request?.back ?? false,
+    baseline: request?.baseline ?? false,
     supersede: request?.supersede ?? '',
   }
 }
@@ -97,7 +99,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
 
   return (
     <>
-      <Reject {...subject} disabledReason={rejected} />
+      {!request.baseline && <Reject {...subject} disabledReason={rejected} />}
       <Approve
         {...subject}
         plan={planName(request)}
@@ -108,7 +110,11 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
       <Action
         label="Start rollout"
         variant={summary?.failure ? 'danger' : 'primary'}
-        title={`Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`}
+        title={
+          request.baseline
+            ? `Return ${preview.family} to the baseline`
+            : `Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`
+        }
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}
         wholeFleet={preview.overlay !== undefined}
@@ -130,6 +136,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
           return undefined
         }}
       >
+        <BeforeCanary preview={preview} />
         {summary && <FailureNotice family={preview.family} revision={summary} />}
         {preview.needsReach && (
           <TextField

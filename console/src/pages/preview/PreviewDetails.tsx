@@ -11,6 +11,7 @@ import { DataTable } from '../../ui/DataTable'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
+import { BeforeCanary } from './BeforeCanary'
 import { DiffGroups } from './DiffGroups'
 import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { RolePreviewCard } from './RolePreviewCard'
@@ -20,6 +21,7 @@ export function PreviewDetails({ preview, children }: { preview: PreviewResponse
   const { overlay, schedule } = preview
   return (
     <>
+      <BeforeCanary preview={preview} />
       <Effects effects={preview.effects} />
       <RestartRisks risks={preview.restartRisks} />
       {children}

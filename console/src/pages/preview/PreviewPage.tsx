@@ -28,7 +28,7 @@ export default function PreviewPage() {
     <Page
       title={
         data
-          ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${revisionOf(data.family, data.revision)}`
+          ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${data.request?.baseline ? 'the baseline of ' : ''}${revisionOf(data.family, data.revision)}`
           : 'Preview'
       }
       parent={
@@ -51,9 +51,11 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
   const { members, takeoverCounts, conflicts, overlay } = preview
   // Blocked families have their causes in the table of families.
   const requirements = preview.requirements.filter(({ kind }) => kind !== RequirementKind.BLOCKED_FAMILY)
-  // The finding about a failed rollout repeats the notice above it.
+  // The findings about the canary and about a failed rollout repeat notices above them.
   const failed = summary?.failure?.rollout
-  const findings = preview.findings.filter(({ message }) => !failed || !message.includes(failed))
+  const findings = preview.findings.filter(
+    ({ message }) => message !== preview.beforeCanary?.message && (!failed || !message.includes(failed)),
+  )
   return (
     <>
       <PreviewOptions preview={preview} />

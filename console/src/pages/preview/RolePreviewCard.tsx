@@ -19,7 +19,7 @@ export function RolePreviewCard({ role }: { role: RolePreview }) {
   const waves = role.waves.map((wave, index) => ({ ...wave, number: index + 1 }))
   const canaries = role.waves[0]?.examples ?? []
   const newcomers = plural(role.baselineAgents, 'agent')
-  const baseline = role.defaultBaseline ? 'The default baseline (a pipeline that does nothing)' : "The role's baseline"
+  const baseline = role.defaultBaseline ? 'The default baseline (only local config files)' : "The role's baseline"
   return (
     <Card
       title={`Role ${role.role}`}

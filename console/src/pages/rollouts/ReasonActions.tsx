@@ -6,7 +6,7 @@ import { takesAnswers } from '../../model/rollout'
 import { paths } from '../../paths'
 import { Button, LinkButton } from '../../ui/Button'
 import { Answer } from './RoleWaves'
-import { VerbAction } from './RolloutActions'
+import { Promote, VerbAction } from './RolloutActions'
 
 /** The buttons that resolve a reason, or lead to the page that does. */
 export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Rollout; reason: Reason }) {
@@ -19,7 +19,16 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.MANUAL_APPROVAL:
       return (
         takesAnswers(rollout) &&
-        [false, true].map((fail) => <Answer key={String(fail)} id={id} check={name} fail={fail} named />)
+        [false, true].map((fail) => <Answer key={String(fail)} rollout={rollout} check={name} fail={fail} named />)
+      )
+    case ReasonKind.PROMOTION:
+      return (
+        takesAnswers(rollout) && (
+          <>
+            <Promote rollout={rollout} />
+            {rollBack}
+          </>
+        )
       )
     case ReasonKind.DECISION:
     case ReasonKind.NOT_STARTED:

@@ -1,3 +1,4 @@
+import { useIsCaller } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import type { WavePreview } from '../../gen/muster/v1/families_pb'
 import type { Counts, RoleRollout, Rollout, WaveRollout } from '../../gen/muster/v1/rollouts_pb'
@@ -96,7 +97,7 @@ function Wave({ rollout, wave, previewed }: { rollout: Rollout; wave: WaveRollou
             </span>
           </li>
           {checks.map((check, index) => (
-            <Check key={index} {...check} counts={wave.counts} rolloutId={answerable ? rollout.id : undefined} />
+            <Check key={index} {...check} counts={wave.counts} rollout={answerable ? rollout : undefined} />
           ))}
         </ul>
       </div>
@@ -104,15 +105,15 @@ function Wave({ rollout, wave, previewed }: { rollout: Rollout; wave: WaveRollou
   )
 }
 
-/** `rolloutId` is set while a manual check can be answered. */
+/** `rollout` is set while a manual check can be answered. */
 function Check({
   check: { spec, result, observe },
   counts,
   evidence,
-  rolloutId,
+  rollout,
 }: WaveCheck & {
   counts?: Counts
-  rolloutId?: string
+  rollout?: Rollout
 }) {
   const status = checkStatus(result, evidence)
   const reason = describeVerdict(result)
@@ -128,10 +129,10 @@ function Check({
         {result?.outcome === Outcome.PASS && !reason ? passEvidence(spec?.kind, counts) : <Message text={reason} />}
       </span>
       {evidence && <Evidence evidence={evidence} />}
-      {spec?.kind === CheckKind.MANUAL && rolloutId && (
+      {spec?.kind === CheckKind.MANUAL && rollout && (
         <span className="row">
-          <Answer id={rolloutId} check={spec.argument} fail={false} answered={result?.outcome === Outcome.PASS} />
-          <Answer id={rolloutId} check={spec.argument} fail answered={result?.outcome === Outcome.FAIL} />
+          <Answer rollout={rollout} check={spec.argument} fail={false} answered={result?.outcome === Outcome.PASS} />
+          <Answer rollout={rollout} check={spec.argument} fail answered={result?.outcome === Outcome.FAIL} />
         </span>
       )}
     </li>
@@ -139,7 +140,7 @@ function Check({
 }
 
 interface AnswerProps {
-  id: string
+  rollout: Rollout
   check: string
   fail: boolean
   answered?: boolean
@@ -147,9 +148,11 @@ interface AnswerProps {
   named?: boolean
 }
 
-export function Answer({ answered, named, ...request }: AnswerProps) {
+export function Answer({ answered, named, rollout, ...request }: AnswerProps) {
   const { fail, check } = request
   const label = fail ? 'Fail' : 'Pass'
+  const isOwn = useIsCaller(rollout.actor) && !fail
+  const denial = isOwn ? 'You started this rollout, so another operator must pass this check.' : undefined
   return (
     <Action
       label={named ? `${label} ${check}` : label}
@@ -158,12 +161,12 @@ export function Answer({ answered, named, ...request }: AnswerProps) {
       description={
         fail
           ? 'The gate fails, and the rollout holds or rolls back as its plan says.'
-          : 'The operator who started the rollout cannot pass its checks.'
+          : 'The wave goes on once it has soaked and its other checks pass.'
       }
       permission={Permission.MOVE_ROLLOUT}
-      disabledReason={answered ? 'This is the current answer.' : undefined}
+      disabledReason={answered ? 'This is the current answer.' : denial}
       run={async ({ value, idempotencyKey }) => {
-        await call(rpc.answerCheck, { ...request, reason: value('reason'), idempotencyKey })
+        await call(rpc.answerCheck, { ...request, id: rollout.id, reason: value('reason'), idempotencyKey })
         return `${label}ed the check ${check}.`
       }}
     >

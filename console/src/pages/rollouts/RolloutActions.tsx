@@ -1,4 +1,5 @@
 import { call, rpc } from '../../api/client'
+import { BackToBaseline } from '../../components/BackToBaseline'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { rolloutTitle, VERB_LABELS, verbBlocker, verbsOf, type Verb } from '../../model/rollout'
@@ -26,6 +27,8 @@ const VERBS = {
 } as const
 
 export function RolloutActions({ rollout }: { rollout: Rollout }) {
+  if (rollout.rolloutState === RolloutState.COMPLETED && !rollout.overlay)
+    return <BackToBaseline family={rollout.family} from={rollout.to} />
   return verbsOf(rollout).map((verb) => <VerbAction key={verb} rollout={rollout} verb={verb} />)
 }
 
@@ -47,6 +50,25 @@ export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: V
       run={async ({ value, idempotencyKey }) => {
         const { rolloutState } = await call(method, { id: rollout.id, reason: value('reason'), idempotencyKey })
         return `The rollout is ${rolloutStatus(rolloutState).label}.`
+      }}
+    >
+      <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />
+    </Action>
+  )
+}
+
+export function Promote({ rollout }: { rollout: Rollout }) {
+  return (
+    <Action
+      label="Promote"
+      variant="primary"
+      title={`Promote ${rolloutTitle(rollout)}`}
+      description="The rollout goes on to the next wave in every role that waits for this."
+      permission={Permission.MOVE_ROLLOUT}
+      wholeFleet={rollout.overlay !== undefined}
+      run={async ({ value, idempotencyKey }) => {
+        await call(rpc.promoteRollout, { id: rollout.id, reason: value('reason'), idempotencyKey })
+        return 'The rollout is promoted.'
       }}
     >
       <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />
