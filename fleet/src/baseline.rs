@@ -4,6 +4,7 @@
 
 use std::sync::LazyLock;
 
+use crate::components::Available;
 use crate::digest::Digest;
 use crate::family::{default_baseline, delivery_hash, nop_baseline};
 use crate::offer::{Failure, State, failure_of};
@@ -16,14 +17,29 @@ pub fn needs_pipeline(version: &str) -> bool {
     crate::telemetry::is_before(version, (0, 122))
 }
 
-/// What an agent gets for a role's `baseline`. One whose `last` offer was the `nop` baseline keeps that, to avoid a restart.
-pub fn delivery(baseline: Digest, last: Option<Digest>, version: Option<&str>) -> Digest {
-    static DEFAULTS: LazyLock<[Digest; 2]> =
+/// What an agent gets for a role's `baseline`. The default has two forms, and an agent keeps that of its `last` offer.
+///
+/// A build with the `nop` components gets the form with a pipeline, because a Supervisor on a busy host can miss the gate.
+pub fn delivery(
+    baseline: Digest,
+    last: Option<Digest>,
+    version: Option<&str>,
+    build: Option<&Available>,
+) -> Digest {
+    static FORMS: LazyLock<[Digest; 2]> =
         LazyLock::new(|| [default_baseline(), nop_baseline()].map(|it| delivery_hash(&it)));
-    let [default, nop] = *DEFAULTS;
-    match baseline == default && (last == Some(nop) || version.is_some_and(needs_pipeline)) {
-        true => nop,
-        false => baseline,
+    let [default, nop] = *FORMS;
+    let has_nop = |build: &Available| {
+        let kinds = [&build.receivers, &build.exporters];
+        kinds
+            .iter()
+            .all(|it| it.as_ref().is_some_and(|it| it.contains("nop")))
+    };
+    match last {
+        _ if baseline != default => baseline,
+        Some(last) if FORMS.contains(&last) => last,
+        _ if build.is_some_and(has_nop) || version.is_some_and(needs_pipeline) => nop,
+        _ => default,
     }
 }
 
@@ -82,17 +98,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_old_collectors_and_agents_that_have_it_get_the_nop_baseline() {
+    fn the_nop_baseline_goes_only_to_agents_that_are_known_to_run_it() {
         let [default, nop] = [default_baseline(), nop_baseline()].map(|it| delivery_hash(&it));
         let own = Digest::of("test", &[]);
-        for (baseline, last, version, expected) in [
-            (default, Some(own), Some("0.122.0"), default),
-            (default, None, None, default),
-            (default, Some(own), Some("0.121.0"), nop),
-            (default, Some(nop), Some("0.158.0"), nop),
-            (own, Some(nop), Some("0.121.0"), own),
+        let build =
+            |receiver| Available::from_report([("receivers", receiver), ("exporters", "nop")]);
+        let (full, slim) = (build("nop"), build("otlp"));
+        for (baseline, last, version, build, expected) in [
+            (default, own, "0.158.0", Some(&slim), default),
+            (default, own, "0.158.0", Some(&full), nop),
+            (default, own, "0.122.0", None, default),
+            (default, own, "0.121.0", None, nop),
+            (default, nop, "0.158.0", None, nop),
+            (default, default, "0.158.0", Some(&full), default),
+            (own, nop, "0.121.0", None, own),
         ] {
-            assert_eq!(delivery(baseline, last, version), expected, "{version:?}");
+            let chosen = delivery(baseline, Some(last), Some(version), build);
+            assert_eq!(chosen, expected, "{version} {build:?}");
         }
     }
 

@@ -305,8 +305,7 @@ pub fn default_baseline() -> ConfigMap {
     )
 }
 
-/// The default baseline of collectors that [need a pipeline](crate::baseline::needs_pipeline). Releases before 0.4.0 sent
-/// it to every agent.
+/// The default baseline with a pipeline that does nothing: see [`crate::baseline::delivery`].
 pub fn nop_baseline() -> ConfigMap {
     baseline_of(
         "receivers:\n  nop: {}\nexporters:\n  nop: {}\nservice:\n  pipelines:\n    metrics/muster-baseline:\n      receivers: [nop]\n      exporters: [nop]\n",

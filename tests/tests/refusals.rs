@@ -85,7 +85,7 @@ const COMMANDS: &[Refusal] = &[
         args: &["rollout", "rollback", "edge"],
         says: &[
             "is completed: it cannot be rolled back",
-            "muster rollout back edge REVISION",
+            "go back to the baseline with `muster rollout back edge`",
         ],
     },
     // selectors

@@ -113,9 +113,8 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
             true => s.preview(&r.preview),
             false => s.revision(&r.family, r.revision),
         })),
-        "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" => {
-            (MoveRollout, rule!(Object, RolloutVerb, |s, r| s.rollout(&r.id)))
-        }
+        "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" =>
+            (MoveRollout, rule!(Object, RolloutVerb, |s, r| s.rollout(&r.id))),
         "PromoteRollout" => (MoveRollout, rule!(Object, PromoteRolloutRequest, |s, r| s.rollout(&r.id))),
         "AnswerCheck" => (MoveRollout, rule!(Object, AnswerCheckRequest, |s, r| s.rollout(&r.id))),
         "ReviewRollout" => (Approve, rule!(Object, ReviewRolloutRequest, |s, r| s.rollout(&r.id))),

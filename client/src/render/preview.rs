@@ -131,12 +131,8 @@ fn title(preview: &api::PreviewResponse, style: &Style) -> String {
 }
 
 fn before_canary(preview: &api::PreviewResponse, style: &Style) -> String {
-    let line = |it: &api::BeforeCanary| {
-        format!(
-            "\n{}.\nIf the canary does not depend on them, set `interleave: true` in the plan.\n",
-            style.paint(Tone::Bad, &clean(&it.message))
-        )
-    };
+    let line =
+        |it: &api::BeforeCanary| format!("\n{}\n", style.paint(Tone::Bad, &clean(&it.message)));
     preview.before_canary.as_ref().map(line).unwrap_or_default()
 }
 

@@ -314,7 +314,7 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
             format!("go back to the baseline with `muster rollout back {family}`")
         }
         (Verb::RollBack, State::Completed) => {
-            format!("go back to an earlier revision with `muster rollout back {family}`")
+            format!("go back to an earlier revision with `muster rollout back {family} REVISION`")
         }
         _ if state.is_final() => {
             format!("start a new one with `muster rollout start {family}`")
@@ -463,7 +463,11 @@ mod tests {
         };
         let advice_for = |verb, state| advice(verb, state, &stored);
         for (verb, state, command) in [
-            (Verb::RollBack, State::Completed, "back web REVISION"),
+            (
+                Verb::RollBack,
+                State::Completed,
+                "baseline with `muster rollout back web`",
+            ),
             (Verb::Resume, State::Completed, "start web"),
             (Verb::Halt, State::RolledBack, "start web"),
             (Verb::Resume, State::RollingBack, "halt ro-1"),

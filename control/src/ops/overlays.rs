@@ -48,7 +48,7 @@ pub(super) fn check_supported(
         check_release(documents, "0.4.0", "`durability`")?;
     }
     if manifests.iter().any(super::promote::is_used_by) {
-        check_release(documents, "0.4.0", "the `promote` check")?;
+        check_release(documents, "0.4.0", "`promote` check")?;
     }
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {

@@ -137,6 +137,7 @@ impl<'a, F: Facts> Subject<'a, F> {
             role.baseline,
             self.delivery,
             self.facts.get("service.version"),
+            self.components,
         )
     }
 }

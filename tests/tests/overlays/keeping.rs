@@ -62,6 +62,30 @@ async fn a_new_revision_a_git_sync_and_a_return_keep_the_overlay() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_family_keeps_its_overlay_and_its_manifest_at_the_default_baseline() {
+    let scene = masked_families().await;
+    let preview = scene.cli.ok(&words("preview web --baseline"));
+    assert!(preview.contains("local files run without it"), "{preview}");
+    scene
+        .cli
+        .ok(&words("rollout back web --plan fast --yes --wait"));
+    assert_eq!(running(&scene, "debug/first"), ["api", "db"]);
+
+    // A pipeline that runs again must not bring the bad revision back.
+    let file = scene
+        .server
+        .write("web.yaml", &team("web", &config("first")));
+    let applied = json(&scene, &format!("apply -f {} --activate", file.display()));
+    assert_eq!(applied["results"][0]["change"], "unchanged");
+    assert_eq!(applied["results"][0]["rollout"], "");
+
+    scene.apply(&overlay(&format!("{PATTERN}|other"), ""));
+    complete(&scene, "overlay/mask").await;
+    complete(&scene, "web").await;
+    assert_eq!(running(&scene, &format!("{PATTERN}|other")), FAMILIES);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_same_id_is_refused_and_a_takeover_keeps_the_overlay() {
     let scene = masked_families().await;
     let error = refused(&scene, &team("web", &with_same_id()));
@@ -97,6 +121,12 @@ async fn a_new_family_and_its_baseline_get_the_overlay() {
     };
     runs("debug/new").await;
     scene.cli.ok(&["rollout", "rollback", &id]);
+    runs("debug/baseline").await;
+
+    complete(&scene, SPARE).await;
+    scene
+        .cli
+        .ok(&words("rollout back spare --plan fast --yes --wait"));
     runs("debug/baseline").await;
 }
 
