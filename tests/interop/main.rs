@@ -13,6 +13,7 @@ mod site;
 
 mod adoption;
 mod age;
+mod baseline;
 mod counts;
 mod dashboards;
 mod durability;

@@ -151,6 +151,11 @@ pub struct Supervisor {
     process: Option<Group>,
 }
 
+fn default_executable(options: &[&str]) -> Option<String> {
+    let path = programs().join("otelcol-test");
+    (!options.contains(&"--executable")).then(|| format!("--executable={}", path.display()))
+}
+
 // === impl Supervisor ===
 
 impl Supervisor {
@@ -217,8 +222,7 @@ impl Supervisor {
                 "--endpoint",
                 setup.endpoint,
             ])
-            .arg("--executable")
-            .arg(programs().join("otelcol-test"))
+            .args(default_executable(setup.options))
             .arg("--storage")
             .arg(directory.join("storage"))
             .arg(format!("--attribute=role={}", setup.role))
