@@ -103,11 +103,16 @@ fn before_stable(history: &History, rollouts: &[api::Rollout]) -> Option<u64> {
     if stable == 0 {
         return (history.stable != 0).then_some(0);
     }
+    // The baseline can stop every pipeline, so a job that is run again must not go on to it.
+    let is_own =
+        |it: &&api::Rollout| rollout_state(it) == RolloutState::Completed && it.parent.is_empty();
+    let went_back = rollouts.iter().find(is_own).is_some_and(|it| it.back);
     rollouts
         .iter()
         .filter(|it| rollout_state(it) == RolloutState::Completed && original(it.to) == stable)
         .map(|it| original(it.from))
         .find(|from| *from < stable)
+        .filter(|from| *from != 0 || !went_back)
 }
 
 #[cfg(test)]
@@ -128,6 +133,7 @@ mod tests {
         let rollout = |&(from, to)| api::Rollout {
             from,
             to,
+            back: to < from,
             rollout_state: RolloutState::Completed.into(),
             ..Default::default()
         };
@@ -142,6 +148,7 @@ mod tests {
         assert_eq!(before(&[(0, 1), (1, 3)]), Some(1));
         // Going back twice does not undo the first step.
         assert_eq!(before(&[(0, 1), (1, 2), (2, 3), (3, 2)]), Some(1));
+        assert_eq!(before(&[(0, 1), (1, 2), (2, 1)]), None);
         // Revision 2 was abandoned.
         assert_eq!(before(&[(0, 1), (1, 2), (2, 1), (1, 3)]), Some(1));
         // An overlay's rollout is not a step of the family.
