@@ -45,7 +45,7 @@ fn a_slim_build_returns_to_its_local_file_or_to_no_pipeline() {
         send(local.otlp, mark);
         sink.after(0, &[mark.to_owned()]);
         assert!(!listens(bare.otlp) && bare.collector().is_some());
-        site.until("bare", "healthy");
+        site.until("bare", "converged");
     };
     // The family replaces the local exporter, so no log reaches the file.
     let role =

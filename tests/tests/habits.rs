@@ -235,7 +235,7 @@ async fn a_watch_shows_a_failure_edit_warns_of_it_and_back_finds_the_previous_re
     let scene = Scene::disliking(2, &[rejects()]).await;
     let cli = &scene.cli;
     scene.stable("one").await;
-    refused(cli, "rollout back edge --yes", 4, "name a revision");
+    refused(cli, "rollout back edge 1 --yes", 4, "already");
     let uids = ok(cli, "agents list -o name");
     assert_eq!(uids.lines().count(), 2);
     ok(cli, &format!("agents get {}", uids.lines().next().unwrap()));

@@ -107,6 +107,10 @@ impl Script {
         for (number, id) in (1..).zip(&self.rollouts) {
             output = output.replace(id, &format!("ro-{number}"));
         }
+        // The rest were started by an overlay's rollout.
+        for id in self.world.server.documents().rollouts.keys() {
+            output = output.replace(id, "child");
+        }
         Ok(output)
     }
 

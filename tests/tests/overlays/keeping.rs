@@ -72,10 +72,15 @@ async fn a_family_keeps_its_overlay_and_its_manifest_at_the_default_baseline() {
     assert_eq!(running(&scene, "debug/first"), ["api", "db"]);
 
     // A pipeline that runs again must not bring the bad revision back.
+    scene.cli.ok(&words("sources set git --plan fast"));
+    scene.cli.ok(&words("adopt web --source git"));
     let file = scene
         .server
         .write("web.yaml", &team("web", &config("first")));
-    let applied = json(&scene, &format!("apply -f {} --activate", file.display()));
+    let applied = json(
+        &scene,
+        &format!("apply -f {} --source git --activate", file.display()),
+    );
     assert_eq!(applied["results"][0]["change"], "unchanged");
     assert_eq!(applied["results"][0]["rollout"], "");
 
