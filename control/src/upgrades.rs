@@ -161,7 +161,7 @@ impl Delivery<'_> {
         let rendered = variables::rendered(self.revision, self.role);
         let config = rendered.and_then(|it| it.config(self.hash));
         let config = config.unwrap_or_else(|| config_map(&self.role.config));
-        let mut frame = api::StableConfig {
+        let frame = api::StableConfig {
             family: self.revision.family.clone(),
             role: self.role.name.clone(),
             revision: self.revision.number,
@@ -170,11 +170,6 @@ impl Delivery<'_> {
             feature_gates: self.role.feature_gates.clone(),
             ..api::StableConfig::default()
         };
-        if config == fleet::family::default_baseline() {
-            frame
-                .feature_gates
-                .push(fleet::baseline::NO_PIPELINES_GATE.to_owned());
-        }
         let file = |name, body| api::ConfigFile {
             name,
             body,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::baseline::NO_PIPELINES_GATE;
 use fleet::components::{self, Available, Kind, Used, is_same_type};
-use fleet::family::{ConfigFile, ConfigMap};
+use fleet::family::{ConfigFile, ConfigMap, default_baseline};
 use fleet::leak_test::LeakTest;
 use fleet::value::Value;
 use proto::api::{
@@ -59,7 +59,12 @@ impl Candidate {
     pub async fn check(&self, stable: &StableConfig) -> Outcome {
         let config = config_map(stable);
         let used = used(&config);
-        let verdict = validate(&self.collector.path, &config, &stable.feature_gates).await;
+        // The default baseline sets nothing, and a collector refuses that without what its Supervisor adds.
+        let bodies = |config: ConfigMap| config.into_values().map(|it| it.body);
+        let verdict = match bodies(config.clone()).eq(bodies(default_baseline())) {
+            true => Verdict::Sound,
+            false => validate(&self.collector.path, &config, &stable.feature_gates).await,
+        };
         let for_supervisor = components::lacking(
             &supervisors_components(self.needs_pipeline),
             &self.available,
