@@ -49,6 +49,7 @@ fn revision(
         role.collector = None;
     }
     (spec.variables, spec.settings.telemetry) = (None, None);
+    spec.settings.durability = None;
     let (composed, composition) = compose_spec(documents, &spec)?;
     let newest = lookup::revisions(documents, &source.family).next_back();
     let baseline_of = original_number(source);

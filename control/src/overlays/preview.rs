@@ -51,8 +51,7 @@ pub(crate) fn compute(
     };
     let progress = Progress::new(documents, &parent);
     let mut families = candidates(documents, &progress, &overlay);
-    let composed = |it: &Candidate| Some((it.stored.family.clone(), it.revision.clone()?));
-    let revisions: BTreeMap<_, _> = families.iter().filter_map(composed).collect();
+    let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
@@ -309,6 +308,10 @@ impl Candidate {
             revision,
             before_canary: vec![],
         }
+    }
+
+    fn composed(&self) -> Option<(String, store::Revision)> {
+        Some((self.stored.family.clone(), self.revision.clone()?))
     }
 
     fn count(&mut self, documents: &Documents, reach: &survey::Reach, back: bool) {
