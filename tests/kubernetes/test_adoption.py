@@ -68,7 +68,8 @@ class Company:
             "${env:MY_POD_IP}:4318" in manifest and "${env:OTEL_K8S_POD_NAME} on ${env:OTEL_K8S_NODE_NAME}" in manifest
         ), manifest
         assert not re.search(rf"10\.4[12]\.\d|node-[abc]|{agent['name']}", manifest), manifest
-        file.write_text(manifest)
+        # The flow check waits for two export intervals in each wave.
+        file.write_text(manifest.replace("telemetry: true", "telemetry: {interval: 2s}"))
         self.admin.run("apply", "-f", file)
         preview = self.admin.run("preview", release, "--plan=quick")
         assert "would listen" not in preview, preview
