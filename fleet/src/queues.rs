@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::durability::{LOCAL, queue_storage};
 use crate::telemetry::DEFAULT_INTERVAL_MS;
-use crate::usage::loss::QUEUE_FULL;
+use crate::usage::loss::{QUEUE_BUSY, QUEUE_FULL};
 use crate::value::Value;
 use crate::wording::plural;
 
@@ -24,6 +24,8 @@ pub struct Queue {
     pub fill: f32,
     /// Nothing has left it for a whole interval.
     pub is_stalled: bool,
+    /// How much longer these figures stand if the queue shrinks, but is not seen empty.
+    pub lasts_seconds: f64,
 }
 
 /// What one config says about the exporters that send to a backend.
@@ -52,6 +54,9 @@ pub struct QueueLoss {
     pub agents: u64,
     /// Agents whose collector did not report what it dropped.
     pub unknown_agents: u64,
+    /// Agents that restarted with a backlog on disk, and send its interrupted requests again.
+    #[serde(default)]
+    pub repeating_agents: u64,
 }
 
 /// The offers of one role that wait for a backlog to drain.
@@ -137,6 +142,15 @@ impl Exporters {
         f64::from(queue.fill) >= QUEUE_FULL && self.persistent().any(|id| id == queue.exporter)
     }
 
+    /// Whether this persistent queue has a backlog. A restart interrupts its requests, and some may have arrived in part.
+    pub fn may_repeat(&self, queue: &Queue) -> bool {
+        let exporter = self
+            .by_id
+            .get(&queue.exporter)
+            .filter(|it| it.is_persistent);
+        exporter.is_some_and(|it| it.is_backed_up(queue) || f64::from(queue.fill) > QUEUE_BUSY)
+    }
+
     /// Whether this queue has a backlog in memory. `written` is the config as it was delivered, since a collector leaves
     /// `sizer` out of the one that it reports.
     pub fn has_backlog(&self, written: &Exporters, queue: &Queue) -> bool {
@@ -165,6 +179,7 @@ impl QueueLoss {
             records: with(self.records, other.records),
             agents: with(self.agents, other.agents),
             unknown_agents: with(self.unknown_agents, other.unknown_agents),
+            repeating_agents: with(self.repeating_agents, other.repeating_agents),
         }
     }
 }
@@ -177,12 +192,17 @@ impl fmt::Display for QueueLoss {
             "{} restarted without reporting whether queued records were dropped",
             plural(self.unknown_agents, "agent")
         );
-        match (self.records, self.unknown_agents) {
-            (0, 0) => f.write_str("No queued records were dropped"),
-            (_, 0) => f.write_str(&lost),
-            (0, _) => f.write_str(&unknown),
-            _ => write!(f, "{lost}. {unknown}"),
-        }
+        let repeated = format!(
+            "{} restarted with a backlog on disk, and may send some records twice",
+            plural(self.repeating_agents, "agent")
+        );
+        let parts = [
+            (self.records, lost),
+            (self.unknown_agents, unknown),
+            (self.repeating_agents, repeated),
+        ];
+        let parts = parts.into_iter().filter(|(number, _)| *number > 0);
+        f.write_str(&parts.map(|(_, text)| text).collect::<Vec<_>>().join(". "))
     }
 }
 

@@ -15,6 +15,7 @@ fn an_agents_drain_and_loss_are_frozen() {
     let loss = store::RestartLoss {
         records: 5,
         unknown: true,
+        may_repeat: false,
         pending: Some(pending.into()),
     };
     let drain = store::Drain {
@@ -56,11 +57,28 @@ fn a_rollouts_timeout_and_losses_are_frozen() {
             records: 1,
             agents: 2,
             unknown_agents: 3,
+            repeating_agents: 0,
         }),
         ..Default::default()
     };
     assert_eq!(
         hex::encode(rollout.encode_to_vec()),
         "2a023800da02121a0e1a0c0a016111000000000000f03f5001e20306080110021803"
+    );
+}
+
+#[test]
+fn possible_repeats_are_frozen() {
+    let agent = store::RestartLoss {
+        may_repeat: true,
+        ..Default::default()
+    };
+    let rollout = store::QueueLoss {
+        repeating_agents: 2,
+        ..Default::default()
+    };
+    assert_eq!(
+        [agent.encode_to_vec(), rollout.encode_to_vec()].map(hex::encode),
+        ["2001", "2002"]
     );
 }

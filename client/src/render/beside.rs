@@ -92,8 +92,10 @@ pub fn queue_loss(rollout: &Rollout, style: &Style) -> Option<String> {
         records: it.records,
         agents: it.agents,
         unknown_agents: it.unknown_agents,
+        repeating_agents: it.repeating_agents,
     });
     loss.filter(|it| !it.is_none()).map(|it| match it.records {
+        0 if it.unknown_agents == 0 => format!("no data lost: {it}"),
         0 => format!("data loss unknown: {it}"),
         _ => style.paint(Tone::Bad, &format!("data lost: {it}")),
     })

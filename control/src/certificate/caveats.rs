@@ -40,7 +40,7 @@ fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
         by: String::new(),
         detail: loss.to_string(),
         kind: kind.to_owned(),
-        subject: "memory queues".to_owned(),
+        subject: "exporter queues".to_owned(),
     })
 }
 

@@ -97,6 +97,7 @@ impl Status {
             records: loss.records,
             agents: loss.agents,
             unknown_agents: loss.unknown_agents,
+            repeating_agents: loss.repeating_agents,
         }
     }
 
@@ -123,6 +124,7 @@ fn domain(loss: store::QueueLoss) -> QueueLoss {
         records: loss.records,
         agents: loss.agents,
         unknown_agents: loss.unknown_agents,
+        repeating_agents: loss.repeating_agents,
     }
 }
 
@@ -144,6 +146,7 @@ pub fn view(cx: &Context, stored: &store::Rollout) -> Option<api::QueueLoss> {
             records: a.records + b.records,
             agents: a.agents + b.agents,
             unknown_agents: a.unknown_agents + b.unknown_agents,
+            repeating_agents: a.repeating_agents + b.repeating_agents,
             waiting_agents: a.waiting_agents + b.waiting_agents,
         });
     }
@@ -156,6 +159,7 @@ pub fn view(cx: &Context, stored: &store::Rollout) -> Option<api::QueueLoss> {
         records: total.records,
         agents: total.agents,
         unknown_agents: total.unknown_agents,
+        repeating_agents: total.repeating_agents,
         waiting_agents: match stored.state() {
             store::RolloutState::Running => status.draining.values().map(|it| it.agents).sum(),
             _ => 0,

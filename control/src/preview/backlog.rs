@@ -33,6 +33,9 @@ struct Found {
     losing: Group,
     /// Agents that have memory queues and send no metrics.
     unseen: u64,
+    /// Agents with a backlog in a persistent queue.
+    #[serde(default)]
+    repeating: u64,
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -108,6 +111,7 @@ impl Query for Restarting {
                     let current = usages.series(uid).and_then(|it| it.current(now_ms));
                     (current.is_some(), usages.losing_component(uid, now_ms))
                 };
+                found.repeating += u64::from(partition.has_backlog_on_disk(uid, &configs));
                 if !is_seen {
                     found.unseen += u64::from(configs.running.has_memory_queue());
                 } else if let Some(id) = partition.backlogs(uid, &configs).first() {
@@ -161,6 +165,7 @@ fn warnings(replies: impl Iterator<Item = Found>, plan: &PlanSpec, back: bool) -
         all.backlog.merge(found.backlog);
         all.losing.merge(found.losing);
         all.unseen += found.unseen;
+        all.repeating += found.repeating;
     }
     let wait = match plan.drain_ms() {
         timeout_ms @ 1.. if !back => format!(
@@ -172,6 +177,10 @@ fn warnings(replies: impl Iterator<Item = Found>, plan: &PlanSpec, back: bool) -
     let messages = [
         (all.backlog.text()).map(|agents| format!("a restart would drop the backlog in memory of {agents}. {wait}")),
         (all.losing.text()).map(|agents| format!("data is already stuck or lost on {agents}, so the flow check may not verify the change there")),
+        (all.repeating > 0).then(|| {
+            let agents = plural(all.repeating, "agent");
+            format!("a restart keeps what is queued on the disk of {agents}, but may send some records twice")
+        }),
         (all.unseen > 0).then(|| {
             format!(
                 "a restart drops what is queued in memory, and there are no queue metrics of {}: `telemetry` sends them, and `durability` keeps the queues",

@@ -23,7 +23,13 @@ pub(super) struct Assessment {
 
 pub fn known_losses(streaks: &Streaks) -> KnownLosses {
     let all = streaks.all.iter();
-    all.map(|it| (it.component.clone(), it.share)).collect()
+    all.map(|it| (key(it), it.share)).collect()
+}
+
+/// A wait for the backend has its own key, because it does not excuse data that the backend rejects after the update.
+fn key(streak: &Streak) -> String {
+    let suffix = if streak.is_waiting() { " waits" } else { "" };
+    format!("{}{suffix}", streak.component)
 }
 
 /// What most sampled agents were losing. It stands in for the past of an agent without a baseline, such as a new pod.
@@ -60,7 +66,7 @@ impl Assessment {
             (None, _) => common,
         };
         let is_known = |streak: &Streak| {
-            let before = known.get(&streak.component);
+            let before = known.get(&key(streak)).or(known.get(&streak.component));
             before.is_some_and(|share| streak.share <= share + SHARE_RISE)
         };
         let open = losses.current.all.iter();
@@ -76,8 +82,7 @@ impl Assessment {
     /// The streak that keeps the member from passing, with the status that it causes.
     pub fn obstacle(&self) -> Option<(&Streak, Status)> {
         // An exporter that has worked with this config is probably waiting for its backend. A rollback would drop its queue.
-        let is_outage =
-            |it: &Streak| it.has_worked && matches!(it.fault, Fault::Stalls | Fault::Overflows);
+        let is_outage = |it: &Streak| it.has_worked && it.is_waiting();
         let fails = |it: &&Streak| it.is_losing() && !is_outage(it);
         // One that seldom has data can take long to fail three times.
         let holds = |it: &&Streak| it.is_losing() || !it.has_worked && it.fault != Fault::Refuses;

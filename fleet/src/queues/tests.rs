@@ -28,6 +28,7 @@ fn queue(size: u64, is_stalled: bool) -> Queue {
         size,
         fill: size as f32 / 1000.0,
         is_stalled,
+        lasts_seconds: 0.0,
     }
 }
 
@@ -41,6 +42,7 @@ fn only_a_used_exporter_with_a_backend_and_no_storage_has_a_memory_queue() {
     assert!(!exporters("file/archive", Value::Null).has_memory_queue());
     let stored = with_queue("storage", "file_storage".into());
     assert!(!stored.has_memory_queue() && stored.persistent().eq(["otlp"]));
+    assert!(stored.may_repeat(&queue(1, true)) && !plain.may_repeat(&queue(1, true)));
     assert!(!stored.has_backlog(&plain, &queue(800, true)));
     assert!(stored.has_backlog(&plain, &queue(1000, true)), "it is full");
 }
@@ -81,6 +83,7 @@ fn a_loss_names_what_is_known_and_what_is_not() {
         records: 12_100,
         agents: 1,
         unknown_agents: 0,
+        repeating_agents: 0,
     };
     let unknown = QueueLoss {
         unknown_agents: 2,

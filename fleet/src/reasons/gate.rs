@@ -47,7 +47,10 @@ pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
         (tally.pending + tally.collecting, "not measured yet"),
         (tally.no_baseline, "sent no metrics before the update"),
         (tally.no_samples, no_samples),
-        (tally.was_losing, "lost data before the update too"),
+        (
+            tally.was_losing,
+            "could not deliver before the update either",
+        ),
     ];
     let groups = groups.into_iter().filter(|(agents, _)| *agents > 0);
     let groups = groups.map(|(agents, what)| format!("{} {what}", count(&agents.into())));
@@ -63,7 +66,7 @@ pub fn describe_loss(loss: &Streak, affected: u32, judged: u32) -> String {
         Fault::Drops => ("lost", format!("drops {percent}% of its data")),
         Fault::Overflows => (
             "lost",
-            format!("has a full queue and drops {percent}% of its data"),
+            format!("has a backlog and drops {percent}% of its data"),
         ),
         Fault::Refuses => ("refused", format!("refuses {percent}% of its input")),
         Fault::Stalls => ("stuck", "has data and sends none of it".to_owned()),

@@ -10,6 +10,9 @@ use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 /// Components whose rates are kept per agent. A component counts once for each signal.
 pub const COMPONENTS_MAX: usize = 24;
 
+/// The longest pause between two retries of an exporter, by default: 30 s and half as much jitter.
+const BACKOFF_SECONDS: f64 = 45.0;
+
 /// Distinct component lists in one [`Layouts`].
 const LAYOUTS_MAX: usize = 4096;
 
@@ -161,7 +164,7 @@ impl Components {
         };
         let slots: Box<[Slot]> = counters.iter().map(slot).collect();
         let queues = counters.iter().zip(&slots);
-        self.queues = (queues.filter_map(|(now, slot)| self.queue(now, slot))).collect();
+        self.queues = (queues.filter_map(|(now, slot)| self.queue(now, slot, seconds))).collect();
         let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
         if self.layout.as_deref() != Some(&keys) {
             self.layout = layouts.intern(keys);
@@ -175,7 +178,7 @@ impl Components {
     }
 
     /// An exporter's queue, unless requests in flight can explain its size. `self` still has the previous interval.
-    fn queue(&self, now: &Counters, slot: &Slot) -> Option<Queue> {
+    fn queue(&self, now: &Counters, slot: &Slot, seconds: f64) -> Option<Queue> {
         // After an idle interval, the data may have arrived just before the export.
         let was_busy = || {
             let before = self.exporters().find(|(key, _)| **key == now.key);
@@ -184,11 +187,23 @@ impl Components {
         // A backend that refuses every request at once leaves one in flight, and no backlog.
         let is_refused = slot.rates[1] > 0.0 && now.queue_size == 1;
         let is_stalled = now.queue_fill > 0.0 && slot.rates[0] == 0.0 && !is_refused && was_busy();
-        (is_stalled || now.queue_size > IN_FLIGHT_DEFAULT).then(|| Queue {
+        let found = (is_stalled || now.queue_size > IN_FLIGHT_DEFAULT).then(|| Queue {
             exporter: now.key.id.clone(),
             size: now.queue_size,
             fill: now.queue_fill,
             is_stalled,
+            // The backend may recover at the very end of the next interval.
+            lasts_seconds: BACKOFF_SECONDS + seconds,
+        });
+        // The last requests of a backlog look like any in flight, but wait for their next retry.
+        found.or_else(|| {
+            let mut earlier = self
+                .queues
+                .iter()
+                .filter(|_| now.queue_size > 0 && !is_refused);
+            let mut queue = earlier.find(|it| it.exporter == now.key.id)?.clone();
+            queue.lasts_seconds -= seconds;
+            (queue.lasts_seconds > 0.0).then_some(queue)
         })
     }
 

@@ -13,6 +13,9 @@ pub const LOSING_INTERVALS: u32 = 3;
 /// A queue counts as full from this fill on.
 pub(crate) const QUEUE_FULL: f64 = 0.9;
 
+/// Requests in flight seldom fill more of a queue than this.
+pub(crate) const QUEUE_BUSY: f64 = 0.02;
+
 /// A streak is forgotten this long after its last bad interval.
 const KEPT_MS: u64 = 3_600_000;
 
@@ -25,7 +28,7 @@ const ANY_RECEIVER: &str = "a receiver";
 pub enum Fault {
     /// An exporter fails to send.
     Drops,
-    /// An exporter drops data while its queue is full.
+    /// An exporter drops data from a backlog, because its queue is full or its retries have ended.
     Overflows,
     /// An exporter has queued data and sends none.
     Stalls,
@@ -77,9 +80,10 @@ pub struct Losses {
 
 impl Activity {
     fn fault(&self) -> Option<Fault> {
+        let is_blocked = self.passed == 0.0 && self.queue_fill > QUEUE_BUSY;
         match (self.failed > 0.0, self.is_receiver) {
             (true, true) => Some(Fault::Refuses),
-            (true, false) if self.queue_fill >= QUEUE_FULL => Some(Fault::Overflows),
+            (true, false) if is_blocked || self.queue_fill >= QUEUE_FULL => Some(Fault::Overflows),
             (true, false) => Some(Fault::Drops),
             (false, _) => (self.queue_fill > 0.0 && self.passed == 0.0).then_some(Fault::Stalls),
         }
@@ -108,6 +112,11 @@ impl Activity {
 }
 
 impl Streak {
+    /// Whether the backend is slow or down, as opposed to rejecting the data.
+    pub fn is_waiting(&self) -> bool {
+        matches!(self.fault, Fault::Stalls | Fault::Overflows)
+    }
+
     pub fn is_losing(&self) -> bool {
         self.intervals >= LOSING_INTERVALS
     }

@@ -215,8 +215,14 @@ fn a_stall_after_the_config_has_worked_holds_the_wave_without_a_rollback() {
 fn a_known_loss_excuses_only_its_own_component_and_extent() {
     let same = canary(METRICS_FAIL, METRICS_FAIL);
     assert_eq!((&same.answer, same.tally.passed), (&CheckResult::Pass, 0));
-    assert_eq!(same.summary, "1 agent lost data before the update too");
+    assert_eq!(
+        same.summary,
+        "1 agent could not deliver before the update either"
+    );
     assert!(failure(&canary(METRICS_FAIL, LOGS_FAIL)).is_some());
+    let stalled = ["++++", "qqqq", "++++"];
+    assert_eq!(canary(stalled, stalled).tally.was_losing, 1);
+    assert!(failure(&canary(stalled, LOGS_FAIL)).is_some());
     let now_and_then = ["++++", "%+%+", "++++"];
     assert_eq!(canary(now_and_then, ["+++", "%%%", "+++"]).tally.passed, 1);
     assert!(failure(&canary(now_and_then, LOGS_FAIL)).is_some());
@@ -287,4 +293,21 @@ fn the_last_export_says_what_a_restart_dropped_however_soon_it_comes() {
     let exit = collector.series.exits().after(offered_ms).unwrap();
     assert_eq!(exit.from_memory(&[]), 12_200);
     assert_eq!(exit.from_memory(&["otlp".into()]), 0);
+}
+
+#[test]
+fn a_backlog_lasts_until_the_queue_is_empty_or_every_retry_was_due() {
+    for (queued, exports) in [(0, 0), (3, 5)] {
+        let mut collector = Collector::default();
+        collector.run(["+", "+", "."]);
+        let mut export = |sent, size| {
+            let logs = &mut collector.components[1];
+            logs.passed += sent;
+            (logs.queue_size, logs.queue_fill) = (size, size as f32 / 1000.0);
+            collector.export(10_000, false);
+            !collector.series.queues(0).is_empty()
+        };
+        assert!(export(0, 50));
+        assert_eq!((0..9).filter(|_| export(100, queued)).count(), exports);
+    }
 }

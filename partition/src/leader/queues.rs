@@ -58,6 +58,12 @@ impl Partition {
         backlogs.map(|it| it.exporter.clone()).collect()
     }
 
+    pub fn has_backlog_on_disk(&self, uid: Uid, configs: &Configs) -> bool {
+        let usages = self.usages();
+        let queues = usages.series(uid).map_or(&[][..], |it| it.queues(now_ms()));
+        queues.iter().any(|it| configs.running.may_repeat(it))
+    }
+
     /// The agents whose wait for a backlog has timed out, and those whose restart is not accounted for yet.
     pub(super) fn overdue_queues(&self) -> (Vec<Uid>, Vec<Uid>) {
         let (columns, now_ms) = (self.index.read(), now_ms());
@@ -143,17 +149,21 @@ impl Queues for Partition {
         if queues.iter().any(|it| running.is_full_on_disk(it)) {
             return Exposure::Unmeasured;
         }
-        if !running.has_memory_queue() {
+        let so_far = usages.series(uid).map(Series::failed).unwrap_or_default();
+        if !running.has_memory_queue() && so_far.total == 0 {
             return Exposure::Nothing;
         }
         if running.interval_ms.is_none() {
             return Exposure::Unmeasured;
         }
-        let so_far = usages.series(uid).map(Series::failed);
         Exposure::Measured {
-            so_far: so_far.unwrap_or_default(),
+            so_far,
             persistent: running.persistent().map(str::to_owned).collect(),
         }
+    }
+
+    fn may_repeat(&self, uid: Uid, agent: &store::Agent) -> bool {
+        self.has_backlog_on_disk(uid, &self.exporters_of(agent))
     }
 
     fn exit(&self, uid: Uid, at_ms: u64) -> Option<Failed> {

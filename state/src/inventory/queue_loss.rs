@@ -20,6 +20,8 @@ pub enum Accounting {
     Open,
     /// It has, and the last export of the old collector is still awaited.
     Due,
+    /// It is known, but some records may be sent twice.
+    MayRepeat,
 }
 
 /// One rollout's sums.
@@ -42,6 +44,7 @@ impl Accounting {
         match &delivery.loss {
             Some(loss) if loss.pending.is_some() && is_answered => Accounting::Due,
             Some(loss) if loss.pending.is_some() => Accounting::Open,
+            Some(loss) if !loss.unknown && loss.may_repeat => Accounting::MayRepeat,
             Some(loss) if !loss.unknown => Accounting::Known,
             _ => Accounting::Unknown,
         }
@@ -56,6 +59,7 @@ impl Account {
                 records: delivery.dropped.into(),
                 agents: u64::from(delivery.dropped > 0),
                 unknown_agents: is(Accounting::Unknown),
+                repeating_agents: is(Accounting::MayRepeat),
             },
             open: is(Accounting::Open),
             due: is(Accounting::Due),

@@ -17,6 +17,9 @@ use super::schedule::{Action, Step, Upset};
 /// last export does not tell them from those that it dropped when it stopped.
 const AMBIGUOUS: usize = 1000;
 
+/// The most records of one stream that a persistent queue has in flight when its collector stops.
+const IN_FLIGHT: usize = 1000;
+
 pub struct History {
     pub shape: Shape,
     pub streams: Vec<Stream>,
@@ -204,7 +207,8 @@ impl Case<'_> {
         let most =
             lost + lost / 10 + (refused + gone_with_pod).min(ambiguous) + self.copies(statement);
         let repeats = |(stream, tally): &(&Stream, Tally)| {
-            tally.repeated > 0 && !names(&statement.risks, stream, Harm::Repeats)
+            let excused = if statement.may_repeat { IN_FLIGHT } else { 0 };
+            tally.repeated > excused && !names(&statement.risks, stream, Harm::Repeats)
         };
         broken([
             (

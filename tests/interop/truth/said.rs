@@ -21,6 +21,8 @@ pub struct Statement {
     /// Dropped from memory queues.
     pub records: usize,
     pub unknown_agents: usize,
+    /// A persistent queue may have sent its interrupted requests again.
+    pub may_repeat: bool,
     pub risks: Vec<Risk>,
 }
 
@@ -59,6 +61,7 @@ impl Statement {
         Statement {
             records: count(&rollout["queueLoss"]["records"]),
             unknown_agents: count(&rollout["queueLoss"]["unknownAgents"]),
+            may_repeat: count(&rollout["queueLoss"]["repeatingAgents"]) > 0,
             risks: risks(&rollout["restartRisks"]),
         }
     }
@@ -67,7 +70,8 @@ impl Statement {
         // Without a known loss, the unknown agents are only in a caveat, which begins with their number.
         let unknown_in = |caveat: &Value| {
             let is_about_queues = caveat["kind"] == "not verified"
-                && caveat["subject"].as_str()?.starts_with("memory queues");
+                && caveat["subject"].as_str()?.starts_with("exporter queues")
+                && caveat["detail"].as_str()?.contains("without reporting");
             let first_word = caveat["detail"].as_str()?.split(' ').next()?;
             is_about_queues.then(|| first_word.parse::<usize>().unwrap())
         };
@@ -77,6 +81,9 @@ impl Statement {
             records: count(&loss["records"]),
             unknown_agents: count(&loss["unknown_agents"])
                 .max(caveats.filter_map(unknown_in).sum()),
+            may_repeat: statement["caveats"]
+                .to_string()
+                .contains("some records twice"),
             risks: risks(&statement["restart_risks"]),
         }
     }

@@ -21,6 +21,9 @@ pub trait Queues {
 
     fn exposure(&self, uid: Uid, agent: &store::Agent) -> Exposure;
 
+    /// See [`fleet::queues::Exporters::may_repeat`].
+    fn may_repeat(&self, uid: Uid, agent: &store::Agent) -> bool;
+
     /// From the last export of the collector that was running at this time, if that has arrived.
     fn exit(&self, uid: Uid, at_ms: u64) -> Option<Failed>;
 }
@@ -106,12 +109,19 @@ impl Evaluator<'_> {
             return Some(loss);
         }
         loss.unknown |= loss.pending.take().is_some();
+        loss.may_repeat |= self.ctx.queues.may_repeat(self.uid, &self.agent);
         match self.ctx.queues.exposure(self.uid, &self.agent) {
             Exposure::Nothing => {}
             Exposure::Unmeasured => loss.unknown = true,
-            Exposure::Measured { so_far, persistent } => {
+            Exposure::Measured {
+                so_far,
+                mut persistent,
+            } => {
                 // A rollback also accounts for what the collector dropped while it ran the rollout's config.
                 let ran_target = last.is_some_and(|it| it.state() == DeliveryState::Applied);
+                // Storage does not keep what the backend has rejected.
+                persistent
+                    .retain(|id| !ran_target || so_far.by_exporter.iter().all(|it| it.0 != *id));
                 loss.pending = Some(Box::new(store::PendingRestart {
                     offered_ms: self.ctx.now_ms,
                     started_unix_nano: self.healthy_since(),

@@ -63,6 +63,7 @@ impl History {
             said.rollout = Statement {
                 records,
                 unknown_agents,
+                may_repeat: false,
                 risks: said.previewed_risks.clone(),
             };
             said.certificate = Some(said.rollout.clone());

@@ -29,6 +29,10 @@ impl Queues for Collector {
         self.exposure.clone()
     }
 
+    fn may_repeat(&self, _: Uid, _: &store::Agent) -> bool {
+        matches!(&self.exposure, Exposure::Measured { persistent, .. } if !persistent.is_empty())
+    }
+
     fn exit(&self, _: Uid, _: u64) -> Option<Failed> {
         self.exit.clone()
     }
@@ -38,7 +42,7 @@ fn failed(process: u64, total: u64) -> Failed {
     Failed {
         process,
         total,
-        by_exporter: vec![],
+        by_exporter: vec![("otlp".into(), total)],
     }
 }
 
@@ -137,7 +141,7 @@ fn the_timeout_survives_a_failover_and_starts_again_after_a_pause() {
 }
 
 #[test]
-fn a_rollback_adds_all_that_the_target_dropped() {
+fn a_rollback_adds_all_that_the_target_dropped_also_from_a_persistent_queue() {
     let mut world = member(false, measured(1, 500));
     assert_eq!(account(&world), (0, Accounting::Open));
     restart(&mut world, 2, Some(failed(1, 12_600)));
@@ -150,10 +154,13 @@ fn a_rollback_adds_all_that_the_target_dropped() {
         open_roles: vec!["agent".into()],
         halted: false,
     });
-    world.collector.exposure = measured(2, 30);
+    world.collector.exposure = Exposure::Measured {
+        so_far: failed(2, 30),
+        persistent: vec!["otlp".into()],
+    };
     assert!(world.poll(1).offers);
     restart(&mut world, 3, Some(failed(2, 35)));
-    assert_eq!(account(&world), (12_135, Accounting::Known));
+    assert_eq!(account(&world), (12_135, Accounting::MayRepeat));
 }
 
 #[test]
