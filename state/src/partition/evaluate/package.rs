@@ -123,8 +123,12 @@ impl Evaluator<'_> {
             matches!(phase(it), Some(PackagePhase::Sent | PackagePhase::Deferred))
                 && matches!(it.state(), DeliveryState::Offered | DeliveryState::Applying)
         });
-        let now = self.agent.delivery.as_ref();
-        was_in_flight && now.is_some_and(|it| is_between_offers(it, delivery))
+        was_in_flight && self.is_half_delivered(delivery)
+    }
+
+    /// Whether this delivery has restarted the collector already, with the first of its offers.
+    pub(super) fn is_half_delivered(&self, delivery: Digest) -> bool {
+        (self.agent.delivery.as_ref()).is_some_and(|it| is_between_offers(it, delivery))
     }
 
     /// Completes the delivery that was just recorded in place of `before`.

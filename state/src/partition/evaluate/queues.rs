@@ -60,6 +60,10 @@ impl Evaluator<'_> {
     }
 
     pub(super) fn awaits_drain(&mut self, desired: &Desired) -> bool {
+        // The new binary may be the cause of the backlog, and gates judge it only once it has its config.
+        if (desired.delivery).is_some_and(|it| self.is_half_delivered(it)) {
+            return false;
+        }
         let Some(hold) = self.ctx.queues.hold(self.uid, &self.agent, desired) else {
             return false;
         };
@@ -118,7 +122,12 @@ impl Evaluator<'_> {
                 mut persistent,
             } => {
                 // A rollback also accounts for what the collector dropped while it ran the rollout's config.
-                let ran_target = last.is_some_and(|it| it.state() == DeliveryState::Applied);
+                let ran_target = last.is_some_and(|it| {
+                    !matches!(
+                        it.state(),
+                        DeliveryState::Failed | DeliveryState::RolledBackByAgent
+                    )
+                });
                 // Storage does not keep what the backend has rejected.
                 persistent
                     .retain(|id| !ran_target || so_far.by_exporter.iter().all(|it| it.0 != *id));

@@ -109,6 +109,16 @@ fn restart(world: &mut World, process: u64, exit: Option<Failed>) {
     world.collector.exit = None;
 }
 
+fn roll_back(world: &mut World) {
+    let rollout = world.rollout.as_mut().unwrap();
+    (rollout.running, rollout.rolls_back) = (false, true);
+    rollout.rollback = Some(Rollback {
+        scope: Scope::All,
+        open_roles: vec!["agent".into()],
+        halted: false,
+    });
+}
+
 fn account(world: &World) -> (u64, Accounting) {
     let delivery = world.delivery();
     (
@@ -147,13 +157,7 @@ fn a_rollback_adds_all_that_the_target_dropped_also_from_a_persistent_queue() {
     restart(&mut world, 2, Some(failed(1, 12_600)));
     assert_eq!(account(&world), (12_100, Accounting::Known));
 
-    let rollout = world.rollout.as_mut().unwrap();
-    (rollout.running, rollout.rolls_back) = (false, true);
-    rollout.rollback = Some(Rollback {
-        scope: Scope::All,
-        open_roles: vec!["agent".into()],
-        halted: false,
-    });
+    roll_back(&mut world);
     world.collector.exposure = Exposure::Measured {
         so_far: failed(2, 30),
         persistent: vec!["otlp".into()],
@@ -177,4 +181,19 @@ fn without_a_last_export_the_loss_is_unknown_unless_the_collector_still_runs() {
         world.poll(1);
         assert_eq!(account(&world), (0, expected));
     }
+}
+
+#[test]
+fn a_rollback_adds_what_a_target_dropped_while_it_was_still_applying() {
+    let mut world = member(false, measured(1, 0));
+    world.collector.exit = Some(failed(1, 0));
+    world.send(reports(
+        &world.delivery().hash,
+        RemoteConfigStatuses::Applying,
+    ));
+    (world.collector.exit, world.collector.exposure) = (None, measured(2, 30));
+    roll_back(&mut world);
+    assert!(world.poll(1).offers);
+    restart(&mut world, 3, Some(failed(2, 35)));
+    assert_eq!(account(&world), (35, Accounting::Known));
 }
