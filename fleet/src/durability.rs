@@ -198,14 +198,17 @@ impl<'a> Additions<'a> {
         Ok(())
     }
 
+    /// An exporter needs an endpoint, so one without settings is only declared here.
+    fn is_local(&self, component: &Component<'_>) -> bool {
+        let is_empty = |it: &Value| it.is_null() || it.as_map().is_some_and(Map::is_empty);
+        let settings = self.config.at(&[component.kind.section(), component.id]);
+        settings.is_none_or(|it| component.kind == Kind::Exporter && is_empty(it))
+    }
+
     fn protect_components(&mut self) {
         for component in in_use(self.config) {
             // The settings of a component from a host's local file are unknown, so they could not be kept.
-            if self
-                .config
-                .at(&[component.kind.section(), component.id])
-                .is_none()
-            {
+            if self.is_local(&component) {
                 continue;
             }
             if keeps_position(&component) {

@@ -6,7 +6,7 @@ use crate::validate::{Policy, Rule, check_policies};
 use crate::value::testing::flow;
 
 const BASE: &str = "{receivers: {otlp: {}, filelog: null, file_log/unused: {}}, processors: {batch: null, filter: {}},
-    exporters: {otlp: null, debug: {}},
+    exporters: {otlp: {endpoint: backend}, debug: {}},
     service: {pipelines: {logs: {receivers: [otlp, filelog], processors: [filter, batch], exporters: [otlp, debug]}}}}";
 const PROCESSORS: [&str; 4] = ["service", "pipelines", "logs", "processors"];
 const BATCH: [&str; 4] = ["exporters", "otlp", "sending_queue", "batch"];
@@ -57,6 +57,15 @@ fn a_plain_config_is_protected_completely() {
         ["service"],
         "an imported config has the rest"
     );
+}
+
+#[test]
+fn an_exporter_that_is_only_declared_keeps_the_queue_of_its_local_file() {
+    let config = durable(
+        "{exporters: {otlp_http: {}}, service: {pipelines: {logs: {exporters: [otlp_http]}}}}",
+    );
+    assert_eq!(config.at(&["exporters", "otlp_http"]), Some(&flow("{}")));
+    assert!(named(&config).iter().any(|it| it.contains("local file")));
 }
 
 #[test]
@@ -123,7 +132,7 @@ fn settings_that_still_drop_records_are_named() {
             "processor batch",
         ),
         (
-            "{exporters: {splunk_hec: {}}, service: {pipelines: {logs: {exporters: [splunk_hec]}}}}",
+            "{exporters: {splunk_hec: {endpoint: backend}}, service: {pipelines: {logs: {exporters: [splunk_hec]}}}}",
             "processor batch",
         ),
         (
