@@ -279,7 +279,7 @@ fn abandoned_queue<'a>(
     let location = old.location(queue_storage(exporter.settings)?);
     let next = new.used.get(&(exporter.kind, exporter.id));
     let cause = match next.map(|it| (it, queue_storage(it.settings))) {
-        None => "is renamed or removed",
+        None => "is renamed or removed (unless a local file has it too)",
         Some((_, None)) => "loses its storage",
         Some((_, Some(storage))) if new.location(storage) != location => {
             "gets another storage location"

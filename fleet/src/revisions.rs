@@ -27,6 +27,14 @@ pub struct RollbackTarget {
     pub plan: PlanSpec,
 }
 
+/// The baseline is ordered as revision 0.
+fn target_name(number: u64, noun: &str) -> String {
+    match number {
+        0 => "the baseline".to_owned(),
+        _ => format!("{noun} {number}"),
+    }
+}
+
 /// Why a family cannot return to the requested revision `to`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoRollbackTarget {
@@ -37,7 +45,8 @@ pub enum NoRollbackTarget {
     IsStable { family: String, to: u64 },
     /// An open rollout is returning the family to an even older revision.
     #[error(
-        "rollout {rollout} is already returning family {family} to the older revision {open}: undo it first with `muster rollout rollback {rollout}`"
+        "rollout {rollout} is already returning family {family} to {}: undo it first with `muster rollout rollback {rollout}`",
+        target_name(*.open, "the older revision")
     )]
     ReturningToOlder {
         family: String,
@@ -46,7 +55,8 @@ pub enum NoRollbackTarget {
     },
     /// An operator returned the family to an even older revision, and that rollout did not complete.
     #[error(
-        "family {family} went back to revision {returned_to}, so revision {to} is not an earlier one: apply its content again and start the new revision"
+        "family {family} went back to {}, so revision {to} is not an earlier one: apply its content again and start the new revision",
+        target_name(*.returned_to, "revision")
     )]
     ReturnedToOlder {
         family: String,

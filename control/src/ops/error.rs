@@ -265,7 +265,7 @@ pub enum Refused {
     // Manual checks.
     #[error("{0} started rollout {1}: another operator must approve this manual check")]
     OwnCheck(String, String),
-    #[error("rollout {0} is {1} and has no pending manual check: resume it with `muster rollout resume {0}`, if possible")]
+    #[error("rollout {0} is {1} and has no pending manual check: `muster rollout get {0}` shows the next step")]
     ChecksClosed(String, &'static str),
     #[error("rollout {0} has no pending manual check: `muster rollout get {0}` shows what it waits for")]
     NoPendingCheck(String),
