@@ -62,6 +62,15 @@ fn a_rollout_during_20_s_of_503_loses_nothing() {
 }
 
 #[test]
+fn a_rollout_waits_for_requests_that_still_back_off() {
+    let shape = Shape {
+        default_retries: true,
+        ..Shape::ONE_POD
+    };
+    waits_and_loses_nothing(shape, 12, 13);
+}
+
+#[test]
 fn a_visible_outage_loses_nothing_at_the_default_interval() {
     // The outage covers one whole interval, and does not fill the queue.
     waits_and_loses_nothing(
@@ -100,6 +109,20 @@ fn a_first_rollout_that_gets_only_401_does_not_complete() {
         &[Step::new(Action::RollOutWith(Mistake::EmptyHeader))],
     );
     assert!(report.total().refused > 0);
+}
+
+#[test]
+fn a_wrong_key_after_an_outage_is_rolled_back_and_counted_with_durability() {
+    let shape = Shape {
+        durable: true,
+        soak: 10,
+        ..Shape::ONE_POD
+    };
+    let step = Step::new(Action::RollOutWith(Mistake::EmptyHeader));
+    let report = run(shape, &[step.during(Unavailable, Until::Restart)]);
+    let change = report.last();
+    assert!(!change.completed() && report.total().refused > 0);
+    assert!(change.said.rollout.records > 0);
 }
 
 #[test]

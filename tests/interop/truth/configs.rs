@@ -41,6 +41,8 @@ pub struct Shape {
     pub logs: Option<Traffic>,
     pub spans: Option<Traffic>,
     pub durable: bool,
+    /// The role `direct` has the collector's default queue and retries, which back off for up to 45 s.
+    pub default_retries: bool,
     /// The pods start with a local config that works.
     pub local: bool,
     /// The overlay uses `sensitive`, which costs seconds of CPU at each start of a collector.
@@ -61,6 +63,7 @@ impl Shape {
         logs: Some(Traffic::steady(100)),
         spans: None,
         durable: false,
+        default_retries: false,
         local: false,
         sensitive: false,
         hold: false,
@@ -93,7 +96,12 @@ impl Shape {
         let role = |name: &str, after: &[&str], config: Value| json!({"name": name, "selector": format!("host.name = {name}*"), "after": after, "config": format!("{config:#}")});
         let mut roles = Vec::new();
         if !self.direct.is_empty() {
-            roles.push(role("direct", &[], direct(to, edition, mistake)));
+            let mut config = direct(to, edition, mistake);
+            if self.default_retries {
+                let exporter = config["exporters"]["otlp_http"].as_object_mut().unwrap();
+                exporter.retain(|key, _| key != "retry_on_failure" && key != "sending_queue");
+            }
+            roles.push(role("direct", &[], config));
         }
         if let Some(tail) = self.chain {
             roles.push(role("gateway", &[], gateway(to, edition, mistake)));
