@@ -41,7 +41,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
     await page.getByLabel('Plan', { exact: true }).selectOption('reviewed')
     await expect(page).not.toHaveURL(first)
     await expect(card(page, 'Role agent')).toContainText('manual: security')
-    await expect(card(page, 'Role agent')).toContainText('a pipeline that does nothing')
+    await expect(card(page, 'Role agent')).toContainText('only local config files')
     await expect(page.locator('.notice').filter({ hasText: 'baseline' })).toHaveCount(1)
     await act(page, 'Start rollout')
     await expect(rolloutStatus(page)).toHaveText('awaiting approval')

@@ -107,9 +107,8 @@ fn an_imported_config_runs_the_same_on_another_host() {
     for absent in [&secret, "REDACTED", "opamp", "service.instance.id"] {
         assert!(!manifest.contains(absent), "{absent} in {manifest}");
     }
-    // The flow check waits for a few export intervals.
-    assert!(manifest.contains("telemetry: true"), "{manifest}");
-    let manifest = manifest.replace("telemetry: true", "telemetry: {interval: 1s}");
+    // The test's Supervisors turn the collector's metrics off.
+    assert!(manifest.contains("spec.telemetry is off"), "{manifest}");
     site.cli
         .ok(&["apply", "-f", &site.file("imported.yaml", &manifest)]);
     watch(&site.cli, &site.roll_out("imported")).completed();

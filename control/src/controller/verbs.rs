@@ -463,11 +463,7 @@ mod tests {
         };
         let advice_for = |verb, state| advice(verb, state, &stored);
         for (verb, state, command) in [
-            (
-                Verb::RollBack,
-                State::Completed,
-                "baseline with `muster rollout back web`",
-            ),
+            (Verb::RollBack, State::Completed, "back web"),
             (Verb::Resume, State::Completed, "start web"),
             (Verb::Halt, State::RolledBack, "start web"),
             (Verb::Resume, State::RollingBack, "halt ro-1"),

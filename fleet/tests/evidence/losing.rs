@@ -126,7 +126,7 @@ fn updated(before: [&str; 3], after: [&str; 3]) -> Agent {
 
 fn wave(members: Vec<Agent>) -> Wave {
     Wave {
-        now_ms: members[0].usage.last().unwrap().to_ms,
+        now_ms: members[0].usage.last().expect("an interval").to_ms,
         members,
         interval_ms: Some(MINUTE),
         ..Wave::default()

@@ -167,7 +167,10 @@ impl Collector {
             queue_fill: queued / self.queue_max + if random.one_in(4) { 0.002 } else { 0.0 },
             ..Usage::default()
         });
-        (self.losses).record(self.usage.last().unwrap(), (0..).zip(self.exporters));
+        (self.losses).record(
+            self.usage.last().expect("an interval"),
+            (0..).zip(self.exporters),
+        );
         self.usage.drain(..self.usage.len().saturating_sub(8));
         self.last_ms += MINUTE;
     }
