@@ -83,7 +83,7 @@ fn each_role_has_a_subdirectory() {
 #[test]
 fn the_authors_settings_are_kept() {
     let own = "{receivers: {filelog: {storage: own, retry_on_failure: {enabled: true, max_elapsed_time: 0}}},
-        exporters: {otlp: {retry_on_failure: {max_elapsed_time: 0ms}, sending_queue: {storage: own, sizer: bytes, batch: {}}}}}";
+        exporters: {otlp: {endpoint: own, retry_on_failure: {max_elapsed_time: 0ms}, sending_queue: {storage: own, sizer: bytes, batch: {}}}}}";
     let config = durable(own);
     for path in [["receivers", "filelog"], ["exporters", "otlp"]] {
         assert_eq!(config.at(&path), flow(own).at(&path));
