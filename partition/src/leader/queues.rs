@@ -116,6 +116,19 @@ impl Partition {
     }
 }
 
+/// Until a new collector exports, the latest figures are those with which the old one stopped. They count the interrupted
+/// requests of `persistent` exporters, which are still on disk.
+fn dropped_so_far(series: &Series, persistent: &[String]) -> Failed {
+    let mut failed = series.failed();
+    let latest = series.history().next_back();
+    let exit = latest.and_then(|it| series.exits().after(it.to_ms));
+    if exit.is_some_and(|it| it.process == failed.process) {
+        failed.total = failed.from_memory(persistent);
+        failed.by_exporter.retain(|it| !persistent.contains(&it.0));
+    }
+    failed
+}
+
 impl Queues for Partition {
     fn hold(&self, uid: Uid, agent: &store::Agent, desired: &Desired) -> Option<Hold> {
         let Reason::Wave { rollout } = &desired.reason else {
@@ -149,17 +162,16 @@ impl Queues for Partition {
         if queues.iter().any(|it| running.is_full_on_disk(it)) {
             return Exposure::Unmeasured;
         }
-        let so_far = usages.series(uid).map(Series::failed).unwrap_or_default();
+        let persistent: Vec<_> = running.persistent().map(str::to_owned).collect();
+        let so_far = usages.series(uid).map(|it| dropped_so_far(it, &persistent));
+        let so_far = so_far.unwrap_or_default();
         if !running.has_memory_queue() && so_far.total == 0 {
             return Exposure::Nothing;
         }
         if running.interval_ms.is_none() {
             return Exposure::Unmeasured;
         }
-        Exposure::Measured {
-            so_far,
-            persistent: running.persistent().map(str::to_owned).collect(),
-        }
+        Exposure::Measured { so_far, persistent }
     }
 
     fn may_repeat(&self, uid: Uid, agent: &store::Agent) -> bool {
