@@ -16,7 +16,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -101,6 +101,11 @@ examples: test-server ## run the API examples and check the manifest schema
 	@scripts/setup interop
 	@scripts/lint-examples
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/examples
+
+processor: ## lint and test the collector processor
+	@scripts/setup interop
+	@scripts/tool golangci-lint
+	@cd processor && export CGO_ENABLED=0 GOWORK=off GOFLAGS='-buildvcs=false -trimpath' && golangci-lint run && go test ./...
 
 kubernetes: test-server ## test the images, the Compose file and the Helm charts on real nodes; needs root
 	@scripts/setup kubernetes

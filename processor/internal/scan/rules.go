@@ -1,0 +1,161 @@
+// Package scan finds and masks sensitive values in text. It knows nothing about telemetry.
+package scan
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+)
+
+const (
+	// Version changes when a built-in pattern starts to match other text.
+	Version = 1
+	// KeysPattern is the name under which values are counted that Rules.Keys masks.
+	KeysPattern = "keys"
+	// A Set has 32 bits.
+	maxPatterns = 32
+)
+
+// Rules say what a Scanner looks for.
+type Rules struct {
+	BuiltIns      []string
+	Custom        []Custom
+	Keys          []string
+	AllowedKeys   []string
+	AllowedValues []string
+	Hashed        []string
+	// Without a key, hashed patterns are masked like the others.
+	HashKey string
+}
+
+// Custom is a pattern in RE2 syntax.
+type Custom struct {
+	Name  string
+	Regex string
+}
+
+// Set has bit i for the pattern Scanner.Patterns()[i].
+type Set uint32
+
+var (
+	builtIns = map[string][]matcher{
+		"email":       {email},
+		"card":        {card},
+		"token":       {bearer, jwt, prefixed(cloudKeys)},
+		"credentials": {basicAuth, urlPassword, privateKey, prefixed(vendorKeys)},
+		"iban":        {iban},
+		"us-ssn":      {ssn},
+		"phone":       {internationalPhone, northAmericanPhone},
+		"ip":          {ipv4, ipv6},
+	}
+	patternName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+)
+
+// New checks the rules and compiles them.
+func New(rules Rules) (*Scanner, error) {
+	s := &Scanner{allowedKeys: newNames(rules.AllowedKeys), hashKey: []byte(rules.HashKey)}
+	if slices.Contains(rules.Keys, "") || slices.Contains(rules.AllowedKeys, "") {
+		return nil, errors.New("a key name is empty: remove it")
+	}
+	if err := s.addPatterns(rules); err != nil {
+		return nil, err
+	}
+	for i, source := range rules.AllowedValues {
+		allowed, err := regexp.Compile(source)
+		if err != nil {
+			return nil, fmt.Errorf("allowed value %d: %w", i+1, err)
+		}
+		allowed.Longest()
+		s.allowedValues = append(s.allowedValues, allowed)
+	}
+	for _, name := range rules.Hashed {
+		i := slices.Index(s.patterns, name)
+		if i < 0 {
+			return nil, fmt.Errorf("hashed pattern %q is not in use: choose from %v", name, s.patterns)
+		}
+		if rules.HashKey != "" {
+			s.hashed |= 1 << i
+		}
+	}
+	if len(rules.AllowedKeys) > 0 {
+		s.addMatcher(valueOf(s.allowedKeys, false), exempt)
+	}
+	return s, nil
+}
+
+func (s *Scanner) addPatterns(rules Rules) error {
+	for _, name := range rules.BuiltIns {
+		if builtIns[name] == nil {
+			return fmt.Errorf("unknown pattern %q: choose from %v", name, slices.Sorted(maps.Keys(builtIns)))
+		}
+		pattern, err := s.register(name)
+		if err != nil {
+			return err
+		}
+		for _, m := range builtIns[name] {
+			s.addMatcher(m, pattern)
+		}
+		if name == "credentials" {
+			s.addKeys(credentialKeys, pattern)
+		}
+	}
+	for _, custom := range rules.Custom {
+		pattern, err := s.register(custom.Name)
+		if err != nil {
+			return err
+		}
+		compiled, err := compileRegex(custom.Regex, pattern)
+		if err != nil {
+			return fmt.Errorf("pattern %q: %w", custom.Name, err)
+		}
+		s.regexes = append(s.regexes, compiled)
+	}
+	if len(rules.Keys) > 0 {
+		pattern, err := s.register(KeysPattern)
+		if err != nil {
+			return err
+		}
+		s.addKeys(rules.Keys, pattern)
+	}
+	if len(s.patterns) == 0 {
+		return errors.New("there is nothing to look for: add a pattern or a key")
+	}
+	return nil
+}
+
+func (s *Scanner) register(name string) (Set, error) {
+	switch {
+	case !patternName.MatchString(name):
+		return 0, fmt.Errorf("invalid pattern name %q: use up to 63 lower-case letters, digits and dashes", name)
+	case slices.Contains(s.patterns, name):
+		return 0, fmt.Errorf("two patterns are named %q: rename or remove one", name)
+	case len(s.patterns) == maxPatterns:
+		return 0, fmt.Errorf("there are more than %d patterns: combine or remove some", maxPatterns)
+	}
+	s.patterns = append(s.patterns, name)
+	return 1 << (len(s.patterns) - 1), nil
+}
+
+func (s *Scanner) addKeys(globs []string, pattern Set) {
+	keys := newNames(globs)
+	s.keys = append(s.keys, keyRule{keys, pattern})
+	s.addMatcher(valueOf(keys, true), pattern)
+}
+
+func (s *Scanner) addMatcher(m matcher, pattern Set) {
+	bit := matcherSet(1) << len(s.matchers)
+	m.pattern = pattern
+	s.matchers = append(s.matchers, m)
+	if m.raw {
+		s.raw |= bit
+	}
+	for _, trigger := range m.triggers {
+		for _, previous := range trigger.previous.bytes() {
+			for _, current := range []byte(trigger.current) {
+				s.triggers[uint16(previous)<<8|uint16(current)] |= bit
+			}
+		}
+	}
+}
