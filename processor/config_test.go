@@ -64,7 +64,7 @@ func assertSpellings(t *testing.T, cfg *Config, rows map[string]string) {
 
 func TestSpellingsOfTheReadme(t *testing.T) {
 	rows := spellings(read(t, "README.md"))
-	require.Len(t, rows, 24)
+	require.Len(t, rows, 25)
 	assertSpellings(t, readmeConfig(t), rows)
 }
 
