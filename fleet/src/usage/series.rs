@@ -217,7 +217,11 @@ impl Series {
             discarded: self.components.discarded(),
             stalled: self.components.stalled(),
         };
-        (self.losses).record(&interval.usage(), self.components.activity());
+        // A stopping exporter counts its backlog as failed. That must not excuse a successor whose data is rejected.
+        let was_waiting = self.losses.current.all.iter().any(|it| it.is_waiting());
+        if !(export.without_queues && process.is_some() && was_waiting) {
+            (self.losses).record(&interval.usage(), self.components.activity());
+        }
         self.push(interval);
         self.last = now;
     }
