@@ -17,6 +17,7 @@ use super::pod::Pod;
 use super::said::Said;
 use super::schedule::{Action, Step, Until, Upset};
 use super::sources::{Input, Source, Traffic};
+use crate::fleet::ARRIVAL;
 use crate::fleet::STARTING;
 use crate::site::Site;
 
@@ -43,6 +44,14 @@ pub struct World {
 /// Runs the steps, and fails unless the checker agrees with Muster.
 pub fn run(shape: Shape, steps: &[Step]) -> Report {
     let mut world = World::start(shape);
+    // An outage that starts at once could take every unmasked record, and masking would have nothing to show.
+    if steps.iter().any(|it| it.action == Action::Mask) {
+        eventually_blocking(ARRIVAL, "an unmasked record", || {
+            let streams = world.ledger.streams();
+            let is_exposed = |stream: &Stream| stream.records.iter().any(|it| it.exposed);
+            holds(streams.iter().any(is_exposed), "none has arrived")
+        });
+    }
     for step in steps {
         world.take(*step);
     }
