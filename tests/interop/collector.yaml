@@ -8,7 +8,7 @@ dist:
   description: Collector of the Muster interop tests
   module: muster.test/otelcol-test
   version: 0.158.0
-  # Below the working directory: ./build runs the builder in its cache.
+  # Below the working directory: scripts/collector runs the builder in a temporary one.
   output_path: sources
 
 extensions:
@@ -30,6 +30,8 @@ receivers:
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/receiver/filelogreceiver v0.158.0
 
 processors:
+  - gomod: muster.example/sensitivedataprocessor v0.0.0
+    path: ./processor
   - gomod: go.opentelemetry.io/collector/processor/batchprocessor v0.158.0
   - gomod: go.opentelemetry.io/collector/processor/memorylimiterprocessor v0.158.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/attributesprocessor v0.158.0

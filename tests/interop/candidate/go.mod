@@ -1,5 +1,4 @@
-// Lock of the collector that candidate.yaml describes: the modules of the
-// sources the builder generates. Made by ../build --lock, not by hand.
+// The modules of ../candidate.yaml, written by `scripts/collector --lock`.
 module muster.test/otelcol-test
 
 go 1.26.0

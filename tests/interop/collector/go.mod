@@ -1,5 +1,4 @@
-// Lock of the collector that collector.yaml describes: the modules of the
-// sources the builder generates. Made by ../build --lock, not by hand.
+// The modules of ../collector.yaml, written by `scripts/collector --lock`.
 module muster.test/otelcol-test
 
 go 1.25.0
@@ -242,3 +241,7 @@ require (
 	google.golang.org/protobuf v1.36.11 // indirect
 	gopkg.in/yaml.v3 v3.0.1 // indirect
 )
+
+require muster.example/sensitivedataprocessor v0.0.0
+
+replace muster.example/sensitivedataprocessor => ../processor
