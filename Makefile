@@ -9,6 +9,7 @@ export MUSTER_CACHE ?= $(HOME)/.cache/muster
 export CARGO_TARGET_DIR ?= $(MUSTER_CACHE)/target
 export MUSTER_TOOLS ?= $(MUSTER_CACHE)/tools
 export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
+export MUSTER_COLLECTOR := $(CARGO_TARGET_DIR)/otelcol-muster
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The releases whose API and stored data must keep working.
@@ -16,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
 # The one server that every test suite runs.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -59,6 +60,17 @@ image: release ## build the container image as IMAGE (muster:VERSION), with the 
 	@muster="$(CARGO_TARGET_DIR)/release/muster"; \
 		deploy/images/build muster "$(or $(IMAGE),muster:$$("$$muster" --version | cut -d ' ' -f 2))" "$$muster" $(if $(OTELCOL),"$(OTELCOL)")
 
+collector: ## build otelcol-muster, a collector with Muster's processor; with IMAGE=tag, also an image with a Supervisor
+	@scripts/setup interop
+	@scripts/collector deploy/images/otelcol.yaml "$(MUSTER_COLLECTOR)"
+	@echo "Built $(MUSTER_COLLECTOR)"
+ifdef IMAGE
+	@scripts/setup image
+	@CGO_ENABLED=0 GOWORK=off go build -C tests/interop -buildvcs=false -trimpath -ldflags='-s -w' -o "$(CARGO_TARGET_DIR)/opampsupervisor" \
+		github.com/open-telemetry/opentelemetry-collector-contrib/cmd/opampsupervisor
+	@deploy/images/build collector "$(IMAGE)" "$(CARGO_TARGET_DIR)/opampsupervisor" "$(MUSTER_COLLECTOR)"
+endif
+
 docs: test-server ## regenerate the CLI and RPC references
 	@"$(TEST_SERVER)" manual >docs/reference/cli.md
 	@scripts/api-reference
@@ -78,8 +90,7 @@ interop: test-server ## test with the real Supervisor, collector, Prometheus and
 	@cd tests/linearizable && CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go test ./...
 	@scripts/test interop $(TESTS)
 
-truth: test-server ## compare the records that reach a backend during rollouts with what Muster says; TESTS=name selects some
-	@scripts/setup interop
+truth: test-server collector ## compare the records that reach a backend during rollouts with what Muster says; TESTS=name selects some
 	@scripts/test truth $(TESTS)
 
 polling: test-server ## repeat the Supervisor tests over HTTP polling
@@ -124,6 +135,8 @@ coverage: ## measure the line coverage of the fleet crate; fails below LEAST=95 
 fuzz: ## fuzz the parsers of untrusted input, SECONDS=20 each
 	@scripts/setup fuzz
 	@scripts/fuzz "$(or $(SECONDS),20)"
+	@scripts/setup interop
+	@CGO_ENABLED=0 GOWORK=off go test -C processor -buildvcs=false ./internal/scan -run '^$$' -fuzz Mask -fuzzminimizetime 1s -fuzztime "$(or $(SECONDS),20)s"
 
 bench: setup ## run the headline benchmarks, or STEPS=names, with the profile of `make install`
 	@scripts/setup bench

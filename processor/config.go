@@ -26,7 +26,7 @@ type Config struct {
 	CustomPatterns []CustomPattern `mapstructure:"custom_patterns"`
 	Keys           []string        `mapstructure:"keys"`
 	Allow          Allow           `mapstructure:"allow"`
-	Hash           Hash            `mapstructure:"hash"`
+	Hash           Hash            `mapstructure:"hash,omitempty"`
 }
 
 // CustomPattern is a named regex in RE2 syntax.
@@ -60,15 +60,11 @@ func (c *Config) Validate() error {
 }
 
 func (c *Config) rules() scan.Rules {
-	rules := c.labelRules()
-	rules.AllowedKeys, rules.AllowedValues = c.Allow.Keys, c.Allow.Values
-	rules.Hashed, rules.HashKey = c.Hash.Patterns, string(c.Hash.Key)
-	return rules
-}
-
-// labelRules mask the labels of our own metrics. Those go elsewhere than the data, so nothing is allowed or hashed.
-func (c *Config) labelRules() scan.Rules {
-	rules := scan.Rules{BuiltIns: c.Patterns, Keys: c.Keys}
+	rules := scan.Rules{
+		Patterns: c.Patterns, Keys: c.Keys,
+		AllowedKeys: c.Allow.Keys, AllowedValues: c.Allow.Values,
+		Hashed: c.Hash.Patterns, HashKey: string(c.Hash.Key),
+	}
 	for _, custom := range c.CustomPatterns {
 		rules.Custom = append(rules.Custom, scan.Custom(custom))
 	}

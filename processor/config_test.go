@@ -72,8 +72,9 @@ func TestSpellingsOfTheStockEngine(t *testing.T) {
 	// The stock engine adds a space before null, and misses one card.
 	rows := spellings(strings.ReplaceAll(read(t, "../docs/guides/sensitive-data.md"), " null", "null"))
 	rows["5432 4111 1111 1111 1111 1234"] = "5432 **** 1234"
-	require.Len(t, rows, 43)
-	assertSpellings(t, parse(t, "patterns: [email, card, token]"), rows)
+	require.Len(t, rows, 63)
+	assertSpellings(t, parse(t, `{patterns: [email, card, token, us-ssn], keys: [pin, "*secret*"],
+  allow: {keys: [message_id], values: ['[^@]+@mq[0-9]+\.example\.com']}}`), rows)
 }
 
 func TestValidate(t *testing.T) {

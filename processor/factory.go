@@ -62,7 +62,7 @@ func newEngine(set processor.Settings, cfg *Config, signal pipeline.Signal) (*en
 	if err != nil {
 		return nil, err
 	}
-	own, err := newTelemetry(set, cfg, signal)
+	own, err := newTelemetry(set, cfg.Action, signal, scanner)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -23,20 +24,23 @@ const (
 	maxLabelBytes = 128
 )
 
+var allBuiltIns = sync.OnceValues(func() (*scan.Scanner, error) { return scan.New(scan.Rules{Patterns: scan.BuiltIns()}) })
+
 type sourceLabels struct{ service, field string }
 
 // telemetry adds tallies to the collector's own metrics.
 type telemetry struct {
 	records, matches, sources metric.Int64Counter
 	common                    []attribute.KeyValue
-	scanner                   *scan.Scanner
+	// Labels go elsewhere than the data, and a later processor may mask more than this one. Both scanners mask them.
+	scanner, builtIns *scan.Scanner
 
 	mutex sync.Mutex
 	known map[sourceLabels]bool
 }
 
-func newTelemetry(set processor.Settings, cfg *Config, signal pipeline.Signal) (*telemetry, error) {
-	scanner, errs := scan.New(cfg.labelRules())
+func newTelemetry(set processor.Settings, action Action, signal pipeline.Signal, scanner *scan.Scanner) (*telemetry, error) {
+	builtIns, errs := allBuiltIns()
 	meter := set.MeterProvider.Meter("muster.example/sensitivedataprocessor")
 	counter := func(name, description string) metric.Int64Counter {
 		created, err := meter.Int64Counter(metricPrefix+name, metric.WithDescription(description), metric.WithUnit("{record}"))
@@ -50,10 +54,11 @@ func newTelemetry(set processor.Settings, cfg *Config, signal pipeline.Signal) (
 		common: []attribute.KeyValue{
 			attribute.String("processor", set.ID.String()),
 			attribute.String("otel.signal", signal.String()),
-			attribute.String("action", string(cfg.Action)),
+			attribute.String("action", string(action)),
 		},
-		scanner: scanner,
-		known:   map[sourceLabels]bool{},
+		scanner:  scanner.Strict(),
+		builtIns: builtIns,
+		known:    map[sourceLabels]bool{},
 	}
 	return t, errs
 }
@@ -67,7 +72,7 @@ func (t *telemetry) record(ctx context.Context, batch *tally) {
 	addForEach := func(patterns scan.Set, counter metric.Int64Counter, records int64, labels ...attribute.KeyValue) {
 		for i, name := range t.scanner.Patterns() {
 			if patterns&(1<<i) != 0 {
-				add(counter, records, append(labels, attribute.String("pattern", name))...)
+				add(counter, records, append(labels, attribute.String("pattern", name), attribute.String("pattern_index", strconv.Itoa(i)))...)
 			}
 		}
 	}
@@ -98,6 +103,7 @@ func (t *telemetry) labelsOf(from source) sourceLabels {
 // label masks before it shortens, because a part of a value would not match.
 func (t *telemetry) label(text string) string {
 	text, _ = t.scanner.Mask(text)
+	text, _ = t.builtIns.Mask(text)
 	return strings.Clone(strings.ToValidUTF8(text[:min(len(text), maxLabelBytes)], "?"))
 }
 

@@ -124,6 +124,7 @@ impl OverlayService for Api {
         let version = lookup::revision(documents, &name, number).map_err(status)?;
         let families = heavy::run(|| adoptions(documents, head, own.as_ref()));
         let shown = documents.overlay(&name, version.number);
+        let outdated = shown.as_ref().and_then(manifest::why_outdated);
         Ok(Response::new(api::OverlayDetail {
             overlay: Some(overlay_view(documents, head, &families)),
             manifest: redacted_manifest(documents, &name, version.number),
@@ -131,7 +132,8 @@ impl OverlayService for Api {
                 .as_ref()
                 .map(|it| manifest::generated_manifest(&head.owner, it))
                 .unwrap_or_default(),
-            outdated: shown.as_ref().is_some_and(manifest::is_outdated),
+            outdated: outdated.is_some(),
+            outdated_reason: outdated.unwrap_or_default().to_owned(),
             versions: summaries(documents, &name, with_caveats),
             families,
         }))

@@ -49,10 +49,17 @@ test("a role's config, variables and patterns are edited in their own shape", as
   await page.getByLabel('Pattern name').fill('employee-id')
   await page.getByLabel('Regular expression').fill('EMP-[0-9]{6}')
   await page.getByLabel('Example for the leak test').fill('EMP-004711')
+  await page.getByLabel('IBANs').check()
+  await page.getByLabel('Families with the native engine').fill('*')
+  await page.getByLabel('Keys to mask').fill('password\n*secret*\n')
+  await page.getByLabel('Allowed keys').fill('message_id')
+  await page.getByLabel('Patterns to hash').fill('email')
+  await page.getByLabel('Patterns to hash').fill('')
   await act(page, 'Save')
   const overlay = await stored('overlay', 'personal-data')
   expect(overlay).toMatch(/action: count.*email.*employee-id/s)
-  expect(overlay).not.toContain('card')
+  for (const part of ['iban', 'native:', '*secret*', 'message_id']) expect(overlay).toContain(part)
+  expect(overlay).not.toMatch(/card|hash/)
 })
 
 test("the editor warns of a selector's unknown key, and ignores an overlay's rollout", async ({ page, server }) => {

@@ -92,24 +92,25 @@ pub(crate) fn tests_of(
     role: &str,
 ) -> Vec<(String, LeakTest)> {
     let mut all = vec![];
-    let mut add = |origin: String, tests: &[store::LeakTest]| {
-        all.extend(
-            overlays::leak_tests(tests)
-                .into_iter()
-                .map(|test| (origin.clone(), test)),
-        );
+    let mut add = |origin: String, tests: Vec<LeakTest>| {
+        all.extend(tests.into_iter().map(|test| (origin.clone(), test)));
     };
-    add(format!("family/{}", revision.family), &revision.tests);
-    for used in overlays::uses(revision) {
-        let version = documents
-            .revisions
-            .get(&(qualified(&used.name), used.version));
-        if let Some(version) = version.filter(|_| !used.exempt_roles.iter().any(|it| it == role)) {
-            add(qualified(&used.name), &version.value.tests);
+    add(
+        format!("family/{}", revision.family),
+        overlays::leak_tests(&revision.tests),
+    );
+    for (used, overlay) in documents.overlays_of(revision) {
+        if !used.exempt_roles.iter().any(|it| it == role)
+            && let Ok(form) = overlay.for_family(&revision.family)
+        {
+            add(qualified(&used.name), form.tests.clone());
         }
     }
     for (name, policy) in &documents.policies {
-        add(format!("policy/{name}"), &policy.value.tests);
+        add(
+            format!("policy/{name}"),
+            overlays::leak_tests(&policy.value.tests),
+        );
     }
     all
 }
@@ -328,6 +329,8 @@ mod tests {
         };
         let mut documents = Documents::default();
         let value = store::Revision {
+            family: "overlay/mask".into(),
+            overlay: Some(Default::default()),
             tests: tests("email"),
             ..Default::default()
         };

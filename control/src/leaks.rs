@@ -3,10 +3,11 @@
 mod history;
 mod query;
 mod report;
+mod sources;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::overlay::{PREFIX, qualified};
+use fleet::overlay::{Overlay, PREFIX, qualified};
 use fleet::selector::Selector;
 use fleet::sensitive::status::Status;
 use fleet::telemetry::DEFAULT_INTERVAL_MS;
@@ -24,7 +25,7 @@ use crate::overlays::progress::listed;
 use crate::survey::{accepted_versions, scope::Check};
 use query::Count;
 
-/// Versions of one overlay with different counters whose agents are told apart. Agents of others are uncounted.
+/// Versions of one overlay with different counters or engines whose agents are told apart. Agents of others are uncounted.
 const VERSIONS_MAX: usize = 8;
 /// The newest versions of an overlay whose counts are in its history.
 const HISTORY_VERSIONS: u64 = 20;
@@ -46,7 +47,9 @@ pub struct Request {
 pub struct Leaks {
     /// The stable version, or else the one in its first rollout.
     pub version: u64,
-    pub overlay: fleet::overlay::Overlay,
+    pub overlay: Overlay,
+    /// Why it should be generated again.
+    pub outdated: Option<&'static str>,
     pub report: Report,
 }
 
@@ -95,17 +98,13 @@ pub(crate) fn of_versions(
             .keys()
             .map(|it| documents.adopted(it, name)),
     );
-    let mut distinct = vec![];
-    numbers.retain(|it| {
-        let new = counter(documents, name, *it).filter(|it| !distinct.contains(it));
-        distinct.extend(new);
-        new.is_some()
-    });
-    let versions = numbers.iter().take(VERSIONS_MAX);
-    let versions: Vec<_> = versions
-        .filter_map(|it| documents.overlay(name, *it))
-        .collect();
-    let overlay = versions.first()?.clone();
+    let versions = distinct_forms(documents, name, &numbers);
+    let mut distinct = Vec::from_iter(
+        versions
+            .iter()
+            .filter_map(|it| Some(it.sensitive.as_ref()?.counter)),
+    );
+    let overlay = documents.overlay(name, version)?;
     let latest = documents.head(name)?.value.latest;
     let recent = latest.saturating_sub(HISTORY_VERSIONS)..=latest;
     distinct.extend(recent.filter_map(|it| counter(documents, name, it)));
@@ -127,9 +126,25 @@ pub(crate) fn of_versions(
         .reduce(|all, part| all.merge(part, request.limit));
     Some(Leaks {
         version,
+        outdated: manifest::why_outdated(&overlay),
         overlay,
         report: report.unwrap_or_default(),
     })
+}
+
+/// One form for each pair of a counter and an engine that these versions have, in their order.
+fn distinct_forms(documents: &Documents, name: &str, numbers: &[u64]) -> Vec<Overlay> {
+    let (mut read, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    let numbers = numbers.iter().filter(|it| read.insert(**it));
+    let forms = numbers
+        .filter_map(|it| documents.overlay(name, *it))
+        .flat_map(|it| it.forms());
+    let is_new = |form: &Overlay| {
+        form.sensitive
+            .as_ref()
+            .is_some_and(|it| seen.insert((it.counter, it.is_native())))
+    };
+    forms.filter(is_new).take(VERSIONS_MAX).collect()
 }
 
 fn counter(documents: &Documents, name: &str, version: u64) -> Option<u32> {

@@ -60,13 +60,14 @@ BASES: dict[str, dict[str, Any]] = {
 }
 
 # Manifests with maps that the bases above cannot have as well.
+RULES = {"native": ["*"], "keys": ["pin"], "allow": {"keys": ["id"]}, "hash": {"patterns": ["keys"], "key": "${env:K}"}}
 PATTERN = {"name": "id", "regex": "E1", "examples": ["E1"]}
 EXCEPTION = {"family": "logs", "reason": "retired", "until": "2999-01-01"}
 OTHER_BASES: dict[str, dict[str, Any]] = {
     "Sensitive": {
         "kind": "Overlay",
         "metadata": {"name": "schema-test"},
-        "spec": {"sensitive": {"action": "mask", "patterns": [PATTERN]}, "exceptions": [EXCEPTION]},
+        "spec": {"sensitive": {"action": "mask", "patterns": [PATTERN], **RULES}, "exceptions": [EXCEPTION]},
     },
     "Test": {
         "metadata": {"name": "schema-test"},
@@ -140,7 +141,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
             {"sensitive": {"action": "count", "patterns": ["card"], "sample": "10%"}},
         ],
         [
-            {"sensitive": {"action": "mask", "patterns": ["phone"]}},
+            {"sensitive": {"action": "mask", "patterns": ["fax"]}},
             {"sensitive": {"action": "count", "patterns": ["card"], "sample": "0%"}},
             {"sensitive": {"action": "mask", "patterns": ["card"]}, "minVersion": "0.150.0"},
         ],
@@ -207,6 +208,8 @@ LEVELS = {
     "insertion": "Overlay.spec.insert.0",
     "test": "Overlay.spec.tests.0",
     "sensitive": "Sensitive.spec.sensitive",
+    "allow": "Sensitive.spec.sensitive.allow",
+    "hash": "Sensitive.spec.sensitive.hash",
     "pattern": "Sensitive.spec.sensitive.patterns.0",
     "exception": "Sensitive.spec.exceptions.0",
     "fleetPolicy": "Policy.spec",

@@ -11,7 +11,7 @@ use crate::exception::Exception;
 use crate::family::ConfigMap;
 use crate::leak_test::LeakTest;
 use crate::selector::Version;
-use crate::sensitive::{Pattern, Sensitive, branch};
+use crate::sensitive::{Pattern, Rules, Sensitive, branch};
 use crate::value::{Map, Value};
 
 pub use compose::{Error, compose, verify};
@@ -39,7 +39,7 @@ pub struct Overlay {
     /// Empty for all.
     pub roles: Vec<String>,
     pub approvals: u32,
-    /// The definitions of the components, as YAML.
+    /// The definitions of the components, as YAML. With `sensitive` they are the stock engine's, or empty if no family can get it.
     pub config: String,
     pub insert: Vec<Insertion>,
     pub tests: Vec<LeakTest>,
@@ -160,12 +160,6 @@ impl Overlay {
             .map(|(_, id)| id)
     }
 
-    /// What a generated overlay cannot reach. `None` for one that was written by hand.
-    pub fn limits(&self) -> Option<String> {
-        let (sensitive, oldest) = (self.sensitive.as_ref()?, self.min_version.as_ref()?);
-        Some(crate::sensitive::limits(sensitive, oldest))
-    }
-
     /// The tests that its author wrote.
     pub fn written_tests(&self) -> &[LeakTest] {
         let generated = self.sensitive.as_ref().map_or(0, |it| it.generated_tests);
@@ -221,6 +215,22 @@ impl Overlay {
                 .flat_map(|it| &it.patterns)
                 .map(pattern),
         );
+        if let Some(it) = self
+            .sensitive
+            .as_ref()
+            .filter(|it| it.rules != Rules::default())
+        {
+            let Rules {
+                native,
+                keys,
+                allowed_keys,
+                allowed_values,
+                hashed,
+                hash_key,
+            } = &it.rules;
+            all.extend([native, keys, allowed_keys, allowed_values, hashed].map(|it| list(it)));
+            all.extend([hash_key, &it.native_config].map(|it| it.as_str().into()));
+        }
         let exception = |it: &Exception| list(&[it.subject(), it.terms()]);
         all.extend(self.exceptions.iter().map(exception));
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
@@ -287,7 +297,7 @@ fn ids(pipeline: &Value, kind: Kind) -> Result<Vec<&str>, Hidden> {
 }
 
 /// `*` stands for any text and `?` for one character. Names are short ASCII, so this needs no compiled pattern.
-fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
+pub(crate) fn glob_matches(glob: &[u8], name: &[u8]) -> bool {
     // Whether the glob so far matches each prefix of the name.
     let mut matched = vec![false; name.len() + 1];
     matched[0] = true;

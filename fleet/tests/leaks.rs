@@ -2,9 +2,8 @@
 
 use fleet::evidence::leaks::{Leaks, Updated};
 use fleet::rollout::CheckResult;
-use fleet::sensitive::branch::Id;
 use fleet::usage::components::Layouts;
-use fleet::usage::counts::Reading;
+use fleet::usage::counts::{Reading, Subject};
 use fleet::usage::series::{Export, Series, Totals};
 
 const MINUTE: u64 = 60_000;
@@ -27,11 +26,9 @@ const fn after(pattern: Option<u8>) -> Process {
 fn series(processes: &[Process]) -> Series {
     let (mut series, mut layouts) = (Series::default(), Layouts::default());
     for &(start_ms, incoming, pattern) in processes {
-        let reading = |of| Reading {
-            id: Id {
-                counter: COUNTER,
-                pattern: of,
-            },
+        let reading = |of: Option<u8>| Reading {
+            counter: COUNTER,
+            subject: of.map_or(Subject::Any, Subject::Pattern),
             signal: 2,
             incoming,
             outgoing: if pattern.is_some() { 5 } else { 0 },

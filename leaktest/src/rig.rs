@@ -233,7 +233,11 @@ impl Rig {
 
     /// The attribute keys that the processors' settings name.
     pub(crate) fn named_keys(&self) -> Vec<String> {
-        keys::named(&Value::Map(self.processors.clone()))
+        // What an overlay allows is in its preview and its certificate, and must not block the teams' rollouts.
+        let allowed = fleet::sensitive::allowed_names(&self.processors);
+        let mut named = keys::named(&Value::Map(self.processors.clone()));
+        named.retain(|key| !allowed.iter().any(|it| it.is_match(key)));
+        named
     }
 
     /// These pipelines, and all from which data can get to them.

@@ -44,7 +44,7 @@ pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_c
 pub use plan::size_text;
 pub use reach::ConfirmedReach;
 pub use safeguards::{weakened, weakened_plan};
-pub use sensitive::{generated_manifest, is_outdated};
+pub use sensitive::{generated_manifest, why_outdated};
 pub use settings::{
     drift_name, missing_name, owner_change_name, settings_change, settings_text, versions_text,
 };

@@ -48,28 +48,40 @@ pub fn compose(
     roles: &[Role],
     overlays: &[(&Overlay, &[String])],
 ) -> Result<Vec<Role>, ComposeError> {
-    let parse = |overlay: &Overlay| components(&overlay.config).unwrap_or_default();
-    let parsed: Vec<Value> = overlays.iter().map(|(overlay, _)| parse(overlay)).collect();
+    let forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
+        let form = overlay.for_family(family);
+        form.map(|it| (components(&it.config).unwrap_or_default(), it))
+    }));
     let mut roles = roles.to_vec();
     for role in &mut roles {
-        let applying = overlays.iter().zip(&parsed);
-        let applying = applying.filter(|((_, exempt), _)| !exempt.contains(&role.name));
-        let mut applying: Vec<_> = applying
-            .map(|((overlay, _), parsed)| (*overlay, parsed))
-            .collect();
+        let error = |overlay: &Overlay, field, cause| ComposeError {
+            overlay: overlay.name.clone(),
+            family: family.to_owned(),
+            role: role.name.clone(),
+            field,
+            cause: Box::new(cause),
+        };
+        let mut applying = vec![];
+        for ((overlay, exempt), form) in overlays.iter().zip(&forms) {
+            match form {
+                _ if exempt.contains(&role.name) => {}
+                Ok((parsed, form)) => applying.push((&**form, parsed)),
+                Err(what) => {
+                    return Err(error(
+                        overlay,
+                        "config",
+                        overlay::Error::NeedsNative(what.clone()),
+                    ));
+                }
+            }
+        }
         applying.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
         for (field, config) in [
             ("config", &mut role.config),
             ("baseline", &mut role.baseline),
         ] {
             config.remove(FILE);
-            add_file(config, &applying).map_err(|(overlay, cause)| ComposeError {
-                overlay: overlay.name.clone(),
-                family: family.to_owned(),
-                role: role.name.clone(),
-                field,
-                cause: Box::new(cause),
-            })?;
+            add_file(config, &applying).map_err(|(overlay, cause)| error(overlay, field, cause))?;
         }
     }
     Ok(roles)
@@ -388,11 +400,15 @@ fn check_names(overlay: &Overlay, reader: &mut Reader) {
             "spec.families is empty: list names or globs, or leave it out to select every family",
         );
     }
+    check_family_globs("spec.families", &overlay.families, reader);
+}
+
+pub(super) fn check_family_globs(at: &str, globs: &[String], reader: &mut Reader) {
     let is_symbol = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-*?".contains(c);
-    for glob in &overlay.families {
+    for glob in globs {
         if !(1..=GLOB_BYTES_MAX).contains(&glob.len()) || !glob.chars().all(is_symbol) {
             reader.mistake(format!(
-                "spec.families has `{glob}`: use a family's name, with * and ? as wildcards"
+                "{at} has `{glob}`: use a family's name, with * and ? as wildcards"
             ));
         }
     }

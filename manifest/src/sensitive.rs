@@ -1,6 +1,7 @@
 //! `spec.sensitive` of an overlay, from which its processors and leak tests are generated.
 
 mod pattern;
+mod rules;
 
 use fleet::family::check_name;
 use fleet::overlay::Overlay;
@@ -29,7 +30,20 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         }
     }
     let fields = reader.field(spec, "spec", "sensitive")?;
-    reader.known(fields, AT, &["action", "minVersion", "patterns", "sample"]);
+    reader.known(
+        fields,
+        AT,
+        &[
+            "action",
+            "minVersion",
+            "patterns",
+            "sample",
+            "native",
+            "keys",
+            "allow",
+            "hash",
+        ],
+    );
     let action = reader.text(fields, AT, "action");
     if let Some(other) = action
         .as_ref()
@@ -45,13 +59,23 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
             "{AT}.minVersion is {oldest}: the generated config needs collector {first} or newer"
         ));
     }
+    let masks = action.as_deref() == Some("mask");
     let sensitive = Sensitive {
-        patterns: patterns(fields, reader),
-        masks: action.as_deref() == Some("mask"),
+        patterns: patterns(fields, masks, reader),
+        masks,
         sample_percent: sample(fields, reader),
-        counter: 0,
-        generated_tests: 0,
+        rules: rules::read(fields, reader),
+        ..Sensitive::default()
     };
+    if reader.mistakes.len() == mistakes {
+        rules::check(&sensitive, reader);
+        if let Some(what) = sensitive
+            .needs_native(&oldest)
+            .filter(|_| sensitive.rules.native.is_empty())
+        {
+            reader.mistake(format!("the stock engine does not support {what}: list the families whose collectors have Muster's processor in {AT}.native"));
+        }
+    }
     (reader.mistakes.len() == mistakes).then(|| generate(overlay, sensitive, oldest))
 }
 
@@ -72,11 +96,12 @@ fn sample(fields: &Map, reader: &mut Reader) -> u32 {
         })
 }
 
-fn patterns(fields: &Map, reader: &mut Reader) -> Vec<Pattern> {
+fn patterns(fields: &Map, masks: bool, reader: &mut Reader) -> Vec<Pattern> {
     let written = reader.list(fields, AT, "patterns");
-    if !(1..=PATTERNS_MAX).contains(&written.len()) {
+    if written.len() >= PATTERNS_MAX {
         reader.mistake(format!(
-            "{AT}.patterns must have 1 to {PATTERNS_MAX} entries, such as [email, card]"
+            "{AT}.patterns has {} entries: use fewer than {PATTERNS_MAX}",
+            written.len()
         ));
         return vec![];
     }
@@ -90,7 +115,7 @@ fn patterns(fields: &Map, reader: &mut Reader) -> Vec<Pattern> {
             reader.mistake(error.to_string());
         } else if patterns.iter().any(|it| it.name == *name) {
             reader.mistake(format!("{AT}.patterns has `{name}` twice: remove one"));
-        } else if let Err(why) = pattern::check(&pattern) {
+        } else if let Err(why) = pattern::check(&pattern, masks) {
             reader.mistake(format!("{AT}.patterns has `{name}`, but {why}"));
         }
         patterns.push(pattern);
@@ -121,38 +146,38 @@ fn pattern(value: &Value, at: &str, reader: &mut Reader) -> Option<Pattern> {
 fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
     let generated = sensitive::generate(&overlay.name, &written, &oldest);
     overlay.tests = [&generated.tests, overlay.written_tests()].concat();
-    overlay.config = proto::yaml::to_yaml(&generated.components);
+    let yaml = |components: Option<Value>| components.iter().map(proto::yaml::to_yaml).collect();
+    overlay.config = yaml(generated.stock);
     overlay.insert = generated.insert;
     overlay.min_version = Some(oldest);
     overlay.sensitive = Some(Sensitive {
         counter: generated.counter,
         generated_tests: generated.tests.len(),
+        native_config: yaml(generated.native),
         ..written
     });
 }
 
-/// Whether this release would generate something else from the overlay's patterns.
-pub fn is_outdated(overlay: &Overlay) -> bool {
-    let Some((sensitive, oldest)) = overlay.sensitive.clone().zip(overlay.min_version.clone())
-    else {
-        return false;
-    };
+/// `None` if this release would generate the same from the overlay's patterns.
+pub fn why_outdated(overlay: &Overlay) -> Option<&'static str> {
     let mut current = overlay.clone();
-    generate(&mut current, sensitive, oldest);
-    current != *overlay
+    generate(
+        &mut current,
+        overlay.sensitive.clone()?,
+        overlay.min_version.clone()?,
+    );
+    (current != *overlay).then_some(sensitive::OUTDATED)
 }
 
-/// A manifest with what its patterns stand for. Empty if it has none. It cannot be applied, since only Muster adds pipelines.
+/// For each engine, a manifest with what the patterns stand for. Empty if there are none. It cannot be applied, since only
+/// Muster adds pipelines.
 pub fn generated_manifest(owner: &str, overlay: &Overlay) -> String {
-    if overlay.sensitive.is_none() {
-        return String::new();
-    }
-    let spec = Box::new(Overlay {
-        sensitive: None,
-        ..overlay.clone()
-    });
-    let owner = owner.to_owned();
-    super::inline(&Manifest::Overlay { owner, spec })
+    let manifest = |mut form: Overlay| {
+        form.sensitive.take()?;
+        let (owner, spec) = (owner.to_owned(), Box::new(form));
+        Some(super::inline(&Manifest::Overlay { owner, spec }))
+    };
+    Vec::from_iter(overlay.forms().into_iter().filter_map(manifest)).join("---\n")
 }
 
 pub(super) fn write(sensitive: &Sensitive, oldest: Option<&Version>) -> Value {
@@ -166,6 +191,7 @@ pub(super) fn write(sensitive: &Sensitive, oldest: Option<&Version>) -> Value {
     };
     let patterns = Value::List(sensitive.patterns.iter().map(pattern).collect());
     let mut fields = map([("action", text(sensitive.action())), ("patterns", patterns)]);
+    fields.extend(rules::write(&sensitive.rules));
     let sample = Some(sensitive.sample_percent).filter(|it| *it < 100);
     fields.extend(sample.map(|it| ("sample".to_owned(), format!("{it}%").into())));
     fields.extend(oldest.map(|it| ("minVersion".to_owned(), it.to_string().into())));
@@ -218,18 +244,74 @@ mod tests {
     #[test]
     fn what_an_earlier_release_generated_stays_until_the_patterns_change() {
         let mut stored = with(CUSTOM).unwrap();
-        assert!(!is_outdated(&stored));
+        assert_eq!(why_outdated(&stored), None);
         stored.config += "# earlier\n";
         stored.tests.remove(0);
         stored.sensitive.as_mut().unwrap().generated_tests -= 1;
-        assert!(is_outdated(&stored));
+        assert!(why_outdated(&stored).is_some());
 
         let mut same = with(CUSTOM).unwrap();
         same.keep_generated(&stored);
         assert_eq!(same, stored);
         let mut other = with(&CUSTOM.replace("email", "card")).unwrap();
         other.keep_generated(&stored);
-        assert!(!is_outdated(&other));
+        assert_eq!(why_outdated(&other), None);
+    }
+
+    const RULES: &str = "sensitive: {action: mask, native: [web], patterns: [email, card, token], keys: ['*secret*'], \
+                         allow: {keys: [message_id], values: ['.*@mq[0-9]+']}}";
+
+    #[test]
+    fn rules_survive_an_export_and_storage_and_change_the_hash() {
+        let overlay = with(&RULES.replace(
+            "action:",
+            "hash: {patterns: [keys], key: '${env:K}'}, action:",
+        ))
+        .unwrap();
+        let (owner, spec) = (String::new(), Box::new(overlay.clone()));
+        assert_eq!(
+            read(&crate::inline(&Manifest::Overlay { owner, spec })),
+            Ok(overlay.clone())
+        );
+        let stored = state::control::overlays::overlay_to_store(&overlay);
+        assert_eq!(overlay.for_family("shop"), Err("`hash`".to_owned()));
+        assert_eq!(state::control::overlays::overlay(&stored), Some(overlay));
+        assert_ne!(
+            with(RULES).unwrap().hash(),
+            with(&RULES.replace("web", "shop")).unwrap().hash()
+        );
+    }
+
+    #[test]
+    fn moving_a_family_to_the_native_engine_changes_no_other() {
+        let config = |native, family| {
+            with(&RULES.replace("web", native))
+                .unwrap()
+                .for_family(family)
+                .unwrap()
+                .config
+                .clone()
+        };
+        assert_eq!(config("", "shop"), config("web", "shop"));
+        assert_eq!(config("web", "web"), config("'*'", "web"));
+        assert_ne!(config("web", "web"), config("web", "shop"));
+    }
+
+    /// A change makes stored overlays outdated, so `OUTDATED` must then say why to refresh them.
+    #[test]
+    fn the_generated_config_is_as_recorded() {
+        let overlay =
+            with("sensitive: {action: mask, native: [web], patterns: [email, card, token]}")
+                .unwrap();
+        let generated = generated_manifest("", &overlay);
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/sensitive/generated.yaml");
+        if std::env::var_os("MUSTER_BLESS").is_some() {
+            std::fs::write(path, &generated).unwrap();
+        }
+        assert!(
+            std::fs::read_to_string(path).unwrap() == generated,
+            "run with MUSTER_BLESS=1, and review {path}"
+        );
     }
 
     #[test]
@@ -243,6 +325,29 @@ mod tests {
             ("{6}", "{6", "has `id`, but its regex is invalid"),
             ("email", "emails", "has `emails`, but it is not built in"),
             ("email", "email, email", "has `email` twice"),
+            ("email", "iban", "stock engine does not support `iban`"),
+            ("action:", "keys: ['*'], action:", "needs a letter"),
+            ("action:", "native: [Web], action:", "native has `Web`"),
+            (
+                "action:",
+                "allow: {values: ['(']}, action:",
+                "its regex is invalid",
+            ),
+            (
+                "action:",
+                "allow: {values: ['.*']}, action:",
+                "would allow every match",
+            ),
+            (
+                "action:",
+                "hash: {patterns: [email], key: literal}, action:",
+                "must name an environment variable",
+            ),
+            (
+                "action:",
+                "hash: {patterns: [card], key: '${env:K}'}, action:",
+                "choose from email, id",
+            ),
             ("mask", "hash", "action is `hash`"),
             ("10%", "0.1", "sample must be a whole percentage"),
             ("10%", "0%", "sample must be a whole percentage"),

@@ -117,6 +117,7 @@ fn patterns_and_kept_values_are_frozen() {
             masks: true,
             sample_percent: 2,
             counter: 3,
+            ..store::Sensitive::default()
         }),
         ..store::OverlaySpec::default()
     };
@@ -129,6 +130,24 @@ fn patterns_and_kept_values_are_frozen() {
         ..store::LeakTest::default()
     };
     assert_eq!(hex::encode(test.encode_to_vec()), "1801");
+}
+
+#[test]
+fn rules_for_fields_and_the_native_config_are_frozen() {
+    let sensitive = store::Sensitive {
+        native: texts("a"),
+        keys: texts("b"),
+        allowed_keys: texts("c"),
+        allowed_values: texts("d"),
+        hashed: texts("e"),
+        hash_key: "f".into(),
+        native_config: "g".into(),
+        ..store::Sensitive::default()
+    };
+    assert_eq!(
+        hex::encode(sensitive.encode_to_vec()),
+        "3201613a01624201634a01645201655a0166620167"
+    );
 }
 
 #[test]

@@ -28,7 +28,7 @@ service: {pipelines: {logs: {processors: [transform/parse]}}}
 "#;
 
 fn apply(site: &Site, sensitive: &str) {
-    let password = r"{name: password, regex: 'password\W+\w+', examples: [password=example]}";
+    let password = r"{name: password, regex: 'password[=\s]\w+', examples: [password=example]}";
     let overlay = format!(
         "apiVersion: muster/v1\nkind: Overlay\nmetadata: {{name: personal-data}}\n\
          spec: {{sensitive: {{{sensitive}, patterns: [email, card, {password}]}}}}"
@@ -63,7 +63,7 @@ pub fn until_counted(site: &Site, examined: usize, matched: usize) -> Value {
     leaks
 }
 
-fn number(value: &Value) -> usize {
+pub fn number(value: &Value) -> usize {
     value.to_string().trim_matches('"').parse().unwrap()
 }
 
@@ -221,14 +221,23 @@ fn counts_find_the_leaks_prove_that_masking_ends_them_and_notice_their_return() 
     a_teams_revision_stops_at_its_canary(&site, &hosts[..2]);
     a_local_file_raises_a_violation(&site, shop);
 
+    assert_unknown_to_muster(
+        &site,
+        ["shop", "web"],
+        &[EMAIL, CARD, PERSONAL[0], "hunter3"],
+    );
+}
+
+/// Searches the server's responses, metrics, log and data.
+pub fn assert_unknown_to_muster(site: &Site, [agent, family]: [&str; 2], values: &[&str]) {
     let (_, metrics) = get(site.server.api, "/metrics").unwrap();
     let commands = [
         "leaks --all",
         "compliance",
         "audit list",
-        "agents get shop",
-        "agents usage shop",
-        "rollout get web",
+        &format!("agents get {agent}"),
+        &format!("agents usage {agent}"),
+        &format!("rollout get {family}"),
     ];
     let run = |line: &str| {
         site.cli
@@ -236,7 +245,7 @@ fn counts_find_the_leaks_prove_that_masking_ends_them_and_notice_their_return() 
             .stdout
     };
     let shown = commands.map(run).concat() + &metrics + &site.server.log();
-    for value in [EMAIL, CARD, PERSONAL[0], "hunter3"] {
+    for value in values {
         assert!(
             !shown.contains(value) && !contains(&site.server.data, value),
             "{value}"

@@ -61,6 +61,15 @@ pub fn text(text: &str) -> Value {
 impl Host {
     /// Each has a name, and may have a local file.
     pub fn start<const N: usize>(site: &Site, hosts: [(&str, Option<&str>); N]) -> [Host; N] {
+        Self::start_with(site, hosts, &[])
+    }
+
+    /// With more options for `muster supervisor-config`.
+    pub fn start_with<const N: usize>(
+        site: &Site,
+        hosts: [(&str, Option<&str>); N],
+        more: &[&str],
+    ) -> [Host; N] {
         let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
         let hosts = hosts.map(|(name, local)| {
             let sink = Sink::new(site.home.path().join(format!("{name}.jsonl")));
@@ -70,7 +79,11 @@ impl Host {
                     site.file(&format!("{name}-local.yaml"), it)
                 )
             });
-            let options: Vec<&str> = [APPLY_TIMEOUT].into_iter().chain(file.as_deref()).collect();
+            let options: Vec<&str> = [APPLY_TIMEOUT]
+                .into_iter()
+                .chain(file.as_deref())
+                .chain(more.iter().copied())
+                .collect();
             let env = vec![("EXPORT_FILE", sink.path().display().to_string())];
             let supervisor = site.spawn_with(name, &options, env, |setup, home| {
                 Supervisor::start_for_own_metrics(setup, home, false)

@@ -43,13 +43,30 @@ fn manual() -> (String, Vec<(String, String)>) {
 }
 
 #[test]
-fn every_spelling_arrives_as_the_manual_says() {
+fn every_spelling_arrives_as_the_manual_says_with_the_stock_engine() {
+    every_spelling(false);
+}
+
+#[test]
+fn every_spelling_arrives_as_the_manual_says_with_the_native_engine() {
+    every_spelling(true);
+}
+
+fn every_spelling(is_native: bool) {
     let otelcol = programs().join("otelcol-test");
     let site = Site::with(&["--otelcol", otelcol.to_str().unwrap()]);
     let [host] = Host::start(&site, [("web", None)]);
     deliver(&site, &[("web", spec("web", 1, &[]))]);
-    let (overlay, mut rows) = manual();
-    assert_eq!(rows.len(), 43);
+    let (mut overlay, mut rows) = manual();
+    assert_eq!(rows.len(), 63);
+    if is_native {
+        overlay = overlay.replace("action:", "native: ['*']\n    action:");
+        for (_, arrives) in &mut rows {
+            *arrives = arrives
+                .replace(" null", "null")
+                .replace("4111 1111 1111 1111 1234", "**** 1234");
+        }
+    }
     rows.push(("by EMP-004711".to_owned(), "by ****".to_owned()));
     let roll_out = |overlay: &str| {
         site.cli
@@ -76,23 +93,36 @@ fn every_spelling_arrives_as_the_manual_says() {
         assert_eq!(found, record(expected), "{sent}");
     }
 
-    let attributes = |to: Value| json!([{"key": "to", "value": to}, {"key": "status", "value": {"intValue": "200"}}]);
-    let nested = attributes(json!({"arrayValue": {"values": [text("kim@example.org")]}}));
-    let exported = host.exports(vec![json!({"attributes": nested})]);
-    assert_eq!(exported[0]["attributes"], attributes(text(r#"["****"]"#)));
+    let attributes = |pin: Value, to: &str| {
+        let all = [
+            ("PIN", pin),
+            ("to", text(to)),
+            ("message_id", text("kim@example.org")),
+            ("status", json!({"intValue": "200"})),
+        ];
+        Value::from_iter(all.map(|(key, value)| json!({"key": key, "value": value})))
+    };
+    let record = |entries: Value| json!({"attributes": entries, "body": {"kvlistValue": {"values": entries}}});
+    let exported = host.exports(vec![record(attributes(
+        json!({"intValue": "1234"}),
+        "kim@example.org",
+    ))]);
+    assert_eq!(exported, [record(attributes(text("****"), "****"))]);
+    until_counted(&site, rows.len() + 1, 0);
 
     site.cli.ok(&["compliance"]);
     let statement = site.cli.json(&["rollout", "certificate", OVERLAY])["statement"].take();
     assert_eq!([&statement["members"], &statement["exceptions"]], [1, 0]);
     let tests = statement["overlay"]["tests"].as_array().unwrap();
     assert!(
-        tests.len() == 8 && tests.iter().all(|it| it["outcome"] == "passed"),
+        tests.len() == 10 && tests.iter().all(|it| it["outcome"] == "passed"),
         "{tests:#?}"
     );
     assert!(
         statement["caveats"]
             .to_string()
-            .contains("span links, bytes values"),
+            .contains("span links, bytes values")
+            != is_native,
         "{statement:#}"
     );
     let again = site
@@ -102,7 +132,11 @@ fn every_spelling_arrives_as_the_manual_says() {
     let generated = site
         .cli
         .ok(&["overlays", "export", "personal-data", "--generated"]);
-    assert!(generated.contains("transform/personal-data"), "{generated}");
+    assert_eq!(
+        generated.contains("transform/personal-data"),
+        !is_native,
+        "{generated}"
+    );
 }
 
 #[test]
@@ -121,4 +155,58 @@ fn a_local_file_cannot_change_the_overlay_unnoticed() {
     );
     let statement = site.cli.json(&["rollout", "certificate", OVERLAY])["statement"].take();
     assert_eq!([&statement["members"], &statement["exceptions"]], [1, 1]);
+}
+
+#[test]
+fn hashing_needs_the_native_engine_and_masks_without_its_key() {
+    let site = Site::start();
+    let [host] = Host::start(&site, [("web", None)]);
+    deliver(&site, &[("web", spec("web", 1, &[]))]);
+    let apply = |native: &str, variable: &str| {
+        let hash = json!({"patterns": ["email"], "key": format!("${{env:{variable}}}")});
+        let sensitive = json!({"action": "mask", "native": [native], "patterns": ["email", "ip"], "hash": hash});
+        let overlay = json!({"apiVersion": "muster/v1", "kind": "Overlay", "metadata": {"name": "personal-data"}, "spec": {"sensitive": sensitive}});
+        site.cli.run(&[
+            "apply",
+            "-f",
+            &site.file("overlay.yaml", &overlay.to_string()),
+        ])
+    };
+    let refused = apply("other", "UNSET").stderr;
+    assert!(
+        refused.contains("family web") && refused.contains("does not support `ip`, `hash`"),
+        "{refused}"
+    );
+
+    // The path of the export file is random, so it serves as a key.
+    for (variable, start) in [("EXPORT_FILE", "hmac_"), ("UNSET", "****")] {
+        assert_eq!(apply("web", variable).code, 0);
+        ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
+        let exported = host.exports(vec![
+            json!({"body": text("kim@example.org Kim%40example.org 192.0.2.7")}),
+        ]);
+        let words = Vec::from_iter(
+            exported[0]["body"]["stringValue"]
+                .as_str()
+                .unwrap()
+                .split(' '),
+        );
+        assert!(
+            words[0].starts_with(start) && words[1..] == [words[0], "****"],
+            "{words:?}"
+        );
+        until_counted(&site, 1, 0);
+        site.cli.ok(&["compliance"]);
+    }
+
+    let later = std::fs::read_to_string(site.home.path().join("overlay.yaml"))
+        .unwrap()
+        .replace("personal-data", "pseudonyms");
+    let Output { stdout, stderr, .. } =
+        site.cli
+            .run(&["apply", "-f", &site.file("later.yaml", &later)]);
+    assert!(
+        (stdout + &stderr).contains("personal-data masks email before"),
+        "{stderr}"
+    );
 }

@@ -4,8 +4,10 @@
 mod backend;
 mod checker;
 mod configs;
+mod engines;
 mod ledger;
 mod operator;
+mod planted;
 mod pod;
 mod said;
 mod schedule;

@@ -6,9 +6,10 @@ use crate::render::table::table;
 use crate::render::text::{clean, head, or_dash, plural, thousands, timestamp};
 use crate::render::{Style, Tone};
 
-/// `-o wide` shows every family, and details in full.
+/// `-o wide` shows every family and source, and details in full.
 const FAMILY_LINES: usize = 40;
 const DETAIL_WIDTH: usize = 70;
+const NAME_WIDTH: usize = 50;
 
 pub fn report(leaks: &api::Leaks, style: &Style) -> String {
     let overlays = leaks.overlays.iter().map(|it| overlay(it, style));
@@ -22,7 +23,7 @@ fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
         style.paint(tone, &format!("{} {name}", thousands(it.agents)))
     });
     let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
-    let summary = format!(
+    let mut summary = format!(
         "{}\nOverlay: {} r{} {} {}\nAgents:  {}\nLimits:  {}\n",
         headline(&total, style),
         clean(&leaks.name),
@@ -35,13 +36,39 @@ fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
             .unwrap_or("none"),
         clean(&leaks.limits),
     );
+    if total.masked > 0 {
+        summary += &format!(
+            "Masked:  {}, by the native engine\n",
+            plural(total.masked, "record")
+        );
+    }
+    if !leaks.outdated.is_empty() {
+        summary += &format!(
+            "Refresh: {}\n",
+            style.paint(Tone::Bad, &refresh(&leaks.outdated))
+        );
+    }
     let lines = if style.wide { usize::MAX } else { FAMILY_LINES };
     summary
         + &style.sections([
             ("By pattern", patterns(&total)),
             ("By family", head(&families(&leaks.families), lines)),
+            ("By source", head(&sources(&leaks.sources, style), lines)),
             ("Agents", agents(&leaks.agents, style)),
         ])
+}
+
+/// What to do about an overlay that an earlier release generated. An older server gives no reason.
+pub(super) fn refresh(reason: &str) -> String {
+    let reason = if reason.is_empty() {
+        "newer ones are available"
+    } else {
+        reason
+    };
+    format!(
+        "{}: run `muster apply --refresh-patterns -f FILE`, and roll it out",
+        clean(reason)
+    )
 }
 
 fn headline(total: &api::LeakCounts, style: &Style) -> String {
@@ -119,6 +146,27 @@ fn families(families: &[api::FamilyLeaks]) -> String {
             rows,
         ),
     }
+}
+
+fn sources(sources: &[api::LeakSource], style: &Style) -> String {
+    if sources.is_empty() {
+        return String::new();
+    }
+    let row = |it: &api::LeakSource| {
+        vec![
+            or_dash(&it.family),
+            style.fit(or_dash(&it.service), NAME_WIDTH),
+            clean(&it.signal),
+            style.fit(clean(&it.field), NAME_WIDTH),
+            clean(&it.pattern),
+            thousands(it.matched),
+            thousands(it.masked),
+        ]
+    };
+    let headers = [
+        "FAMILY", "SERVICE", "SIGNAL", "FIELD", "PATTERN", ">MATCHED", ">MASKED",
+    ];
+    table(&headers, sources.iter().map(row))
 }
 
 fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {

@@ -58,7 +58,7 @@ pub fn detail(response: &api::OverlayDetail, style: &Style) -> String {
     let families = format!("{} selected, {} adopted", overlay.selected, overlay.adopted);
     let outdated = response
         .outdated
-        .then_some("newer ones are available: muster apply --refresh-patterns");
+        .then(|| super::leaks::refresh(&response.outdated_reason));
     let head = facts([
         ("Overlay", style.paint(Tone::Title, &clean(&overlay.name))),
         ("Owner", clean(&overlay.owner)),
@@ -67,7 +67,7 @@ pub fn detail(response: &api::OverlayDetail, style: &Style) -> String {
         ("Latest", latest(&overlay)),
         ("Families", families),
         ("Rollout", clean(&overlay.rollout)),
-        ("Patterns", outdated.unwrap_or_default().to_owned()),
+        ("Patterns", outdated.unwrap_or_default()),
     ]);
     head + &style.sections([
         ("Versions", versions(&response.versions, style)),

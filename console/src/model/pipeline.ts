@@ -56,7 +56,7 @@ export function pipelineGraph(configs: string[], health: Health | undefined): Pi
 /** Leaves out the components that an overlay generates to count sensitive data. */
 export function withoutCounting({ nodes, edges }: PipelineGraph): PipelineGraph {
   const kept = nodes.filter(
-    ({ name }) => !/^(forward|transform|filter|nop|logs|traces|metrics)\/muster\.count\./.test(name),
+    ({ name }) => !/^(forward|transform|filter|sensitive_data|nop|logs|traces|metrics)\/muster\.count\./.test(name),
   )
   const ids = new Set(kept.map(({ id }) => id))
   return { nodes: kept, edges: edges.filter((edge) => edge.every((id) => ids.has(id))) }

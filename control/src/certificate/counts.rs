@@ -47,6 +47,7 @@ pub(super) fn add_to_lines(leaks: &Leaks, lines: &mut [Line]) {
             detail: agent.detail.clone(),
             examined: agent.examined,
             matched: agent.matched,
+            native: agent.native,
             status: agent.status.name().to_owned(),
         });
     }
@@ -56,6 +57,7 @@ pub(super) fn statement(leaks: &Leaks) -> Counts {
     let records = |counts: &leaks::Counts| Records {
         examined: counts.examined(),
         leaking: counts.agents(|it| it == Status::Leaking),
+        masked: Some(counts.masked()).filter(|it| *it > 0),
         matched: counts.matched(),
         not_verified: counts.agents(Status::is_unverified),
         patterns: counts.patterns(),

@@ -59,8 +59,11 @@ pub(super) fn complete(
             .iter()
             .map(|it| caveat(ACCEPTED, it.subject(), &it.terms())),
     );
+    let outdated = manifest::why_outdated(&spec).map(str::to_owned);
     found.extend(
         spec.limits()
+            .into_iter()
+            .chain(outdated)
             .map(|it| caveat(NOT_VERIFIED, "sensitive data".to_owned(), &it)),
     );
     // Most tests accept the same fields.

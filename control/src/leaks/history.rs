@@ -88,7 +88,7 @@ mod tests {
                 examined: [0, 0, 600],
                 matches: [Matches {
                     signal: 2,
-                    pattern: None,
+                    subject: fleet::usage::counts::Subject::Any,
                     records,
                 }]
                 .into(),

@@ -8,8 +8,9 @@ use fleet::overlay::Overlay;
 use fleet::sensitive::Sensitive;
 use fleet::sensitive::status::{Evidence, Reporting, Status};
 use fleet::usage::Usage;
-use fleet::usage::counts::{SIGNALS, Step};
+use fleet::usage::counts::{SIGNALS, Step, Subject};
 use fleet::usage::series::Series;
+use fleet::wording::plural;
 use partition::Partition;
 use partition::client::Query;
 use proto::opamp::AgentCapabilities;
@@ -28,7 +29,7 @@ use crate::survey::verdicts::Judge;
 pub(super) struct Count {
     /// Has one check, for the versions that agents should run.
     pub scope: Scope,
-    /// One for each counter that agents may have. The first sets the rules.
+    /// One for each counter and engine that agents may have. The first sets the rules.
     pub versions: Vec<Overlay>,
     /// The counters of the versions that agents should run.
     pub expected: Vec<u32>,
@@ -133,12 +134,7 @@ impl Count {
             return;
         }
         let kept = self.in_period(agent);
-        if self.request.history {
-            let is_ours = |it: &&Step| self.in_history.contains(&it.counter);
-            kept.clone()
-                .filter(is_ours)
-                .for_each(|it| report.history.add(it));
-        }
+        self.add_history(report, kept.clone());
         let steps = kept.filter(|it| it.counter == agent.counter.counter);
         let is_there = row.link == Link::Connected && !runs_no_collector(row);
         let is_in_scope = *agent.verdict != Verdict::Unaffected
@@ -155,6 +151,9 @@ impl Count {
         let mut exceptions = self.scope.checks[0].exceptions.iter();
         let exception = exceptions.find(|it| is_open && it.covers(family, row));
         let status = exception.map_or(found, |_| Status::Excepted);
+        steps
+            .clone()
+            .for_each(|it| report.sources.add_step(family, it, agent.counter));
         let counts = report.family(family);
         counts.add(steps.clone(), agent.counter);
         if !(is_there && is_in_scope) && evidence.matched == 0 {
@@ -172,6 +171,7 @@ impl Count {
             status,
             examined: evidence.examined,
             matched: evidence.matched,
+            native: evidence.is_counted && agent.counter.is_native(),
             detail: match exception {
                 Some(it) => format!("{} ({})", found.name(), it.terms()),
                 None => short(&self.detail(agent, found, steps, snapshot)).to_owned(),
@@ -179,6 +179,13 @@ impl Count {
         };
         let rank = (status, evidence.matched, short(&name));
         report.list(self.request.limit, rank, listed);
+    }
+
+    fn add_history<'a>(&self, report: &mut Report, steps: impl Iterator<Item = &'a Step>) {
+        if self.request.history {
+            let ours = steps.filter(|it| self.in_history.contains(&it.counter));
+            ours.for_each(|it| report.history.add(it));
+        }
     }
 
     fn evidence<'a>(
@@ -219,11 +226,13 @@ impl Count {
             },
             examined: 0,
             matched: 0,
+            unreadable: 0,
             matches_now: false,
         };
         for step in steps {
             evidence.examined += step.examined();
             evidence.matched += step.matched();
+            evidence.unreadable += step.total(&Subject::Unreadable);
             evidence.matches_now |=
                 step.matched() > 0 && process.is_some_and(|it| it.started_ms == step.started_ms);
         }
@@ -244,7 +253,15 @@ impl Count {
                     + ", before its collector last stopped";
             }
             Status::Uncounted if is_counted(agent) => {
-                "it exports records, but its own metrics have no counts"
+                match steps.map(|it| it.total(&Subject::Unreadable)).sum() {
+                    0 => "it exports records, but its own metrics have no counts",
+                    records => {
+                        return format!(
+                            "{} had bytes that cannot be examined",
+                            plural(records, "record")
+                        );
+                    }
+                }
             }
             Status::Uncounted => return self.why_uncounted(agent, snapshot),
             Status::Blind if matches!(agent.own_metrics, Verdict::Broken(_)) => {
@@ -306,17 +323,13 @@ pub(crate) fn describe_matches<'a>(
     steps: impl Iterator<Item = &'a Step>,
     counter: &Sensitive,
 ) -> String {
-    let matches = steps.flat_map(|it| &it.matches);
+    let matches = steps.flat_map(Step::exported_matches);
     let kinds: BTreeSet<_> = matches
-        .filter_map(|it| Some((it.pattern?, it.signal)))
+        .filter_map(|(signal, pattern)| Some((pattern?, signal)))
         .collect();
     let describe = |(pattern, signal): (u8, u8)| {
-        let pattern = counter.patterns.get(usize::from(pattern))?;
-        Some(format!(
-            "{} in {}",
-            pattern.name,
-            SIGNALS[usize::from(signal)]
-        ))
+        let pattern = counter.names().nth(usize::from(pattern))?;
+        Some(format!("{pattern} in {}", SIGNALS[usize::from(signal)]))
     };
     kinds
         .into_iter()

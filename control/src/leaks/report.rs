@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 
 use fleet::sensitive::Sensitive;
 use fleet::sensitive::status::Status;
-use fleet::usage::counts::{SIGNALS, Step};
+use fleet::usage::counts::{SIGNALS, Step, Subject};
 use proto::api::{self, LeakStatus};
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 
 use super::Leaks;
 use super::history::History;
+use super::sources::Sources;
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Report {
@@ -26,6 +27,8 @@ pub struct Report {
     last: Option<Agent>,
     pub absent: u64,
     pub history: History,
+    #[serde(default)]
+    pub(super) sources: Sources,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -41,6 +44,8 @@ pub struct Counts {
     /// The latest start of an agent's counts. Before it, some agent's records may have left unexamined.
     #[serde(default)]
     last_from_s: u32,
+    #[serde(default)]
+    unreadable: u64,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -48,6 +53,8 @@ struct Records {
     examined: u64,
     matched: u64,
     patterns: BTreeMap<String, u64>,
+    #[serde(default)]
+    masked: u64,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -59,6 +66,8 @@ pub struct Agent {
     pub examined: u64,
     pub matched: u64,
     pub detail: String,
+    #[serde(default)]
+    pub native: bool,
 }
 
 impl Agent {
@@ -84,13 +93,16 @@ impl Counts {
                 &mut self.signals[usize::from(matches.signal)],
                 u64::from(matches.records),
             );
-            let pattern = matches
-                .pattern
-                .map(|at| counter.patterns.get(usize::from(at)));
-            match pattern {
-                None => records.matched += added,
-                Some(Some(it)) => *records.patterns.entry(it.name.clone()).or_default() += added,
-                Some(None) => {}
+            match matches.subject {
+                Subject::Any => records.matched += added,
+                Subject::Pattern(index) => {
+                    if let Some(name) = counter.names().nth(index.into()) {
+                        *records.patterns.entry(name.to_owned()).or_default() += added;
+                    }
+                }
+                Subject::Masked => records.masked += added,
+                Subject::Unreadable => self.unreadable += added,
+                Subject::Source(_) => {}
             }
         }
         let sample_percent = Some(counter.sample_percent).filter(|it| *it < 100);
@@ -107,6 +119,7 @@ impl Counts {
         for (own, added) in self.signals.iter_mut().zip(&other.signals) {
             own.examined += added.examined;
             own.matched += added.matched;
+            own.masked += added.masked;
             for (pattern, records) in &added.patterns {
                 *own.patterns.entry(pattern.clone()).or_default() += records;
             }
@@ -114,6 +127,7 @@ impl Counts {
         for (own, added) in self.statuses.iter_mut().zip(other.statuses) {
             *own += added;
         }
+        self.unreadable += other.unreadable;
         self.widen(other.period, other.sample_percent);
         self.last_from_s = self.last_from_s.max(other.last_from_s);
     }
@@ -124,6 +138,11 @@ impl Counts {
 
     pub fn matched(&self) -> u64 {
         self.signals.iter().map(|it| it.matched).sum()
+    }
+
+    /// By the native engine.
+    pub fn masked(&self) -> u64 {
+        self.signals.iter().map(|it| it.masked).sum()
     }
 
     /// The matches of each pattern that has any.
@@ -158,6 +177,7 @@ impl Counts {
             signal: signal.to_owned(),
             examined: records.examined,
             matched: records.matched,
+            masked: records.masked,
             patterns: records.patterns.clone().into_iter().collect(),
         };
         let signals = SIGNALS.into_iter().zip(&self.signals).rev();
@@ -173,8 +193,10 @@ impl Counts {
         api::LeakCounts {
             examined: self.examined(),
             matched: self.matched(),
+            masked: self.masked(),
+            unreadable: self.unreadable,
             signals: signals
-                .filter(|(_, it)| it.examined + it.matched > 0)
+                .filter(|(_, it)| it.examined + it.matched + it.masked > 0)
                 .map(signal)
                 .collect(),
             statuses: statuses.collect(),
@@ -230,6 +252,7 @@ impl Report {
         self.listable += other.listable;
         self.absent += other.absent;
         self.history.merge(&other.history);
+        self.sources.merge(other.sources);
         self
     }
 }
@@ -240,8 +263,8 @@ impl Leaks {
     }
 
     pub fn patterns(&self) -> Vec<String> {
-        let patterns = self.overlay.sensitive.iter().flat_map(|it| &it.patterns);
-        patterns.map(|it| it.name.clone()).collect()
+        let patterns = self.overlay.sensitive.iter().flat_map(Sensitive::names);
+        patterns.map(str::to_owned).collect()
     }
 
     pub fn to_api(&self) -> api::OverlayLeaks {
@@ -260,6 +283,7 @@ impl Leaks {
             examined: it.examined,
             matched: it.matched,
             detail: it.detail.clone(),
+            native: it.native,
         };
         api::OverlayLeaks {
             name: self.overlay.name.clone(),
@@ -273,6 +297,8 @@ impl Leaks {
             absent: report.absent,
             limits: self.overlay.limits().unwrap_or_default(),
             history: report.history.intervals(),
+            sources: report.sources.to_api(),
+            outdated: self.outdated.unwrap_or_default().to_owned(),
         }
     }
 }
@@ -301,8 +327,7 @@ mod tests {
             patterns: vec![],
             masks: true,
             sample_percent: 100,
-            counter: 0,
-            generated_tests: 0,
+            ..Sensitive::default()
         };
         let agent = |starts: &[u32]| {
             let step = |from_s: &u32| Step {

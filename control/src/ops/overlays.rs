@@ -6,6 +6,7 @@ use fleet::leak_test::LeakTest;
 use fleet::overlay::stages::Status;
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
+use fleet::sensitive::Rules;
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store};
@@ -49,6 +50,17 @@ pub(super) fn check_supported(
     }
     if manifests.iter().any(super::promote::is_used_by) {
         check_release(documents, "0.4.0", "`promote` check")?;
+    }
+    let has_rules = |it: &Overlay| {
+        it.sensitive
+            .as_ref()
+            .is_some_and(|it| it.rules != Rules::default())
+    };
+    if manifests
+        .iter()
+        .any(|it| matches!(it, Manifest::Overlay { spec, .. } if has_rules(spec)))
+    {
+        check_release(documents, "0.4.0", "`native`, `keys`, `allow` or `hash`")?;
     }
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
@@ -150,7 +162,10 @@ pub(super) fn trials(documents: &Documents, manifests: &[Manifest]) -> Vec<Famil
             let stand_in = move |role: Role| {
                 Some(Role {
                     name: format!("{}/{}", revision.family, role.name),
-                    config: manifest::trial_config(overlay, &role.config)?,
+                    config: manifest::trial_config(
+                        &*overlay.for_family(&revision.family).ok()?,
+                        &role.config,
+                    )?,
                     baseline: Default::default(),
                     ..role
                 })
@@ -208,13 +223,9 @@ pub(super) fn stage(
         add_version(tx, &mut head, overlay, (&request.note, &request.commit));
         outcome.findings = unmatched(tx.documents, overlay);
     }
-    if manifest::is_outdated(overlay) {
-        let message =
-            "this server has newer built-in patterns: apply with --refresh-patterns to use them";
-        outcome
-            .findings
-            .push(checks::warning("", message.to_owned()));
-    }
+    outcome
+        .findings
+        .extend(crate::overlays::fit::outdated(overlay));
     outcome.revision = head.latest;
     if outcome.change == "unchanged" {
         return;
@@ -246,6 +257,13 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
     };
     let globs = overlay.families.iter().filter(selects_none);
     let globs = globs.map(|it| format!("spec.families has `{it}`, which matches no family"));
+    let native = overlay
+        .sensitive
+        .iter()
+        .flat_map(|it| &it.rules.native)
+        .filter(selects_none);
+    let native =
+        native.map(|it| format!("spec.sensitive.native has `{it}`, which matches no family"));
     let unknown = overlay
         .exclude
         .iter()
@@ -271,6 +289,8 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
         )
     });
     globs
+        .chain(native)
+        .chain(crate::overlays::fit::masked_earlier(documents, overlay))
         .chain(unknown)
         .chain(idle)
         .chain(owners)

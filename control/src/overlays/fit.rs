@@ -6,6 +6,7 @@ use fleet::components::Policy;
 use fleet::overlay::{Overlay, qualified};
 use fleet::rollout::{PlanSpec, WaveSpec};
 use fleet::selector::Version;
+use fleet::sensitive::Sensitive;
 use fleet::waves::Size;
 use fleet::wording::plural;
 use partition::control::{Documents, revision_settings};
@@ -99,7 +100,8 @@ pub(super) fn warnings(
             .is_some_and(|it| it.telemetry.is_some())
     };
     let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
-    if overlay.sensitive.is_some() {
+    if let Some(sensitive) = &overlay.sensitive {
+        messages.extend(cost(sensitive, reach));
         messages.extend(named(without.clone().map(|(name, _)| name)).map(|families| {
             format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every minute")
         }));
@@ -113,7 +115,64 @@ pub(super) fn warnings(
         ));
     }
     let findings = messages.into_iter().map(|it| warning("", it));
-    findings.chain(impossible_checks(cx, plan)).collect()
+    findings
+        .chain(outdated(overlay))
+        .chain(impossible_checks(cx, plan))
+        .collect()
+}
+
+/// Warns if an earlier release generated the overlay.
+pub(crate) fn outdated(overlay: &Overlay) -> Option<Finding> {
+    let why = manifest::why_outdated(overlay)?;
+    Some(warning(
+        "",
+        format!("{why}: apply it with --refresh-patterns, and roll that version out"),
+    ))
+}
+
+/// One sentence for each pattern that this overlay hashes, and that an overlay before it has already replaced in some family.
+pub(crate) fn masked_earlier(documents: &Documents, overlay: &Overlay) -> Vec<String> {
+    let hashed = overlay.sensitive.iter().flat_map(|it| &it.rules.hashed);
+    let sentence = |pattern: &String| {
+        let (_, earlier) = documents.stable_overlays().find(|(_, other)| {
+            let masks =
+                |it: &Sensitive| it.masks && it.patterns.iter().any(|it| it.name == *pattern);
+            let has_both = |family: &String| {
+                documents.selects(other, family) && documents.selects(overlay, family)
+            };
+            other.name < overlay.name
+                && other.sensitive.as_ref().is_some_and(masks)
+                && documents.families.keys().any(has_both)
+        })?;
+        Some(format!(
+            "overlay {} masks {pattern} before this one can hash it: exclude these families there",
+            earlier.name
+        ))
+    };
+    hashed.filter_map(sentence).collect()
+}
+
+/// What each engine in use costs, as `docs/reference/performance.md` measures it, and which families could use the cheaper one.
+fn cost(sensitive: &Sensitive, reach: &Reach) -> impl Iterator<Item = String> {
+    let (native, stock): (Vec<_>, Vec<_>) = reach
+        .families
+        .iter()
+        .partition(|(name, _)| sensitive.is_native_in(name));
+    let able = stock
+        .iter()
+        .filter(|(_, it)| it.agents > 0 && it.native == it.agents);
+    let sentences = [
+        named(native.iter().map(|it| it.0)).map(|families| {
+            format!("the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards")
+        }),
+        named(stock.iter().map(|it| it.0)).map(|families| {
+            format!("the stock engine costs {families} about 2 to 5 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns")
+        }),
+        named(able.map(|it| it.0)).map(|families| {
+            format!("the collectors of {families} have the cheaper native engine: to use it, extend spec.sensitive.native")
+        }),
+    ];
+    sentences.into_iter().flatten()
 }
 
 /// Warns of the families that have no stable revision to compose and count.
@@ -132,12 +191,15 @@ pub(super) fn not_previewed(
 /// Warns if this version leaves data unmasked that the stable one masks.
 pub(super) fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
     let masked = |it: &Overlay| {
-        let patterns = it
-            .sensitive
-            .iter()
-            .filter(|it| it.masks)
-            .flat_map(|it| &it.patterns);
-        patterns.map(|it| it.name.clone()).collect::<Vec<_>>()
+        let masking = it.sensitive.iter().filter(|it| it.masks);
+        let patterns = masking
+            .clone()
+            .flat_map(|it| &it.patterns)
+            .map(|it| it.name.clone());
+        let keys = masking
+            .flat_map(|it| &it.rules.keys)
+            .map(|it| format!("the key {it}"));
+        patterns.chain(keys).collect::<Vec<_>>()
     };
     let head = documents.head(&qualified(&overlay.name))?;
     let mut lost = masked(&documents.overlay(&overlay.name, head.value.stable)?);

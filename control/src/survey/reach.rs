@@ -64,6 +64,9 @@ pub struct FamilyReach {
     /// One of those, with the reason.
     #[serde(default)]
     pub doubt: String,
+    /// Connected agents whose build has the native engine.
+    #[serde(default)]
+    pub native: u64,
     /// The oldest collector among the changed agents, if it has an upstream version.
     #[serde(default)]
     pub oldest: Option<Version>,
@@ -97,6 +100,7 @@ impl FamilyReach {
         self.changed += other.changed;
         self.lacking += other.lacking;
         self.losing += other.losing;
+        self.native += other.native;
         if self.loss.is_empty() {
             self.loss = other.loss;
         }
@@ -115,10 +119,15 @@ pub fn preview(
     overlay: &Overlay,
     revisions: &BTreeMap<String, store::Revision>,
 ) -> Reach {
+    let parse = |form: Overlay| Form {
+        components: proto::yaml::parse(&form.config).unwrap_or_default(),
+        overlay: form,
+    };
+    let forms = Vec::from_iter(overlay.forms().into_iter().map(parse));
     let targets = revisions.iter().map(|(family, revision)| {
         let stable = documents.stable_revision(family);
         let roles = revision.roles.iter();
-        let roles = roles.map(|role| Target::new(overlay, revision, stable, role));
+        let roles = roles.map(|role| Target::new((overlay, &forms), revision, stable, role));
         (family.clone(), roles.collect())
     });
     let active = documents.families.values().map(|doc| &doc.value);
@@ -158,6 +167,29 @@ pub fn preview(
     }
 }
 
+/// The overlay for one engine.
+struct Form {
+    overlay: Overlay,
+    components: Value,
+}
+
+impl Form {
+    fn uncounted(&self, config: &Value) -> Vec<String> {
+        let counter = self.overlay.sensitive.as_ref().map(|it| it.counter);
+        counter.map_or(vec![], |it| branch::gaps(config, &self.components, it))
+    }
+
+    fn gaps(&self, config: &Value) -> Vec<String> {
+        let lacking = self.overlay.gaps(config).unwrap_or_default();
+        [
+            lacking,
+            self.uncounted(config),
+            added_settings(&self.components, config),
+        ]
+        .concat()
+    }
+}
+
 /// One role of a composed revision.
 #[derive(Serialize, Deserialize)]
 struct Target {
@@ -186,7 +218,7 @@ struct Target {
 
 impl Target {
     fn new(
-        overlay: &Overlay,
+        (overlay, forms): (&Overlay, &[Form]),
         composed: &store::Revision,
         stable: Option<&store::Revision>,
         role: &store::Role,
@@ -198,16 +230,11 @@ impl Target {
             .and_then(|it| merged_config(&config_map(&it.config)))
             .unwrap_or_default();
         let after = merged_config(&config).unwrap_or_default();
-        let components = proto::yaml::parse(&overlay.config).unwrap_or_default();
-        let uncounted = |config| {
-            let counter = overlay.sensitive.as_ref().map(|it| it.counter);
-            counter.map_or(vec![], |it| branch::gaps(config, &components, it))
-        };
-        let gaps = overlay
-            .gaps(&before)
-            .into_iter()
-            .flatten()
-            .chain(uncounted(&before));
+        // The family's engine is the one that counts the most.
+        let uncounted = forms
+            .iter()
+            .map(|it| it.uncounted(&after))
+            .min_by_key(Vec::len);
         let hidden =
             hides_counts(&after).map(|path| format!("{path} keeps the counts from Muster"));
         let silence = hidden.or(why_silent(&after).map(|it| it.to_string()));
@@ -221,11 +248,11 @@ impl Target {
             needs: Used::clone(&needs(delivery, &config)),
             has_overlay: uses
                 .any(|it| it.name == overlay.name && !it.exempt_roles.contains(&role.name)),
-            closes: gaps.chain(added_settings(&components, &before)).collect(),
+            closes: forms.iter().flat_map(|it| it.gaps(&before)).collect(),
             replaces: &with_processors(&after) - &with_processors(&before),
             replaces_readers: lists_readers(&after) && !lists_readers(&before),
-            doubt: uncounted(&after)
-                .pop()
+            doubt: uncounted
+                .and_then(|mut it| it.pop())
                 .or(silence.filter(|_| overlay.sensitive.is_some())),
             needs_endpoint: overlay.sensitive.is_some()
                 && telemetry.is_none_or(|it| it.endpoint.is_none()),
@@ -278,8 +305,7 @@ impl Query for Survey {
 
     fn run(&self, partition: &Partition) -> Counted {
         let (snapshot, rule) = (partition.snapshot(), qualified(&self.overlay.name));
-        let overlay = self.overlay.clone();
-        let demand = Demand::Overlay(vec![OverlayVersion { number: 0, overlay }]);
+        let demand = Demand::Overlay(OverlayVersion::of_forms(0, &self.overlay));
         let replaced: BTreeSet<&String> = self
             .targets
             .values()
@@ -418,6 +444,9 @@ fn count(
         return owner.lacks.clone().map(missing);
     };
     reach.agents += 1;
+    let build = row.build.as_ref().and_then(|it| it.available());
+    let processors = build.and_then(|it| it.processors.as_ref());
+    reach.native += u64::from(processors.is_some_and(|it| it.contains(branch::NATIVE)));
     let Some(target) = target else {
         return Some((
             Cause::NotApplied,
@@ -437,7 +466,6 @@ fn count(
         {
             return Some((Cause::NotApplied, why.to_owned()));
         }
-        let build = row.build.as_ref().and_then(|it| it.available());
         if let Some(components) = unmet(&target.needs, build, row) {
             reach.lacking += 1;
             return Some(missing(components));

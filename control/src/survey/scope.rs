@@ -154,13 +154,13 @@ impl Scope {
 impl Check {
     /// Any of these versions of `overlay/NAME` will do. The exceptions are those of the first.
     pub(crate) fn of_overlay(documents: &Documents, rule: &str, numbers: &[u64]) -> Self {
-        let version = |number: &u64| {
-            Some(OverlayVersion {
-                number: *number,
-                overlay: documents.overlay(rule, *number)?,
-            })
+        let forms = |number: &u64| {
+            Some(OverlayVersion::of_forms(
+                *number,
+                &documents.overlay(rule, *number)?,
+            ))
         };
-        let versions: Vec<_> = numbers.iter().filter_map(version).collect();
+        let versions: Vec<_> = numbers.iter().filter_map(forms).flatten().collect();
         let exceptions = versions
             .first()
             .map_or(&[][..], |it| &it.overlay.exceptions);

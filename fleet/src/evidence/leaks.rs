@@ -47,9 +47,8 @@ impl Leaks {
         let previous_ms = history.map(|it| it.started_ms).rfind(|it| *it < since_ms);
         let before = steps.filter(|it| has_baseline && Some(it.started_ms) == previous_ms);
         let kinds = |step: &'_ Step| {
-            let all = step.matches.iter();
-            all.map(|it| (step.counter, it.signal, it.pattern))
-                .collect::<Vec<_>>()
+            let all = step.exported_matches();
+            all.map(|it| (step.counter, it)).collect::<Vec<_>>()
         };
         let known: Vec<_> = before.flat_map(kinds).collect();
         let examined: u64 = after.clone().map(Step::examined).sum();

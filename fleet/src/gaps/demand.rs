@@ -35,6 +35,16 @@ pub struct OverlayVersion {
     pub overlay: Overlay,
 }
 
+impl OverlayVersion {
+    /// One for each engine that a family can get.
+    pub fn of_forms(number: u64, overlay: &Overlay) -> Vec<Self> {
+        let forms = overlay.forms().into_iter();
+        forms
+            .map(|overlay| OverlayVersion { number, overlay })
+            .collect()
+    }
+}
+
 /// From best to worst. The texts are sentences for display.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -102,12 +112,7 @@ impl Demand {
                     by_counter(config, counter, &components[0])
                 }
                 Demand::Destinations(_) => by_destinations(config, &allowed),
-                Demand::Overlay(versions) => {
-                    let versions = versions.iter().zip(&components);
-                    let verdicts =
-                        versions.map(|(it, defined)| by_overlay(config, &it.overlay, defined));
-                    verdicts.min().unwrap_or(Verdict::Met)
-                }
+                Demand::Overlay(versions) => by_versions(config, versions, &components),
             };
             let collectors = crate::bridge::configs(merged).into_iter();
             collectors
@@ -179,6 +184,23 @@ fn broken(sentences: Vec<String>) -> Verdict {
         true => Verdict::Met,
         false => Verdict::Broken(sentences),
     }
+}
+
+/// The best verdict. If all are broken, it is about a version whose processors the config has, or else about the first.
+fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]) -> Verdict {
+    let judged = versions
+        .iter()
+        .zip(components)
+        .enumerate()
+        .map(|(at, (it, defined))| {
+            let verdict = by_overlay(config, &it.overlay, defined);
+            let processors = defined.at(&["processors"]).and_then(Value::as_map);
+            let mut ids = processors.into_iter().flat_map(Map::keys);
+            let is_absent = matches!(verdict, Verdict::Broken(_))
+                && ids.all(|id| config.at(&["processors", id]).is_none());
+            (is_absent.then_some(at), verdict)
+        });
+    judged.min().map_or(Verdict::Met, |(_, verdict)| verdict)
 }
 
 /// Whether the counter of a masking overlay is complete is a question of its own, since the data is masked either way.

@@ -5,7 +5,7 @@ use crate::spelling::is_unresolved;
 use crate::value::Value;
 
 /// Processors whose settings are empty by default, apart from [`NEUTRAL`] ones. In others, an added setting looks like a default.
-const EMPTY_BY_DEFAULT: [&str; 9] = [
+const EMPTY_BY_DEFAULT: [&str; 10] = [
     "attributes",
     "filter",
     "groupbyattrs",
@@ -13,6 +13,7 @@ const EMPTY_BY_DEFAULT: [&str; 9] = [
     "metricstransform",
     "redaction",
     "resource",
+    "sensitive_data",
     "span",
     "transform",
 ];

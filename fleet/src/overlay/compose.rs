@@ -31,6 +31,10 @@ pub enum Error {
     SameId(Kind, String),
     #[error("a file that is merged after `{file}` changes `{0}`: give that file a name that sorts earlier", file = super::FILE)]
     Overridden(String),
+    #[error(
+        "the stock engine does not support {0}: give the family's collectors Muster's processor, and add it to the overlay's spec.sensitive.native"
+    )]
+    NeedsNative(String),
 }
 
 /// Returns `generated` with the overlay added. `config` is the team's merged config, `generated` holds the earlier

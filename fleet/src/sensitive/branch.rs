@@ -10,6 +10,14 @@ use crate::value::{Map, Value};
 /// Begins the name of each of its components and pipelines.
 const PREFIX: &str = "muster.count.";
 
+/// The type of the native engine's processor.
+pub const NATIVE: &str = "sensitive_data";
+
+/// In place of a pattern's index: the records that could not be examined.
+pub const UNREADABLE: u8 = 255;
+/// In place of a pattern's index: the records that the native engine masked.
+pub const MASKED: u8 = 254;
+
 /// A filter whose own metrics are counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Id {
@@ -40,6 +48,12 @@ impl Id {
     }
 }
 
+/// The counter of a native processor, which ends its ID.
+pub fn native_counter(id: &str) -> Option<u32> {
+    let (_, counter) = id.rsplit_once('.').filter(|(_, it)| it.len() == 8)?;
+    u32::from_str_radix(counter, 16).ok()
+}
+
 pub(super) fn name(counter: u32) -> String {
     format!("{PREFIX}{counter:08x}")
 }
@@ -56,7 +70,11 @@ fn has_prefix(id: &str) -> bool {
 
 /// Whether this ID is of the kind that branches use. No such component can send data anywhere.
 pub fn is_component(id: &str) -> bool {
-    has_prefix(id) && matches!(type_of(id), "forward" | "transform" | "filter" | "nop")
+    has_prefix(id)
+        && matches!(
+            type_of(id),
+            "forward" | "transform" | "filter" | "nop" | NATIVE
+        )
 }
 
 /// Whether a pipeline belongs to a branch. A name alone does not do, or it would exempt any pipeline from masking.

@@ -1,4 +1,4 @@
-//! The built-in patterns, in RE2 syntax. `docs/guides/sensitive-data.md` lists what each finds and leaves.
+//! The stock engine's built-in patterns, in RE2 syntax. `docs/guides/sensitive-data.md` lists what each finds and leaves.
 //!
 //! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: rewrite it, which removes the
 //! look-alikes, then collect the matches.
@@ -20,7 +20,7 @@ pub(super) struct BuiltIn {
     pub examples: &'static [&'static str],
 }
 
-pub(super) const ALL: [&BuiltIn; 3] = [&EMAIL, &CARD, &TOKEN];
+pub(super) const ALL: [&BuiltIn; 4] = [&EMAIL, &CARD, &TOKEN, &US_SSN];
 
 pub(super) fn named(name: &str) -> Option<&'static BuiltIn> {
     ALL.into_iter().find(|it| it.name == name)
@@ -40,23 +40,23 @@ fn removes(regexes: &[&str]) -> (String, &'static str) {
 }
 
 const NOT_ADDRESSES: [&str; 5] = [
-    // systemd units, and names within a cluster or a cloud's network.
-    r"@[\w.:-]*\.(?:service|socket|slice|scope|timer|mount|device|svc|cluster\.local|(?:ec2|compute)\.internal)\.?(?:[^\w.-]|$)",
+    // systemd units, names within a cluster or a cloud's network, and frames of a JavaScript stack trace.
+    r"@[\w.:-]*\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\.local|(?:ec2|compute)\.internal)\.?(?:[^\w.-]|$)",
     // Package versions.
     r"@v?\d+\.\d+\.\w",
     // Images for dense screens.
     r"@[\d.]+x\.(?:png|jpe?g|gif|svg|webp|avif)\b",
     // Git remotes.
     r"(?:^|[^\w.+-])git@[\w.-]+:[\w~/]",
-    // The user and host of a URL.
-    r"://[\w.-]*(?::[^\s/?#@]*)?@[\w.-]+(?::\d+)?(?:[^\w.:@-]|$)",
+    // The user and host of a URL. A password with a comma or a quote could be a port, and then other fields.
+    r"://[\w.-]*(?::[\w.~%!$*+^:-]*)?@[\w.-]+(?::\d+)?(?:[^\w.:@-]|$)",
 ];
 
 const EMAIL: BuiltIn = BuiltIn {
     name: "email",
     screens: || {
         let at_signs = [
-            r"@[^\s@]+\.[^\s0-9]",
+            r#"@[^\s@",:;()/]+(?:\.|%2[Ee])[^\s0-9]"#,
             "＠",
             "%(25)?40",
             r"\\u0040",
@@ -65,16 +65,24 @@ const EMAIL: BuiltIn = BuiltIn {
         at_signs.map(str::to_owned).into()
     },
     second_screen: None,
-    rewrites: || vec![removes(&[SEPARATORS]), removes(&NOT_ADDRESSES)],
+    rewrites: || {
+        // Words without a spelling of `@` go first, because the other regexes are slow.
+        let other_words = r#"[\s"][^@＠%\\#]*[\s"]"#;
+        vec![
+            removes(&[other_words]),
+            removes(&[SEPARATORS]),
+            removes(&NOT_ADDRESSES),
+        ]
+    },
     finds: || {
         let escape = r"%(?:25)?[[:xdigit:]]{2}|\\+u[[:xdigit:]]{4}";
         // Scripts without case are written without spaces, so they may end a name but do not continue into a Latin one.
-        let cased = format!(r"[\p{{Lu}}\p{{Ll}}\pM\pN_+.-]|{escape}");
+        let cased = format!(r"[\p{{Lu}}\p{{Ll}}\pM\pN\x{{FFFD}}_+.-]|{escape}");
         let local = format!(r"(?:['’]?(?:{cased}))*\p{{Lo}}*");
         let start = format!(r"(?:(?:{cased}){local}|[\p{{Lo}}\pM]+)");
         let at = r"(?:@|＠|%(?:25)?40|\\+u0040|(?:&|\\+u0026)#(?:0*64|[xX]0*40);)";
         format!(
-            r"({start}{at}(?:[\pL\pM\pN.-]|{escape})+(?:\.|%2[Ee])(?:[A-Za-z]{{2,}}|\pL{{2,}}))"
+            r"({start}{at}(?:[\pL\pM\pN\x{{FFFD}}.-]|{escape})+(?:\.|%2[Ee])(?:[A-Za-z]{{2,}}|\pL{{2,}}))"
         )
     },
     has_check_digit: false,
@@ -95,7 +103,9 @@ const CARD: BuiltIn = BuiltIn {
     name: "card",
     screens: || {
         let starts = [r"4\d", "5[1-5]", "2[2-7]", "3[04-8]", "6[0245]"];
-        starts.map(|it| format!(r"{it}[\d %-]{{12}}")).into()
+        starts
+            .map(|it| format!(r"{it}\d\d(?:\d{{10,12}}(?:\b|_)|[ %-][\d %-]{{11}})"))
+            .into()
     },
     second_screen: Some(|| {
         format!(r"(?:^|\D|%2\d|u00\d\d)(?:{CARD_NUMBER})(?:\b|_)|\d{{4}}%20\d{{4}}")
@@ -103,9 +113,8 @@ const CARD: BuiltIn = BuiltIn {
     rewrites: || {
         vec![
             (r"(\d{4})%20".to_owned(), "$1 "),
-            removes(&[SEPARATORS]),
             // Decimal fractions. Removing `_` and the start of a magnetic track makes them word boundaries.
-            removes(&[r"\d\.\d{14,}", "_", "%B"]),
+            removes(&[SEPARATORS, r"\d\.\d{14,}", "_", "%B"]),
             // Matches cannot overlap, so four digits before a number would hide it.
             (
                 r"\b(?:\d{4}[ -])+((?:\d{4}[ -]){3}\d{4})\b".to_owned(),
@@ -132,15 +141,22 @@ const KEYS: [&str; 6] = [
 const TOKEN: BuiltIn = BuiltIn {
     name: "token",
     screens: || {
-        ["earer", "EARER"]
-            .into_iter()
-            .chain(KEYS)
-            .map(str::to_owned)
-            .collect()
+        let starts = [
+            "earer[^*]{17}",
+            KEYS[0],
+            "A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)",
+            "g(?:h[pousr]|ithub_pat)_",
+            "xox[abprs]-",
+        ];
+        starts.map(str::to_owned).into()
     },
     second_screen: None,
-    // Prose, such as "Bearer authentication-required".
-    rewrites: || vec![removes(&[r"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=!%-]|$)"])],
+    // Prose, such as "Bearer authentication-required", and the parameters of a challenge.
+    rewrites: || {
+        vec![removes(&[
+            r#"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=!%-]|=[\w"'\\]|$)"#,
+        ])]
+    },
     finds: || {
         let space = r"(?:[ \t+]|%(?:25)?20|\\+t)+";
         let token = r"(?:\d+\|)?(?:[\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*";
@@ -148,4 +164,18 @@ const TOKEN: BuiltIn = BuiltIn {
     },
     has_check_digit: false,
     examples: &["Bearer 0000-example-0000"],
+};
+
+const US_SSN: BuiltIn = BuiltIn {
+    name: "us-ssn",
+    screens: || vec![r"-\d\d-\d{4}(?:\b|_)".to_owned()],
+    second_screen: None,
+    rewrites: || {
+        let unassigned = r"\b(?:000|666|9\d\d)-|-00-|-0000\b";
+        let longer = r"\d+(?:-\d+){3,}";
+        vec![removes(&[SEPARATORS, "_"]), removes(&[longer, unassigned])]
+    },
+    finds: || r"\b(\d{3}-\d\d-\d{4})\b".to_owned(),
+    has_check_digit: false,
+    examples: &["078-05-1120"],
 };

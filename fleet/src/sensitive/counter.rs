@@ -8,7 +8,7 @@
 //! the difference between two of them can be above zero although nothing was dropped.
 
 use super::Sensitive;
-use super::branch::{self, Id};
+use super::branch::{self, Id, UNREADABLE};
 use super::statements::{self, MATCHES};
 use crate::value::{Map, Value};
 
@@ -32,20 +32,18 @@ pub(super) fn components(
     let end = id("nop", "");
 
     let sampler = sampler(sensitive.sample_percent).map(|it| (id("filter", ""), it));
-    let marking = statements::marking(&sensitive.patterns, oldest);
+    let marking = statements::marking(sensitive, oldest);
     let matches_none = |[own, scope]: [String; 2]| format!("{own} == nil and {scope} == nil");
     let mut first = Vec::from_iter(sampler);
     first.push((id("transform", ""), marking));
+    first.push((filter_id(Some(UNREADABLE), "unreadable"), unreadable()));
     first.push((filter_id(None, overlay), filter(matches_none)));
     let ids: Vec<&str> = first.iter().map(|it| it.0.as_str()).collect();
     let mut pipelines = vec![(String::new(), pipeline(&entry, &ids, &matches))];
     let mut processors = Map::from_iter(first);
 
-    for (index, pattern) in (0..).zip(&sensitive.patterns) {
-        let (own, suffix) = (
-            filter_id(Some(index), &pattern.name),
-            format!(".{}", pattern.name),
-        );
+    for (index, name) in (0..).zip(sensitive.names()) {
+        let (own, suffix) = (filter_id(Some(index), name), format!(".{name}"));
         pipelines.push((suffix, pipeline(&matches, &[&own], &end)));
         let label = statements::label(index.into());
         let lacks = |[own, scope]: [String; 2]| {
@@ -67,7 +65,7 @@ pub(super) fn components(
     sections.map(|(key, value)| (key.to_owned(), value)).into()
 }
 
-fn pipeline(from: &str, processors: &[&str], to: &str) -> Value {
+pub(super) fn pipeline(from: &str, processors: &[&str], to: &str) -> Value {
     let list = |ids: &[&str]| Value::List(ids.iter().map(|it| (*it).into()).collect());
     map([
         ("receivers", list(&[from])),
@@ -82,6 +80,21 @@ fn filter(drops: impl Fn([String; 2]) -> String) -> Value {
         let paths = [record, "scope"].map(|it| format!("{it}.attributes[{MATCHES}]"));
         (record, drops(paths))
     })
+}
+
+/// Drops the log records that have a bytes body and no match elsewhere. Its own count of drops tells how many.
+fn unreadable() -> Value {
+    let condition = format!(
+        r#"not IsString(log.body) and Format("%T", [log.body]) == "[]uint8" and log.attributes[{MATCHES}] == nil and scope.attributes[{MATCHES}] == nil"#
+    );
+    let group = map([
+        ("context", "log".into()),
+        ("conditions", Value::List(vec![condition.into()])),
+    ]);
+    map([
+        ("error_mode", "silent".into()),
+        ("log_conditions", Value::List(vec![group])),
+    ])
 }
 
 /// Keeps whole resources at random. A UUID begins with four random hex digits.
@@ -103,6 +116,6 @@ fn filter_settings(drops: impl Fn(&'static str) -> (&'static str, String)) -> Va
     Value::Map(settings)
 }
 
-fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
+pub(super) fn map<const N: usize>(fields: [(&str, Value); N]) -> Value {
     Value::Map(fields.map(|(key, value)| (key.to_owned(), value)).into())
 }

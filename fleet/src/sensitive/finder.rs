@@ -13,6 +13,24 @@ static BUILT_IN: LazyLock<Vec<Option<Regex>>> = LazyLock::new(|| {
     regexes.into()
 });
 
+/// Compiles a regex as the collector's RE2 reads it, where `\w`, `\d`, `\s` and `\b` know only ASCII.
+pub fn compile_re2(regex: &str) -> Result<Regex, regex::Error> {
+    let (mut ascii, mut characters) = (String::new(), regex.chars());
+    while let Some(character) = characters.next() {
+        match (character == '\\').then(|| characters.next()).flatten() {
+            Some('w') => ascii += "[[:word:]]",
+            Some('W') => ascii += "[[:^word:]]",
+            Some('d') => ascii += "[[:digit:]]",
+            Some('D') => ascii += "[[:^digit:]]",
+            Some('s') => ascii += "[[:space:]]",
+            Some('S') => ascii += "[[:^space:]]",
+            Some('b') => ascii += r"(?-u:\b)",
+            escaped => ascii.extend([character].into_iter().chain(escaped)),
+        }
+    }
+    Regex::new(&ascii)
+}
+
 /// The built-in patterns, and those of overlays.
 #[derive(Default)]
 pub struct Finder {
@@ -25,8 +43,11 @@ impl Finder {
         // A value that is a whole field of a record stands in the middle of an error.
         let compile = |regex: &String| {
             let inner = regex.strip_prefix('^').unwrap_or(regex);
-            let unanchored = inner.strip_suffix('$').map(Regex::new).and_then(Result::ok);
-            unanchored.or_else(|| Regex::new(inner).ok())
+            let unanchored = inner
+                .strip_suffix('$')
+                .map(compile_re2)
+                .and_then(Result::ok);
+            unanchored.or_else(|| compile_re2(inner).ok())
         };
         Finder {
             custom: custom.into_iter().map(compile).collect(),
@@ -46,6 +67,16 @@ impl Finder {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_repeat_of_a_class_leaves_other_text_readable() {
+        let keys = crate::sensitive::keys::to_end_of_line(&["*pin".to_owned()]);
+        let finder = Finder::new([&r"sess_\w{16,512}".to_owned(), &keys]);
+        assert_eq!(
+            finder.mask("bad sess_abcdefghijklmnop and sim_PIN=abc"),
+            "bad **** and ****"
+        );
+    }
 
     #[test]
     fn examples_and_anchored_patterns_are_masked_inside_a_text() {

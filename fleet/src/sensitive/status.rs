@@ -49,6 +49,8 @@ pub struct Evidence {
     pub reporting: Reporting,
     pub examined: u64,
     pub matched: u64,
+    /// Records that are not among the examined ones, because they have bytes that the engine cannot search.
+    pub unreadable: u64,
     /// Some of the matches are from the collector that runs now.
     pub matches_now: bool,
 }
@@ -73,6 +75,7 @@ impl Status {
             _ if agent.matched > 0 && agent.masks => Status::Leaked,
             _ if !agent.is_counted => Status::Uncounted,
             _ if agent.matched > 0 => Status::Matched,
+            _ if agent.unreadable > 0 => Status::Uncounted,
             Reporting::No => Status::Blind,
             Reporting::NotYet => Status::Waiting,
             _ if agent.examined > 0 => Status::Clean,
@@ -119,6 +122,7 @@ mod tests {
             reporting: Reporting::Yes { has_exported: true },
             examined: 100,
             matched: 0,
+            unreadable: 0,
             matches_now: false,
         };
         change(&mut agent);
@@ -132,6 +136,7 @@ mod tests {
         assert_eq!(status(|it| it.reporting = Reporting::No), "blind");
         assert_eq!(status(|it| it.reporting = Reporting::NotYet), "waiting");
         assert_eq!(status(|it| it.examined = 0), "uncounted");
+        assert_eq!(status(|it| it.unreadable = 1), "uncounted");
         assert_eq!(
             status(|it| (it.examined, it.is_sampled) = (0, true)),
             "idle"

@@ -14,8 +14,11 @@ const INSTANCE_ID: &str = "service.instance.id";
 /// An export that has none of these is ignored.
 const PROCESS_METRICS: [&str; 2] = ["otelcol_process_uptime", "otelcol_process_cpu_seconds"];
 
+const NATIVE_COUNTS: &str = "otelcol_processor_sensitive_data_records";
+
 /// The collector packages whose meters have the instruments that Muster reads.
-const METERS: [(&str, &str); 4] = [
+const METERS: [(&str, &str); 5] = [
+    (NATIVE_COUNTS, "muster.example/sensitivedataprocessor"),
     ("otelcol_process_", "go.opentelemetry.io/collector/service"),
     (
         "otelcol_receiver_",
@@ -115,6 +118,7 @@ pub fn hides_counts(config: &Value) -> Option<Path> {
     let counters = [
         "otelcol_processor_incoming_items",
         "otelcol_processor_outgoing_items",
+        NATIVE_COUNTS,
     ];
     let is_reference = |key| metrics.at(&[key]).is_some_and(is_unresolved);
     let key = match super::is_off(metrics) || is_reference("level") {
@@ -174,9 +178,10 @@ fn hides(view: &Value, instrument: &str) -> bool {
             .filter(|text| !text.is_empty())
     };
     let is_own_meter = |meter: &str| {
-        METERS
+        let own = METERS
             .iter()
-            .any(|(prefix, own)| instrument.starts_with(prefix) && meter == *own)
+            .find(|(prefix, _)| instrument.starts_with(prefix));
+        own.is_some_and(|(_, own)| meter == *own)
     };
     let selects = text(&["selector", "instrument_name"])
         .is_none_or(|glob| matches(glob, instrument))

@@ -3,14 +3,18 @@
 //! These are exact totals, because a rounded rate could hide a single match. A collector has a few steps for each counter.
 //! Neighbours are merged as new ones arrive, in a way that keeps restarts and the end of a leak in place.
 
+use std::sync::Arc;
+
 use crate::sensitive::PATTERNS_MAX;
-use crate::sensitive::branch::Id;
 
 /// A step is dropped this long after its end.
 pub const KEPT_MS: u64 = 3_600_000;
 
 /// Of one collector process. Further ones are ignored, so their agents are not verified.
 pub const COUNTERS_MAX: usize = 4;
+
+/// Of one step, for masked and for exported matches each. Further ones are in the totals, but are not named.
+const SOURCES_MAX: usize = 100;
 
 const STEPS_PER_COUNTER: usize = 4;
 /// Leaves room for the steps of counters that were replaced.
@@ -25,25 +29,50 @@ pub fn retired(counter: u32) -> u32 {
     !counter
 }
 
-/// One filter's totals for one signal in one export.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Which records are counted.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Subject {
+    /// They were exported with a match of any pattern.
+    Any,
+    /// They were exported with a match of the pattern at this index. A record can match several.
+    Pattern(u8),
+    Masked,
+    /// They were exported, but could not be examined.
+    Unreadable,
+    Source(Arc<Source>),
+}
+
+/// Where the native engine found a pattern. The collector has masked both names.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Source {
+    pub pattern: u8,
+    /// Otherwise the match was exported.
+    pub was_masked: bool,
+    pub service: String,
+    pub field: String,
+}
+
+/// The totals of one subject and signal in one export.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
-    pub id: Id,
+    pub counter: u32,
+    pub subject: Subject,
     /// An index into [`SIGNALS`].
     pub signal: u8,
+    /// For [`Subject::Any`], the examined records.
     pub incoming: u64,
+    /// The records of the subject.
     pub outgoing: u64,
 }
 
 /// In the order of [`Step::examined`].
 pub const SIGNALS: [&str; 3] = ["traces", "metrics", "logs"];
 
-/// Records of one signal that matched.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Records of one signal and subject.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Matches {
     pub signal: u8,
-    /// `None` for any pattern. A record can match several.
-    pub pattern: Option<u8>,
+    pub subject: Subject,
     pub records: u32,
 }
 
@@ -75,28 +104,61 @@ impl Step {
 
     /// Records that matched any pattern.
     pub fn matched(&self) -> u64 {
-        let any = self.matches.iter().filter(|it| it.pattern.is_none());
-        any.map(|it| u64::from(it.records)).sum()
+        self.total(&Subject::Any)
     }
 
-    /// Creates the entry if there is none.
-    fn records(&mut self, signal: u8, pattern: Option<u8>) -> &mut u32 {
-        let is_wanted = |it: &Matches| (it.signal, it.pattern) == (signal, pattern);
-        let at = self.matches.iter().position(is_wanted).unwrap_or_else(|| {
-            let new = Matches {
-                signal,
-                pattern,
-                records: 0,
-            };
-            self.matches = [&self.matches[..], &[new]].concat().into();
-            self.matches.len() - 1
+    pub fn total(&self, subject: &Subject) -> u64 {
+        let all = self.matches.iter().filter(|it| it.subject == *subject);
+        all.map(|it| u64::from(it.records)).sum()
+    }
+
+    /// The signal and the pattern of each kind of match that was exported. `None` is any pattern.
+    pub fn exported_matches(&self) -> impl Iterator<Item = (u8, Option<u8>)> {
+        self.matches.iter().filter_map(|it| match it.subject {
+            Subject::Any => Some((it.signal, None)),
+            Subject::Pattern(index) => Some((it.signal, Some(index))),
+            _ => None,
+        })
+    }
+
+    fn is_clean(&self) -> bool {
+        self.exported_matches().next().is_none()
+    }
+
+    /// Creates the entry if there is none. `None` for a source beyond the limit, which masked ones cannot use up for leaks.
+    fn entry(&mut self, signal: u8, subject: &Subject) -> Option<&mut Matches> {
+        let is_wanted = |it: &Matches| it.signal == signal && it.subject == *subject;
+        if let Some(at) = self.matches.iter().position(is_wanted) {
+            return self.matches.get_mut(at);
+        }
+        if let Subject::Source(new) = subject {
+            let is_alike = |it: &&Matches| matches!(&it.subject, Subject::Source(it) if it.was_masked == new.was_masked);
+            if self.matches.iter().filter(is_alike).count() >= SOURCES_MAX {
+                return None;
+            }
+        }
+        let mut all = std::mem::take(&mut self.matches).into_vec();
+        all.reserve_exact(1);
+        all.push(Matches {
+            signal,
+            subject: subject.clone(),
+            records: 0,
         });
-        &mut self.matches[at].records
+        self.matches = all.into();
+        self.matches.last_mut()
+    }
+
+    fn count(&mut self, signal: u8, subject: &Subject, records: u32) {
+        if records > 0
+            && let Some(own) = self.entry(signal, subject)
+        {
+            own.records = own.records.saturating_add(records);
+        }
     }
 
     /// Adds what a reading has beyond `totals`, and brings those up to date.
     fn add(&mut self, reading: &Reading, totals: &mut Step, from_zero: bool) {
-        let Reading { id, signal, .. } = *reading;
+        let signal = reading.signal;
         let advance = |total: &mut u32, now: u64| {
             let added = (now as u32).wrapping_sub(*total);
             if !from_zero && added > u32::MAX / 2 {
@@ -109,15 +171,16 @@ impl Step {
                 added
             }
         };
-        if id.pattern.is_none() {
+        if reading.subject == Subject::Any {
             let at = usize::from(signal);
             self.examined[at] = advance(&mut totals.examined[at], reading.incoming);
         }
-        if reading.outgoing > 0 {
-            let added = advance(totals.records(signal, id.pattern), reading.outgoing);
-            if added > 0 {
-                *self.records(signal, id.pattern) = added;
-            }
+        if reading.outgoing > 0
+            && let Some(total) = totals.entry(signal, &reading.subject)
+        {
+            let added = advance(&mut total.records, reading.outgoing);
+            // All steps share the names that the totals have.
+            self.count(signal, &total.subject, added);
         }
     }
 
@@ -127,8 +190,7 @@ impl Step {
             *own = own.saturating_add(added);
         }
         for added in &next.matches {
-            let own = self.records(added.signal, added.pattern);
-            *own = own.saturating_add(added.records);
+            self.count(added.signal, &added.subject, added.records);
         }
     }
 }
@@ -154,9 +216,9 @@ impl Counts {
             .filter(|it| it.started_ms != interval.started_ms)
         {
             let goes_on = interval.from_s <= ended.to_s + GAP_S_MAX
-                && readings.iter().any(|it| it.id.counter == ended.counter);
+                && readings.iter().any(|it| it.counter == ended.counter);
             let is_ended =
-                |it: &&mut Step| !goes_on && it.counter == ended.counter && it.matches.is_empty();
+                |it: &&mut Step| !goes_on && it.counter == ended.counter && it.is_clean();
             self.steps
                 .iter_mut()
                 .filter(is_ended)
@@ -165,16 +227,9 @@ impl Counts {
         totals.retain(|it| it.started_ms == interval.started_ms);
         let is_valid = |it: &&Reading| {
             usize::from(it.signal) < SIGNALS.len()
-                && it
-                    .id
-                    .pattern
-                    .is_none_or(|at| usize::from(at) < PATTERNS_MAX)
+                && !matches!(it.subject, Subject::Pattern(at) if usize::from(at) >= PATTERNS_MAX)
         };
-        for Reading {
-            id: Id { counter, .. },
-            ..
-        } in readings.iter().filter(is_valid)
-        {
+        for Reading { counter, .. } in readings.iter().filter(is_valid) {
             if totals.len() < COUNTERS_MAX && totals.iter().all(|it| it.counter != *counter) {
                 totals.push(Step {
                     counter: *counter,
@@ -196,7 +251,7 @@ impl Counts {
             for reading in readings
                 .iter()
                 .filter(is_valid)
-                .filter(|it| it.id.counter == counter)
+                .filter(|it| it.counter == counter)
             {
                 step.add(reading, totals, from_zero);
             }
@@ -214,7 +269,7 @@ impl Counts {
             let spans_restart = first.started_ms != next.started_ms;
             (
                 spans_restart && next.started_ms == step.started_ms,
-                first.matches.is_empty() != next.matches.is_empty(),
+                first.is_clean() != next.is_clean(),
                 spans_restart,
                 next.to_s.saturating_sub(first.from_s),
             )
@@ -250,16 +305,17 @@ mod tests {
     impl Collector {
         fn export(&mut self, examined: u64, matched: u64) {
             (self.examined, self.matched) = (self.examined + examined, self.matched + matched);
-            let reading = |pattern, incoming| Reading {
-                id: Id {
-                    counter: 7,
-                    pattern,
-                },
+            let reading = |subject, incoming| Reading {
+                counter: 7,
+                subject,
                 signal: 2,
                 incoming,
                 outgoing: self.matched,
             };
-            let readings = [reading(None, self.examined), reading(Some(0), self.matched)];
+            let readings = [
+                reading(Subject::Any, self.examined),
+                reading(Subject::Pattern(0), self.matched),
+            ];
             let interval = Step {
                 started_ms: self.started.into(),
                 from_s: START_S + self.minute * 60,
@@ -317,6 +373,33 @@ mod tests {
         let steps = collector.counts.steps().iter();
         let found: Vec<_> = steps.map(|it| (it.counter, it.examined())).collect();
         assert_eq!(found, [(retired(7), 10), (7, 5)]);
+    }
+
+    #[test]
+    fn masked_sources_are_limited_and_leave_room_for_a_leak() {
+        let reading = |number: usize| {
+            let (service, field) = (number.to_string(), "body".to_owned());
+            let source = Source {
+                pattern: 0,
+                was_masked: number < 500,
+                service,
+                field,
+            };
+            Reading {
+                counter: 7,
+                subject: Subject::Source(source.into()),
+                signal: 2,
+                incoming: 0,
+                outgoing: 3,
+            }
+        };
+        let (mut counts, readings) = (Counts::default(), Vec::from_iter((0..=500).map(reading)));
+        counts.update(&readings, &Step::default(), true);
+        let step = &counts.steps()[0];
+        assert_eq!(
+            (step.matches.len(), step.total(&readings[500].subject)),
+            (SOURCES_MAX + 1, 3)
+        );
     }
 
     #[test]

@@ -191,6 +191,9 @@ pub struct AgentCounts {
     pub detail: String,
     pub examined: u64,
     pub matched: u64,
+    /// It runs the native engine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub native: bool,
     /// As in `muster leaks`, such as `clean` or `idle`.
     pub status: String,
 }

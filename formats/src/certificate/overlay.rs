@@ -61,6 +61,9 @@ pub struct Records {
     pub examined: u64,
     /// The number of agents that are exceptions because of a match.
     pub leaking: u64,
+    /// The records that the native engine masked, if there are any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub masked: Option<u64>,
     pub matched: u64,
     /// The number of agents without counts, or with some records uncounted.
     pub not_verified: u64,
@@ -88,8 +91,11 @@ impl Counts {
             true => format!(" (the last agent from {last_from})"),
             false => String::new(),
         };
+        let masked = self.total.masked.map_or(String::new(), |it| {
+            format!("; the native engine masked {}", plural(it, "record"))
+        });
         format!(
-            "{} of {} matched {}{sample}, from {from}{last} to {to}",
+            "{} of {} matched {}{sample}, from {from}{last} to {to}{masked}",
             thousands(matched),
             plural(examined, "examined record"),
             self.patterns.join(" or "),

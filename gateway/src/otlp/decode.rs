@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use proto::counting::{self, Id};
-use proto::edge::{ComponentSample, CountSample, Sample};
+use proto::counting;
+use proto::edge::{ComponentSample, Sample};
 use proto::uid::Uid;
 
+use super::counts::{self, Counts, Labels};
 use super::scan::{Decoded, Value, attribute, each, fields, uid};
 use crate::opamp::wire::WireError;
 
@@ -14,8 +15,6 @@ const TRACKED_MAX: usize = 512;
 /// Components in one sample.
 pub const COMPONENTS_MAX: usize = 32;
 const ID_BYTES_MAX: usize = 128;
-/// Enough for four overlays with the most patterns.
-pub const COUNTS_MAX: usize = 160;
 
 // Values of `ComponentSample.kind` and `ComponentSample.signal`.
 const RECEIVER: u32 = 0;
@@ -58,6 +57,7 @@ enum Meaning {
     Uptime,
     Cpu,
     Rss,
+    Count(counts::Metric),
     /// The signal is None where an attribute names it.
     Component(u32, Option<usize>, Field),
 }
@@ -82,6 +82,18 @@ impl Meaning {
             b"process_uptime" => return Some(Meaning::Uptime),
             b"process_cpu_seconds" => return Some(Meaning::Cpu),
             b"process_memory_rss" => return Some(Meaning::Rss),
+            b"processor_sensitive_data_records" => {
+                return Some(Meaning::Count(counts::Metric::Records));
+            }
+            b"processor_sensitive_data_matches" => {
+                return Some(Meaning::Count(counts::Metric::Matches));
+            }
+            b"processor_sensitive_data_sources" => {
+                return Some(Meaning::Count(counts::Metric::Sources));
+            }
+            b"processor_filter_logs.filtered" => {
+                return Some(Meaning::Count(counts::Metric::FilteredLogs));
+            }
             b"receiver_accepted" => (RECEIVER, Field::Passed),
             b"receiver_refused" | b"receiver_failed" => (RECEIVER, Field::Other),
             b"processor_outgoing_items" => (PROCESSOR, Field::Passed),
@@ -105,6 +117,7 @@ struct Totals<'a> {
     sample: Sample,
     has_uptime: bool,
     has_queue: bool,
+    counts: Counts,
     /// Indexed by [`Field`].
     components: BTreeMap<ComponentKey<'a>, [u64; 4]>,
 }
@@ -149,16 +162,24 @@ impl<'a> Totals<'a> {
             sample.delta = delta;
         }
         let count = point.value as u64;
+        let id = str::from_utf8(point.component).unwrap_or_default();
+        let labelled_signal = point.signal.map(|it| it as u32);
         match meaning {
             Meaning::Uptime => (sample.uptime_seconds, self.has_uptime) = (point.value, true),
             Meaning::Cpu => sample.cpu_seconds = point.value,
             Meaning::Rss => sample.rss_bytes = count,
+            Meaning::Count(metric) => {
+                self.counts
+                    .add(metric, (id, labelled_signal), &point.labels, count)
+            }
             Meaning::Component(kind, signal, field) => {
-                if let Some(id) = str::from_utf8(point.component)
-                    .ok()
-                    .filter(|it| counting::is_component(it))
-                {
-                    return self.add_count(id, point, field);
+                // The components that count sensitive data work on copies, so they are no part of the collector's flow.
+                if counting::is_component(id) {
+                    if let Some(signal) = labelled_signal {
+                        self.counts
+                            .add_flow(id, signal, matches!(field, Field::Passed), count);
+                    }
+                    return;
                 }
                 self.has_queue |= matches!(field, Field::QueueSize | Field::QueueCapacity);
                 let total = match (kind, field) {
@@ -180,34 +201,6 @@ impl<'a> Totals<'a> {
         }
     }
 
-    /// The components that count sensitive data work on copies, so they are no part of the collector's flow.
-    fn add_count(&mut self, id: &str, point: &Point<'_>, field: Field) {
-        let Some((Id { counter, pattern }, signal)) = Id::of_filter(id).zip(point.signal) else {
-            return;
-        };
-        let key = (counter, pattern.map(u32::from), signal as u32);
-        let counts = &mut self.sample.counts;
-        let known = counts
-            .iter()
-            .position(|it| (it.counter, it.pattern, it.signal) == key);
-        let at = known.unwrap_or(counts.len());
-        if known.is_none() && at < COUNTS_MAX {
-            let (counter, pattern, signal) = key;
-            counts.push(CountSample {
-                counter,
-                pattern,
-                signal,
-                ..CountSample::default()
-            });
-        }
-        let total = match (counts.get_mut(at), field) {
-            (Some(count), Field::Passed) => count.outgoing.get_or_insert(0),
-            (Some(count), Field::Other) => &mut count.incoming,
-            _ => return,
-        };
-        *total = total.saturating_add(point.value as u64);
-    }
-
     /// None without the process metrics that every collector exports.
     fn into_sample(self, uid: Uid) -> Option<Sample> {
         let mut sample = self.sample;
@@ -215,6 +208,7 @@ impl<'a> Totals<'a> {
             return None;
         }
         sample.instance_uid = uid.as_bytes().to_vec().into();
+        sample.counts = self.counts.finish();
         sample.without_queues = !self.has_queue;
         // Over the limit, processors are left out first.
         let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
@@ -255,6 +249,7 @@ struct Point<'a> {
     value: f64,
     component: &'a [u8],
     signal: Option<usize>,
+    labels: Labels<'a>,
 }
 
 impl<'a> Point<'a> {
@@ -262,7 +257,8 @@ impl<'a> Point<'a> {
     fn read(bytes: &'a [u8], meaning: Meaning) -> Result<Option<Self>, WireError> {
         let component_key: &[u8] = match meaning {
             Meaning::Component(RECEIVER, ..) => b"receiver",
-            Meaning::Component(PROCESSOR, ..) => b"processor",
+            Meaning::Count(counts::Metric::FilteredLogs) => b"filter",
+            Meaning::Component(PROCESSOR, ..) | Meaning::Count(_) => b"processor",
             _ => b"exporter",
         };
         let (mut point, mut flags) = (Point::default(), 0);
@@ -278,7 +274,7 @@ impl<'a> Point<'a> {
                         point.signal = SIGNALS.iter().position(|signal| *signal == name);
                     }
                     (key, id) if key == component_key => point.component = id,
-                    _ => {}
+                    (key, value) => point.labels.read(key, value),
                 },
                 _ => {}
             }

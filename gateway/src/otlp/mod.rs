@@ -4,6 +4,7 @@
 //! until it is killed, and the config that replaces it fails its apply timeout. So nothing here waits for a node, and an
 //! export that cannot be handled is answered 200, dropped and counted.
 
+mod counts;
 pub mod decode;
 pub mod logs;
 mod scan;

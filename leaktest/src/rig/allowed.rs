@@ -19,6 +19,7 @@ pub fn settings(processor: &str) -> Option<&'static str> {
              hmac_key ignored_keys ignored_key_patterns masking_string redact_all_types summary url_sanitizer"
         }
         "resource" => "attributes",
+        "sensitive_data" => "action matcher_version patterns custom_patterns keys allow hash",
         "span" => "name status include exclude",
         "transform" => {
             "error_mode flatten flatten_data log_statements metric_statements trace_statements profile_statements"

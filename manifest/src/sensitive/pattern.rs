@@ -1,8 +1,8 @@
 //! Checks a pattern, and its regex as the collector's RE2 will read it. Rust's syntax is larger, and its `\w` is not ASCII.
 
-use fleet::sensitive::{MASK, Pattern, built_in_names};
+use fleet::sensitive::{MASK, Pattern, built_in_names, compile_re2};
 use regex::Regex;
-use regex_syntax::ast::{self, AssertionKind, Ast, ClassPerlKind, ClassSetItem, Flag, Span};
+use regex_syntax::ast::{self, AssertionKind, Ast, ClassSetItem, Flag, Span};
 
 /// The generated config repeats a regex about a dozen times.
 const REGEX_BYTES_MAX: usize = 256;
@@ -13,30 +13,46 @@ const EXAMPLES_MAX: usize = 3;
 /// RE2's limit for `{n,m}`.
 const REPEATS_MAX: u32 = 1_000;
 
+/// No custom pattern can have these names. It can have that of a later built-in pattern, which it then replaces.
+const RESERVED: [&str; 3] = ["email", "card", "token"];
+
 /// The error has the cause and its fix, without the pattern's name.
-pub(super) fn check(pattern: &Pattern) -> Result<(), String> {
-    let names = built_in_names();
-    match (
-        names.contains(&pattern.name.as_str()),
-        pattern.regex.is_empty(),
-    ) {
-        (true, true) => Ok(()),
-        (true, false) => Err("that name is built in: choose another".to_owned()),
-        (false, true) => Err(format!(
+pub(super) fn check(pattern: &Pattern, masks: bool) -> Result<(), String> {
+    let (name, names) = (pattern.name.as_str(), built_in_names());
+    match pattern.regex.is_empty() {
+        true if names.contains(&name) => Ok(()),
+        true => Err(format!(
             "it is not built in: use {}, or a map with name, regex and examples",
             names.join(", ")
         )),
-        (false, false) => check_regex(&pattern.regex, &pattern.examples),
+        false if RESERVED.contains(&name) => {
+            Err("that name is built in: choose another".to_owned())
+        }
+        false => check_regex(&pattern.regex, &pattern.examples, masks),
     }
 }
 
-fn check_regex(regex: &str, examples: &[String]) -> Result<(), String> {
+/// Checks an entry of `allow.values`.
+pub(super) fn check_allowed(regex: &str) -> Result<(), String> {
+    let compiled = compile(regex, Re2 { has_anchors: true })?;
+    let fits = |text: &str| compiled.find(text).is_some_and(|it| it.len() == text.len());
+    match fits("q@q.example") && fits("4000000000000002") {
+        true => Err("it would allow every match: make it narrower".to_owned()),
+        false => Ok(()),
+    }
+}
+
+fn compile(regex: &str, syntax: Re2) -> Result<Regex, String> {
     if regex.len() > REGEX_BYTES_MAX || regex.contains(char::is_control) {
         return Err(format!(
             "its regex must be one line of at most {REGEX_BYTES_MAX} bytes"
         ));
     }
-    let compiled = as_re2(regex).map_err(|why| format!("its regex is invalid: {why}"))?;
+    as_re2(regex, syntax).map_err(|why| format!("its regex is invalid: {why}"))
+}
+
+fn check_regex(regex: &str, examples: &[String], masks: bool) -> Result<(), String> {
+    let compiled = compile(regex, Re2 { has_anchors: false })?;
     if compiled.is_match("") || compiled.is_match(MASK) {
         return Err(format!(
             "its regex matches an empty text or the mask {MASK}: make it narrower"
@@ -57,6 +73,9 @@ fn check_regex(regex: &str, examples: &[String]) -> Result<(), String> {
             ));
         }
         check_in_json(&compiled, example)?;
+        if masks {
+            check_keeps_json(&compiled, example)?;
+        }
     }
     Ok(())
 }
@@ -72,29 +91,42 @@ fn check_in_json(regex: &Regex, example: &str) -> Result<(), String> {
             r#"its regex misses the example {example:?} within JSON, where quotes and backslashes are escaped: write \\*" for a quote"#
         )),
         Some(found) if found.end() > start.len() => Err(format!(
-            r#"its regex goes on beyond the example {example:?} within JSON, and would destroy what follows: end it at quotes, as [^\s"]+ does"#
+            r#"its regex goes on beyond the example {example:?} within JSON, and would destroy what follows: end it at quotes, as [^\s"\\]+ does"#
         )),
         Some(_) => Ok(()),
     }
 }
 
-fn as_re2(regex: &str) -> Result<Regex, String> {
+/// Tries the example as a key and its value, split at each of its separators.
+fn check_keeps_json(regex: &Regex, example: &str) -> Result<(), String> {
+    let is_separator = |it: char| !it.is_alphanumeric();
+    for (at, _) in example.match_indices(is_separator) {
+        let [key, value] = [&example[..at], &example[at..]].map(|it| it.trim_matches(is_separator));
+        for colon in [":", ": "] {
+            let json = format!(r#"{{"{key}"{colon}"{value}"}}"#);
+            let quote = key.len() + 2;
+            if regex.find_iter(&json).any(|it| it.range().contains(&quote)) {
+                return Err(format!(
+                    "its regex would break JSON such as {json}: to mask a value by its name, use spec.sensitive.keys"
+                ));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn as_re2(regex: &str, syntax: Re2) -> Result<Regex, String> {
     let parsed = ast::parse::Parser::new().parse(regex);
     let parsed = parsed.map_err(|error| error.kind().to_string())?;
     let text_of = |span: Span| &regex[span.start.offset..span.end.offset];
-    let replacements = ast::visit(&parsed, Re2::default());
-    let replacements = replacements.map_err(|span| match text_of(span) {
+    ast::visit(&parsed, syntax).map_err(|span| match text_of(span) {
         "^" | "$" => {
             r"a record's fields are searched as one text, so use \b in place of ^ and $".to_owned()
         }
         other => format!("RE2 does not support `{other}` here"),
     })?;
-    let mut ascii = regex.to_owned();
-    for (span, text) in replacements.into_iter().rev() {
-        ascii.replace_range(span.start.offset..span.end.offset, &text);
-    }
     // The last line has the cause, and the others repeat the regex.
-    Regex::new(&ascii).map_err(|error| {
+    compile_re2(regex).map_err(|error| {
         error
             .to_string()
             .lines()
@@ -104,20 +136,10 @@ fn as_re2(regex: &str) -> Result<Regex, String> {
     })
 }
 
-/// Collects, from left to right, what makes Rust read the regex as RE2 does. Fails at anchors, and at syntax that RE2 lacks.
-#[derive(Default)]
-struct Re2(Vec<(Span, String)>);
-
-impl Re2 {
-    fn perl_class(&mut self, class: &ast::ClassPerl) {
-        let name = match class.kind {
-            ClassPerlKind::Digit => "digit",
-            ClassPerlKind::Space => "space",
-            ClassPerlKind::Word => "word",
-        };
-        let not = if class.negated { "^" } else { "" };
-        self.0.push((class.span, format!("[[:{not}{name}:]]")));
-    }
+/// Fails at syntax that RE2 lacks.
+struct Re2 {
+    /// Otherwise it fails at `^` and `$` too.
+    has_anchors: bool,
 }
 
 fn has_only_re2_flags(flags: &ast::Flags) -> bool {
@@ -131,25 +153,21 @@ fn is_re2_literal(literal: &ast::Literal) -> bool {
 }
 
 impl ast::Visitor for Re2 {
-    type Output = Vec<(Span, String)>;
+    type Output = ();
     type Err = Span;
 
     fn finish(self) -> Result<Self::Output, Span> {
-        Ok(self.0)
+        Ok(())
     }
 
     fn visit_pre(&mut self, node: &Ast) -> Result<(), Span> {
         use ast::RepetitionRange::{AtLeast, Bounded, Exactly};
         let is_supported = match node {
-            Ast::ClassPerl(class) => {
-                self.perl_class(class);
-                true
-            }
-            Ast::Assertion(it) if it.kind == AssertionKind::WordBoundary => {
-                self.0.push((it.span, r"(?-u:\b)".to_owned()));
-                true
-            }
-            Ast::Assertion(it) => it.kind == AssertionKind::NotWordBoundary,
+            Ast::Assertion(it) => match it.kind {
+                AssertionKind::WordBoundary | AssertionKind::NotWordBoundary => true,
+                AssertionKind::StartLine | AssertionKind::EndLine => self.has_anchors,
+                _ => false,
+            },
             Ast::Literal(it) => is_re2_literal(it),
             Ast::Flags(it) => has_only_re2_flags(&it.flags),
             Ast::Group(it) => it.flags().is_none_or(has_only_re2_flags),
@@ -164,10 +182,6 @@ impl ast::Visitor for Re2 {
 
     fn visit_class_set_item_pre(&mut self, item: &ClassSetItem) -> Result<(), Span> {
         let is_supported = match item {
-            ClassSetItem::Perl(class) => {
-                self.perl_class(class);
-                true
-            }
             ClassSetItem::Literal(it) => is_re2_literal(it),
             ClassSetItem::Range(it) => is_re2_literal(&it.start) && is_re2_literal(&it.end),
             ClassSetItem::Bracketed(_) => false,
@@ -209,7 +223,12 @@ mod tests {
             (r"pw=\S+", "pw=a", Some("would destroy what follows")),
             (r#"pw=[^\s"]+"#, "pw=a", None),
             (r#""pw":"\w+""#, r#""pw":"a""#, Some("within JSON")),
-            (r#"pw\\*":\\*"\w+"#, r#""pw":"a""#, None),
+            (r#"pw\\*":\\*"\w+"#, r#""pw":"a""#, Some("would break JSON")),
+            (
+                r"password\W+\w+",
+                "password=a",
+                Some("use spec.sensitive.keys"),
+            ),
             (r"id-\w\w", "id-éa", Some("does not match")),
             ("[a-z&&[^b]]", "a", Some("RE2 does not support")),
             (r"\u00e9", "é", Some(r"RE2 does not support `\u00e9`")),
@@ -219,7 +238,7 @@ mod tests {
             (r"\S+", "a", Some("the mask")),
             ("a\nb", "a\nb", Some("one line")),
         ] {
-            let found = check(&pattern("id", regex, &[example])).err();
+            let found = check(&pattern("id", regex, &[example]), true).err();
             assert_eq!(found.is_some(), error.is_some(), "{regex}: {found:?}");
             assert!(
                 found
@@ -229,15 +248,22 @@ mod tests {
                 "{regex}: {found:?}"
             );
         }
+        assert_eq!(
+            check(&pattern("phone", r"tel\W+\d+", &["tel 1"]), false),
+            Ok(())
+        );
         for (pattern, error) in [
             (pattern("id", "EMP", &[]), "needs 1 to 3 examples"),
             (
                 pattern("email", "EMP", &["EMP"]),
                 "built in: choose another",
             ),
-            (pattern("phone", "", &[]), "use email, card, token"),
+            (pattern("fax", "", &[]), "use email, card, token"),
         ] {
-            assert!(check(&pattern).unwrap_err().contains(error), "{pattern:?}");
+            assert!(
+                check(&pattern, true).unwrap_err().contains(error),
+                "{pattern:?}"
+            );
         }
     }
 }

@@ -37,8 +37,14 @@ impl Partition {
     fn record_errors(&self, owner: Owner, errors: &[(Uid, &LoggedError)]) {
         let (revisions, patterns) = {
             let documents = self.control.read();
+            let running = owner
+                .as_ref()
+                .and_then(|(family, number)| documents.revision(family, *number));
             let of_owner = owner.map(|(family, number)| masks::recent(&documents, &family, number));
-            (of_owner, masks::sensitive_patterns(&documents))
+            (
+                of_owner,
+                masks::sensitive_patterns(&documents, running.map(|it| &*it.value)),
+            )
         };
         let secrets = masks::of_revisions(&revisions.unwrap_or_default(), Text::Error);
         let patterns = masks::finder(patterns);

@@ -120,8 +120,9 @@ impl Partition {
 /// requests of `persistent` exporters, which are still on disk.
 fn dropped_so_far(series: &Series, persistent: &[String]) -> Failed {
     let mut failed = series.failed();
-    let latest = series.history().next_back();
-    let exit = latest.and_then(|it| series.exits().after(it.to_ms));
+    let exit = series
+        .latest()
+        .and_then(|it| series.exits().after(it.to_ms));
     if exit.is_some_and(|it| it.process == failed.process) {
         failed.total = failed.from_memory(persistent);
         failed.by_exporter.retain(|it| !persistent.contains(&it.0));

@@ -1,12 +1,12 @@
 //! The collectors' own metrics and logs of one partition. Every replica keeps them in memory; they are never replicated or stored.
 
 use std::collections::BTreeMap;
-use std::sync::{PoisonError, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
-use fleet::sensitive::branch::Id;
+use fleet::sensitive::branch::{MASKED, UNREADABLE};
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
-use fleet::usage::counts::Reading;
+use fleet::usage::counts::{Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
 use proto::edge::{ComponentSample, CountSample, Sample, notice};
@@ -181,7 +181,7 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
         },
         components: sample.components.into_iter().filter_map(counters).collect(),
         omitted_components: sample.omitted_components,
-        readings: sample.counts.iter().filter_map(reading).collect(),
+        readings: sample.counts.into_iter().filter_map(reading).collect(),
         received_ms: now_ms.saturating_sub(sample.age_ms.into()),
         reported_start_ms,
         without_queues: sample.without_queues,
@@ -189,12 +189,25 @@ fn export(sample: Sample, now_ms: u64, reported_start_ms: u64) -> Export {
 }
 
 /// None without the number of matches, which a view can drop. The examined records alone would look clean.
-fn reading(count: &CountSample) -> Option<Reading> {
+fn reading(count: CountSample) -> Option<Reading> {
+    let pattern = count.pattern.map(u8::try_from).transpose().ok()?;
+    let subject = match (pattern, count.source) {
+        (None, _) => Subject::Any,
+        (Some(MASKED), _) => Subject::Masked,
+        // A gateway of 0.3.0 sends what that filter got and passed on, instead of what it dropped.
+        (Some(UNREADABLE), _) if count.incoming > 0 => return None,
+        (Some(UNREADABLE), _) => Subject::Unreadable,
+        (Some(index), None) => Subject::Pattern(index),
+        (Some(pattern), Some(it)) => Subject::Source(Arc::new(Source {
+            pattern,
+            was_masked: it.was_masked,
+            service: it.service,
+            field: it.field,
+        })),
+    };
     Some(Reading {
-        id: Id {
-            counter: count.counter,
-            pattern: count.pattern.map(u8::try_from).transpose().ok()?,
-        },
+        counter: count.counter,
+        subject,
         signal: u8::try_from(count.signal).ok()?,
         incoming: count.incoming,
         outgoing: count.outgoing?,
@@ -216,4 +229,23 @@ fn counters(component: ComponentSample) -> Option<Counters> {
         queue_fill: component.queue_fill,
         queue_size: component.queue_size,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_gateway_makes_no_record_unreadable() {
+        let subject = |incoming| {
+            let count = CountSample {
+                pattern: Some(UNREADABLE.into()),
+                incoming,
+                outgoing: Some(5),
+                ..CountSample::default()
+            };
+            reading(count).map(|it| it.subject)
+        };
+        assert_eq!([0, 5].map(subject), [Some(Subject::Unreadable), None]);
+    }
 }

@@ -12,18 +12,19 @@ const (
 type class [256]bool
 
 var (
-	anyByte   = except("")
-	digit     = oneOf(digits)
-	upper     = oneOf(uppers)
-	letter    = oneOf(lowers + uppers)
-	alnum     = oneOf(alnums)
-	hexDigit  = oneOf(digits + hexOnly)
-	word      = oneOf(alnums + "_")
-	base64URL = oneOf(alnums + "_-")
-	nameByte  = oneOf(alnums + "_.-")
-	blank     = oneOf(" \t")
-	space     = oneOf(" \t\r\n")
-	backslash = oneOf(`\`)
+	anyByte     = except("")
+	digit       = oneOf(digits)
+	upper       = oneOf(uppers)
+	letter      = oneOf(lowers + uppers)
+	alnum       = oneOf(alnums)
+	hexDigit    = oneOf(digits + hexOnly)
+	word        = oneOf(alnums + "_")
+	base64URL   = oneOf(alnums + "_-")
+	nameByte    = oneOf(alnums + "_.-")
+	addressByte = oneOf(alnums + "_.@+-")
+	blank       = oneOf(" \t")
+	space       = oneOf(" \t\r\n")
+	backslash   = oneOf(`\`)
 )
 
 func oneOf(members string) *class {
@@ -40,16 +41,6 @@ func except(members string) *class {
 		c[b] = !c[b]
 	}
 	return c
-}
-
-func (c *class) bytes() []byte {
-	var members []byte
-	for b, isMember := range c {
-		if isMember {
-			members = append(members, byte(b))
-		}
-	}
-	return members
 }
 
 // skip returns the end of the run of members that starts at i.

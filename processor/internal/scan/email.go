@@ -8,7 +8,7 @@ import (
 )
 
 var (
-	email     = matcher{triggers: []trigger{{except("\x00 \""), "@"}}, find: findEmail}
+	email     = matcher{triggers: []trigger{{except("\x00 \""), "@", anyByte}}, find: findEmail}
 	localByte = oneOf(alnums + "_+.-")
 	loginByte = oneOf(alnums + "_.~%!$*+^:@-")
 	// systemd units, names within a cluster or a cloud's network, and frames of a JavaScript stack trace.

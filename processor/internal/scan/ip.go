@@ -6,9 +6,10 @@ import (
 )
 
 var (
-	ipv4     = matcher{triggers: []trigger{{digit, "."}}, find: findIPv4}
-	ipv6     = matcher{triggers: []trigger{{hexDigit, ":"}}, find: findIPv6}
-	ipv6Byte = oneOf(digits + hexOnly + ":")
+	ipv4       = matcher{triggers: []trigger{{digit, ".", digit}}, find: findIPv4}
+	ipv6       = matcher{triggers: []trigger{{hexDigit, ":", ipv6Byte}}, find: findIPv6}
+	afterLabel = oneOf(`=: "\`)
+	ipv6Byte   = oneOf(digits + hexOnly + ":")
 )
 
 func identifiesHost(text string) bool {
@@ -25,9 +26,14 @@ func findIPv4(text string, dot int) (start, end int, ok bool) {
 	if parts != 4 || letter[at(text, start-1)] || letter[at(text, end)] {
 		return 0, end, false
 	}
-	// User agents have versions such as Chrome/120.0.0.0.
-	isVersion := at(text, start-1) == '/' && upper[text[letter.skipBack(text, start-1)]]
-	return start, end, !isVersion && identifiesHost(text[start:end])
+	return start, end, !isVersion(text, start) && identifiesHost(text[start:end])
+}
+
+// isVersion recognises Chrome/120.0.0.0, rv:1.9.0.19 and Version=4.0.0.0.
+func isVersion(text string, start int) bool {
+	label := text[:afterLabel.skipBack(text, start)]
+	return at(text, start-1) == '/' && upper[text[letter.skipBack(text, start-1)]] ||
+		strings.HasSuffix(label, "ersion") || strings.HasSuffix(label, " rv")
 }
 
 func findIPv6(text string, colon int) (start, end int, ok bool) {

@@ -41,6 +41,9 @@ func (s *Scanner) Mask(text string) (masked string, patterns Set) {
 			copied, patterns = m.end, patterns|m.patterns
 		}
 		out.WriteString(text[copied:])
+		if s.areIsolated(text, found) {
+			return out.String(), patterns
+		}
 		text = out.String()
 	}
 	return text, patterns
@@ -49,7 +52,7 @@ func (s *Scanner) Mask(text string) (masked string, patterns Set) {
 // MaskWhole replaces the value of a field for which Key returned these patterns.
 func (s *Scanner) MaskWhole(text string, patterns Set) (string, Set) {
 	whole := match{end: len(text), patterns: patterns}
-	if isMasked(text, whole) || s.isAllowed(text) {
+	if isMasked(text, whole) {
 		return text, 0
 	}
 	return s.replacement(text, whole), patterns

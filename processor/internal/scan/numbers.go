@@ -4,11 +4,11 @@ import "strings"
 
 var (
 	// After a letter from a to f, digits are probably part of a hexadecimal ID. B also starts a card's magnetic track.
-	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456"}}, find: findCard}
-	ssn                = matcher{triggers: []trigger{{except(alnums), "012345678"}}, find: findSSN}
-	iban               = matcher{triggers: []trigger{{upper, digits}}, find: findIBAN}
-	internationalPhone = matcher{triggers: []trigger{{oneOf("+"), "123456789"}}, find: findInternationalPhone}
-	northAmericanPhone = matcher{triggers: []trigger{{except(alnums), "23456789"}}, find: findNorthAmericanPhone}
+	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456", digit}}, find: findCard}
+	ssn                = matcher{triggers: []trigger{{digit, "-", digit}}, find: findSSN}
+	iban               = matcher{triggers: []trigger{{upper, digits, digit}}, find: findIBAN}
+	internationalPhone = matcher{triggers: []trigger{{oneOf("+"), "123456789", anyByte}}, find: findInternationalPhone}
+	northAmericanPhone = matcher{triggers: []trigger{{digit, "-.)", oneOf(digits + " ")}}, find: findNorthAmericanPhone}
 
 	longCards  = []string{"################", "#### #### #### ####", "####-####-####-####"}
 	shortCards = []string{
@@ -90,8 +90,9 @@ func passesLuhn(number string) bool {
 	return sum%10 == 0
 }
 
-func findSSN(text string, i int) (start, end int, ok bool) {
-	if at(text, i+3) != '-' {
+func findSSN(text string, dash int) (start, end int, ok bool) {
+	i := dash - 3
+	if alnum[at(text, i-1)] || at(text, i) == '9' {
 		return 0, 0, false
 	}
 	if end = layoutEnd(text, i, "###-##-####"); end == 0 || letter[at(text, end)] || continuesNumber(text, i, end, '-') {
@@ -144,6 +145,10 @@ func findInternationalPhone(text string, i int) (start, end int, ok bool) {
 			break
 		}
 		count, end = count+next-group, next
+		// After a whole number without separators, or a North American one, further digits are something else.
+		if count >= minDigits && group == i || count > minDigits && text[i] == '1' {
+			break
+		}
 	}
 	if count < minDigits {
 		return 0, 0, false
@@ -152,8 +157,12 @@ func findInternationalPhone(text string, i int) (start, end int, ok bool) {
 	return i - 1, end, !isDecimal
 }
 
-func findNorthAmericanPhone(text string, i int) (start, end int, ok bool) {
-	switch separator := at(text, i+3); separator {
+func findNorthAmericanPhone(text string, afterArea int) (start, end int, ok bool) {
+	i := afterArea - 3
+	if alnum[at(text, i-1)] || at(text, i) < '2' {
+		return 0, 0, false
+	}
+	switch separator := text[afterArea]; separator {
 	case ')':
 		end = layoutEnd(text, i-1, "(###) ###-####", "(###)###-####")
 		return i - 1, end, end != 0

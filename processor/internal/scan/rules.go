@@ -20,7 +20,8 @@ const (
 
 // Rules say what a Scanner looks for.
 type Rules struct {
-	BuiltIns      []string
+	// The names of built-in patterns. A custom pattern that is named here takes that place in a Set, and the others follow.
+	Patterns      []string
 	Custom        []Custom
 	Keys          []string
 	AllowedKeys   []string
@@ -55,7 +56,7 @@ var (
 
 // New checks the rules and compiles them.
 func New(rules Rules) (*Scanner, error) {
-	s := &Scanner{allowedKeys: newNames(rules.AllowedKeys), hashKey: []byte(rules.HashKey)}
+	s := &Scanner{allowedKeys: newNames(rules.AllowedKeys), hashKey: []byte(rules.HashKey), triggers: &triggerTable{}}
 	if slices.Contains(rules.Keys, "") || slices.Contains(rules.AllowedKeys, "") {
 		return nil, errors.New("a key name is empty: remove it")
 	}
@@ -85,32 +86,29 @@ func New(rules Rules) (*Scanner, error) {
 	return s, nil
 }
 
-func (s *Scanner) addPatterns(rules Rules) error {
-	for _, name := range rules.BuiltIns {
-		if builtIns[name] == nil {
-			return fmt.Errorf("unknown pattern %q: choose from %v", name, slices.Sorted(maps.Keys(builtIns)))
+// BuiltIns returns the names of the built-in patterns.
+func BuiltIns() []string {
+	return slices.Sorted(maps.Keys(builtIns))
+}
+
+func (s *Scanner) addPatterns(rules Rules) (err error) {
+	unlisted := slices.Clone(rules.Custom)
+	for _, name := range rules.Patterns {
+		// A custom pattern wins, so that a new built-in one breaks no config.
+		if i := slices.IndexFunc(unlisted, func(c Custom) bool { return c.Name == name }); i >= 0 {
+			err = s.addCustom(unlisted[i])
+			unlisted = slices.Delete(unlisted, i, i+1)
+		} else {
+			err = s.addBuiltIn(name)
 		}
-		pattern, err := s.register(name)
 		if err != nil {
 			return err
-		}
-		for _, m := range builtIns[name] {
-			s.addMatcher(m, pattern)
-		}
-		if name == "credentials" {
-			s.addKeys(credentialKeys, pattern)
 		}
 	}
-	for _, custom := range rules.Custom {
-		pattern, err := s.register(custom.Name)
-		if err != nil {
+	for _, custom := range unlisted {
+		if err = s.addCustom(custom); err != nil {
 			return err
 		}
-		compiled, err := compileRegex(custom.Regex, pattern)
-		if err != nil {
-			return fmt.Errorf("pattern %q: %w", custom.Name, err)
-		}
-		s.regexes = append(s.regexes, compiled)
 	}
 	if len(rules.Keys) > 0 {
 		pattern, err := s.register(KeysPattern)
@@ -122,6 +120,36 @@ func (s *Scanner) addPatterns(rules Rules) error {
 	if len(s.patterns) == 0 {
 		return errors.New("there is nothing to look for: add a pattern or a key")
 	}
+	return nil
+}
+
+func (s *Scanner) addBuiltIn(name string) error {
+	if builtIns[name] == nil {
+		return fmt.Errorf("unknown pattern %q: choose from %v", name, BuiltIns())
+	}
+	pattern, err := s.register(name)
+	if err != nil {
+		return err
+	}
+	for _, m := range builtIns[name] {
+		s.addMatcher(m, pattern)
+	}
+	if name == "credentials" {
+		s.addKeys(credentialKeys, pattern)
+	}
+	return nil
+}
+
+func (s *Scanner) addCustom(custom Custom) error {
+	pattern, err := s.register(custom.Name)
+	if err != nil {
+		return err
+	}
+	compiled, err := compileRegex(custom.Regex, pattern)
+	if err != nil {
+		return fmt.Errorf("pattern %q: %w", custom.Name, err)
+	}
+	s.regexes = append(s.regexes, compiled)
 	return nil
 }
 
@@ -145,17 +173,13 @@ func (s *Scanner) addKeys(globs []string, pattern Set) {
 }
 
 func (s *Scanner) addMatcher(m matcher, pattern Set) {
-	bit := matcherSet(1) << len(s.matchers)
-	m.pattern = pattern
-	s.matchers = append(s.matchers, m)
-	if m.raw {
-		s.raw |= bit
-	}
 	for _, trigger := range m.triggers {
-		for _, previous := range trigger.previous.bytes() {
-			for _, current := range []byte(trigger.current) {
-				s.triggers[uint16(previous)<<8|uint16(current)] |= bit
-			}
+		if bit := s.triggers.add(trigger, len(s.matchers)); m.raw {
+			s.raw |= bit
+		} else {
+			s.decoded |= bit
 		}
 	}
+	m.pattern = pattern
+	s.matchers = append(s.matchers, m)
 }

@@ -4,7 +4,6 @@ import (
 	cryptorand "crypto/rand"
 	"encoding/json"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"net/url"
 	"slices"
@@ -27,11 +26,12 @@ var (
 	nearMatches = []string{
 		"a@", "@a.", "a.", "4111 ", "4", "eyJ", "eyJ00000000.", "Bearer ", "bearer a", `\`, "%25", "1.", "abcd:", "+1 ", "DE89 ",
 		"://a:", "a@b.svc:", `pin="`, `"pin":[`, `a":`, "-----BEGIN ", "npm_", "a=", " :", "a@b.cc ", "\x1b[1",
+		"pin=)", "pin=a;A ", `'pin':a`,
 	}
 )
 
 func scanner(t testing.TB, rules Rules) *Scanner {
-	rules.BuiltIns, rules.Keys = slices.Sorted(maps.Keys(builtIns)), []string{"pin"}
+	rules.Patterns, rules.Keys = BuiltIns(), []string{"pin"}
 	s, err := New(rules)
 	require.NoError(t, err)
 	return s
@@ -65,6 +65,15 @@ func TestOnlyThePlantedValueChanges(t *testing.T) {
 	}
 }
 
+func TestAnAllowedValueDoesNotExemptAKey(t *testing.T) {
+	masked, _ := scanner(t, Rules{AllowedValues: []string{`.*@mq`}}).MaskWhole("amqp://app:a@mq", 1)
+	assert.Equal(t, Placeholder, masked)
+}
+
+func TestEveryTriggerHasABit(t *testing.T) {
+	assert.LessOrEqual(t, len(scanner(t, Rules{AllowedKeys: []string{"id"}}).triggers.matchers), 64)
+}
+
 func TestLatin1(t *testing.T) {
 	masked, _ := scanner(t, Rules{}).Mask("to jos\xe9@example.org")
 	assert.Equal(t, "to ****", masked)
@@ -73,6 +82,14 @@ func TestLatin1(t *testing.T) {
 func TestACustomPatternCannotBreakJSON(t *testing.T) {
 	masked, _ := scanner(t, Rules{Custom: []Custom{{"phrase", `phrase\W+\w+`}}}).Mask(`{"phrase":"hunter22","a":1}`)
 	assert.Equal(t, `{"****":"****","a":1}`, masked)
+}
+
+func TestACustomPatternKeepsItsPlaceAndWinsOverABuiltInOne(t *testing.T) {
+	s, err := New(Rules{Patterns: []string{"ip", "email"}, Custom: []Custom{{"last", "x"}, {"ip", `IP-\d`}}})
+	require.NoError(t, err)
+	assert.Equal(t, []string{"ip", "email", "last"}, s.Patterns())
+	masked, _ := s.Mask("IP-1 192.0.2.7")
+	assert.Equal(t, "**** 192.0.2.7", masked)
 }
 
 func TestThePrefilterHidesNoMatch(t *testing.T) {
@@ -111,7 +128,11 @@ func FuzzMask(f *testing.F) {
 				require.True(t, json.Valid([]byte(masked)), masked)
 			}
 		}
-		masked, _ := builtIn.Mask(asJSON(t, text))
+		masked, _ := builtIn.Mask(text)
+		if builtIn.areIsolated(text, builtIn.find(text)) {
+			require.Zero(t, builtIn.Find(masked), masked)
+		}
+		masked, _ = builtIn.Mask(asJSON(t, text))
 		require.True(t, strings.HasPrefix(masked, `{"a":1,"log":"`) && strings.HasSuffix(masked, `","z":"kept"}`), masked)
 		value := "\n" + planted[len(text)%len(planted)] + "\n"
 		masked, _ = builtIn.Mask(text + value + text)

@@ -12,19 +12,15 @@ import (
 type Scanner struct {
 	patterns      []string
 	matchers      []matcher
-	raw           matcherSet
+	raw, decoded  triggerSet
 	regexes       []regex
 	keys          []keyRule
 	allowedKeys   *names
 	allowedValues []*regexp.Regexp
 	hashed        Set
 	hashKey       []byte
-	// For each pair of adjacent bytes, the matchers to call. Most pairs have none.
-	triggers [1 << 16]matcherSet
+	triggers      *triggerTable
 }
-
-// matcherSet has bit i for Scanner.matchers[i].
-type matcherSet uint32
 
 // matcher recognises one spelling of a pattern.
 type matcher struct {
@@ -37,12 +33,6 @@ type matcher struct {
 	pattern Set
 }
 
-// trigger is a set of byte pairs. The byte before a text is 0.
-type trigger struct {
-	previous *class
-	current  string
-}
-
 type keyRule struct {
 	names   *names
 	pattern Set
@@ -53,6 +43,8 @@ type match struct {
 	patterns   Set
 	// It is a JSON number, so its replacement must be a JSON value.
 	isNumber bool
+	// It is secret because of where it stands, so no allowed value exempts it.
+	isByPlace bool
 }
 
 // exempt marks the value of an allowed key among the matches.
@@ -61,6 +53,18 @@ const exempt Set = 0
 // Patterns returns the names of the bits of a Set.
 func (s *Scanner) Patterns() []string {
 	return s.patterns
+}
+
+// Strict returns a scanner for the same patterns that allows and hashes nothing.
+func (s *Scanner) Strict() *Scanner {
+	strict := *s
+	strict.allowedKeys, strict.allowedValues, strict.hashed = newNames(nil), nil, 0
+	for i, n := range s.triggers.matchers {
+		if s.matchers[n].pattern == exempt {
+			strict.raw &^= 1 << i
+		}
+	}
+	return &strict
 }
 
 // Key returns the patterns that mask the whole value of a field, and whether the field is exempt from all patterns.
@@ -80,9 +84,9 @@ func (s *Scanner) Key(name string) (patterns Set, isAllowed bool) {
 func (s *Scanner) find(text string) []match {
 	var found []match
 	if plain, shifts := unescape(text); len(shifts) == 0 {
-		found = s.runRegexes(s.runMatchers(nil, text, ^matcherSet(0)), text)
+		found = s.runRegexes(s.runMatchers(nil, text, s.raw|s.decoded), text)
 	} else {
-		found = s.runRegexes(s.runMatchers(nil, plain, ^s.raw), plain)
+		found = s.runRegexes(s.runMatchers(nil, plain, s.decoded), plain)
 		for i, m := range found {
 			found[i].start, found[i].end = shifts.original(m.start), shifts.original(m.end)
 		}
@@ -91,20 +95,33 @@ func (s *Scanner) find(text string) []match {
 	if found = s.merge(text, found); len(found) == 0 {
 		return nil
 	}
+	if s.areIsolated(text, found) {
+		return found
+	}
 	return slices.DeleteFunc(fitToJSON(text, found), func(m match) bool { return isMasked(text, m) })
 }
 
-func (s *Scanner) runMatchers(found []match, text string, enabled matcherSet) []match {
-	if enabled == 0 {
+// areIsolated reports whether each match is a whole word that cannot be a JSON number, as most addresses are. Replacing those
+// can neither break JSON nor reveal another match.
+func (s *Scanner) areIsolated(text string, found []match) bool {
+	endsWord := func(next, beyond byte) bool { return next == 0 || next == '"' || next == ' ' && !digit[beyond] }
+	return len(s.regexes) == 0 && !slices.ContainsFunc(found, func(m match) bool {
+		value := text[m.start:m.end]
+		isAddress := addressByte.skip(value, 0) == len(value) && (strings.Contains(value, "@") || strings.Count(value, ".") > 1)
+		return !isAddress || !endsWord(at(text, m.start-1), at(text, m.start-2)) || !endsWord(at(text, m.end), at(text, m.end+1))
+	})
+}
+
+func (s *Scanner) runMatchers(found []match, text string, enabled triggerSet) []match {
+	i, due := s.triggers.next(text, 0, enabled)
+	if due == 0 {
 		return found
 	}
 	var resume [32]int
-	var pair uint16
 	var document jsonStrings
-	for i := range len(text) {
-		pair = pair<<8 | uint16(text[i])
-		for due := s.triggers[pair] & enabled; due != 0; due &= due - 1 {
-			n := bits.TrailingZeros32(uint32(due))
+	for ; due != 0; i, due = s.triggers.next(text, i+1, enabled) {
+		for ; due != 0; due &= due - 1 {
+			n := s.triggers.matchers[bits.TrailingZeros64(uint64(due))]
 			if i < resume[n] {
 				continue
 			}
@@ -115,7 +132,7 @@ func (s *Scanner) runMatchers(found []match, text string, enabled matcherSet) []
 			}
 			resume[n] = end
 			if ok && start < end {
-				found = append(found, match{start: start, end: end, patterns: s.matchers[n].pattern})
+				found = append(found, match{start: start, end: end, patterns: s.matchers[n].pattern, isByPlace: s.matchers[n].raw})
 			}
 		}
 	}
@@ -143,7 +160,7 @@ func (s *Scanner) merge(text string, found []match) []match {
 		switch {
 		case m.patterns == exempt:
 			exemptUntil = m.end
-		case m.end <= exemptUntil || s.isAllowed(text[m.start:m.end]):
+		case m.end <= exemptUntil || !m.isByPlace && s.isAllowed(text[m.start:m.end]):
 		case last >= 0 && m.start < merged[last].end:
 			merged[last].end = max(merged[last].end, m.end)
 			merged[last].patterns |= m.patterns

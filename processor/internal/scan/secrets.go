@@ -33,11 +33,11 @@ var (
 		"*api_key", "*api-key", "*apikey",
 	}
 
-	bearer      = matcher{triggers: []trigger{{oneOf("bB"), "eE"}}, find: findBearer}
-	basicAuth   = matcher{triggers: []trigger{{oneOf("bB"), "aA"}}, find: findBasicAuth}
-	jwt         = matcher{triggers: []trigger{{oneOf("y"), "J"}}, find: findJWT}
-	privateKey  = matcher{triggers: []trigger{{oneOf("-"), "B"}}, find: findPrivateKey}
-	urlPassword = matcher{triggers: []trigger{{oneOf(":"), `/\`}}, find: findURLPassword, raw: true}
+	bearer      = matcher{triggers: []trigger{{oneOf("bB"), "eE", oneOf("aA")}}, find: findBearer}
+	basicAuth   = matcher{triggers: []trigger{{oneOf("bB"), "aA", oneOf("sS")}}, find: findBasicAuth}
+	jwt         = matcher{triggers: []trigger{{oneOf("y"), "J", base64URL}}, find: findJWT}
+	privateKey  = matcher{triggers: []trigger{{oneOf("-"), "B", oneOf("E")}}, find: findPrivateKey}
+	urlPassword = matcher{triggers: []trigger{{oneOf(":"), `/\`, oneOf(`/\`)}}, find: findURLPassword, raw: true}
 
 	afterScheme = oneOf(" \t+")
 	tokenByte   = oneOf(alnums + "_.~+/!-")
@@ -55,7 +55,7 @@ func prefixed(formats []keyFormat) matcher {
 	var byInitial [256][]keyFormat
 	for _, format := range formats {
 		for _, prefix := range format.prefixes {
-			m.triggers = append(m.triggers, trigger{oneOf(prefix[:1]), prefix[1:2]})
+			m.triggers = append(m.triggers, trigger{oneOf(prefix[:1]), prefix[1:2], oneOf(prefix[2:3])})
 			byInitial[prefix[0]] = append(byInitial[prefix[0]], keyFormat{[]string{prefix}, format.body, format.minLength})
 		}
 	}

@@ -7,10 +7,14 @@ import (
 	"unicode/utf8"
 )
 
-const wideAtSign = "＠"
+const (
+	wideAtSign = "＠"
+	// The last is the first byte of wideAtSign.
+	escapeStarts = "\\%&\x1b\xef"
+)
 
 var (
-	unescaped   = except("\\%&\x1b" + wideAtSign[:1])
+	unescaped   = except(escapeStarts)
 	colourCodes = oneOf(digits + ";")
 )
 
@@ -33,7 +37,7 @@ func unescape(text string) (string, shifts) {
 	var plain strings.Builder
 	var moved shifts
 	copied := 0
-	for i := unescaped.skip(text, 0); i < len(text); i = unescaped.skip(text, i) {
+	for i := firstEscape(text); i < len(text); i = unescaped.skip(text, i) {
 		r, end, ok := decodeEscape(text, i)
 		if ok {
 			if copied == 0 {
@@ -50,6 +54,20 @@ func unescape(text string) (string, shifts) {
 	}
 	plain.WriteString(text[copied:])
 	return plain.String(), moved
+}
+
+// firstEscape returns the length of a text without one. In all but short texts, several vectorised searches beat one loop.
+func firstEscape(text string) int {
+	const short = 48
+	if len(text) < short {
+		return unescaped.skip(text, 0)
+	}
+	for n := range len(escapeStarts) {
+		if i := strings.IndexByte(text, escapeStarts[n]); i >= 0 {
+			text = text[:i]
+		}
+	}
+	return len(text)
 }
 
 // decodeEscape returns an end after i even if there is no escape.

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::desired_state::Snapshot;
-use fleet::sensitive::Finder;
+use fleet::sensitive::{Finder, keys};
 use fleet::value::Value;
 use fleet::variables::{Mask, Secrets};
 use proto::store;
 
-use super::{Documents, variables};
+use super::{Documents, overlays, variables};
 use crate::inventory::RecordFacts;
 
 /// How many of a family's newest revisions an agent may still report values of. Drift is traced as far back.
@@ -104,15 +104,28 @@ pub fn known_to(
     revisions
 }
 
-/// The regexes of every stored version of every overlay.
-pub fn sensitive_patterns(documents: &Documents) -> BTreeSet<String> {
-    let versions = documents
-        .overlays
-        .keys()
-        .flat_map(|name| (documents.revisions).range((name.clone(), 0)..=(name.clone(), u64::MAX)));
-    let specs = versions.filter_map(|(_, it)| it.value.overlay.as_ref()?.sensitive.as_ref());
-    let regexes = specs.flat_map(|it| &it.patterns).map(|it| &it.regex);
-    regexes.filter(|it| !it.is_empty()).cloned().collect()
+/// The regexes of the overlays that are stable, are being rolled out, or are in the revision that an agent runs. A draft hides nothing.
+///
+/// The native engine's patterns need none: errors lose their numbers, URLs and credentials anyway.
+pub fn sensitive_patterns(
+    documents: &Documents,
+    running: Option<&store::Revision>,
+) -> BTreeSet<String> {
+    let heads = documents.overlays.values().map(|it| &it.value);
+    let current = heads.flat_map(|it| [(&it.name, it.stable), (&it.name, it.target)]);
+    let used = running.into_iter().flat_map(overlays::uses);
+    let mut regexes = BTreeSet::new();
+    for (name, version) in current.chain(used.map(|it| (&it.name, it.version))) {
+        if let Some(it) = documents
+            .overlay_spec(name, version)
+            .and_then(|it| it.sensitive.as_ref())
+        {
+            regexes.extend(it.patterns.iter().map(|it| it.regex.clone()));
+            regexes.extend((!it.keys.is_empty()).then(|| keys::to_end_of_line(&it.keys)));
+        }
+    }
+    regexes.remove("");
+    regexes
 }
 
 /// Compiles the regexes, unless they are those of the last call.

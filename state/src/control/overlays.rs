@@ -8,7 +8,7 @@ use fleet::leak_test::LeakTest;
 use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
 use fleet::policy::FleetPolicy;
 use fleet::selector::{Selector, Version};
-use fleet::sensitive::{Pattern, Sensitive};
+use fleet::sensitive::{Pattern, Rules, Sensitive};
 use proto::store;
 
 use super::{Documents, convert};
@@ -180,6 +180,15 @@ fn sensitive(stored: store::Sensitive) -> Sensitive {
         masks: stored.masks,
         sample_percent: stored.sample_percent,
         counter: stored.counter,
+        rules: Rules {
+            native: stored.native,
+            keys: stored.keys,
+            allowed_keys: stored.allowed_keys,
+            allowed_values: stored.allowed_values,
+            hashed: stored.hashed,
+            hash_key: stored.hash_key,
+        },
+        native_config: stored.native_config,
     }
 }
 
@@ -219,6 +228,13 @@ fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
         masks: sensitive.masks,
         sample_percent: sensitive.sample_percent,
         counter: sensitive.counter,
+        native: sensitive.rules.native,
+        keys: sensitive.rules.keys,
+        allowed_keys: sensitive.rules.allowed_keys,
+        allowed_values: sensitive.rules.allowed_values,
+        hashed: sensitive.rules.hashed,
+        hash_key: sensitive.rules.hash_key,
+        native_config: sensitive.native_config,
     }
 }
 

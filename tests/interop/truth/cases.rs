@@ -6,11 +6,13 @@ use system_tests::wait::{eventually_blocking, holds};
 
 use super::backend::Fault::{SpansRefused, Unavailable};
 use super::configs::{Mistake, Shape, Tail};
+use super::engines;
 use super::operator::lists_losing_data;
 use super::schedule::{Action, Step, Until};
 use super::sources::Traffic;
 use super::world::{World, run};
 use crate::fleet::ARRIVAL;
+use crate::peers::programs;
 
 const ROLL_OUT: Step = Step::new(Action::RollOut);
 
@@ -34,6 +36,17 @@ fn short_schedule_masks_a_chain_during_an_outage() {
         &[Step::new(Action::Mask).during(Unavailable, Until::Restart)],
     );
     assert!(report.last().completed() && report.total().lost > 0 && report.total().exposed > 0);
+}
+
+#[test]
+fn short_both_engines_mask_every_field_on_the_pinned_collector() {
+    engines::check(&programs().join("otelcol-test"));
+}
+
+#[test]
+fn both_engines_mask_every_field_on_the_newest_collector() {
+    let collector = std::env::var("MUSTER_COLLECTOR").expect("`make truth` sets MUSTER_COLLECTOR");
+    engines::check(collector.as_ref());
 }
 
 fn waits_and_loses_nothing(shape: Shape, lead: u64, rest: u64) {

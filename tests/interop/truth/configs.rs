@@ -47,6 +47,8 @@ pub struct Shape {
     pub local: bool,
     /// The overlay uses `sensitive`, which costs seconds of CPU at each start of a collector.
     pub sensitive: bool,
+    /// With `sensitive`, the family gets the native engine.
+    pub native: bool,
     /// A failed gate holds the rollout.
     pub hold: bool,
     /// `None` leaves Muster's default.
@@ -66,6 +68,7 @@ impl Shape {
         default_retries: false,
         local: false,
         sensitive: false,
+        native: false,
         hold: false,
         interval: Some(2),
         drain_timeout: None,
@@ -121,7 +124,8 @@ impl Shape {
     pub fn overlay(&self, edition: usize) -> Value {
         let spec = if self.sensitive {
             let pattern = json!({"name": format!("buyer-{edition}"), "regex": PERSONAL, "examples": [PERSONAL]});
-            json!({"sensitive": {"action": "mask", "patterns": [pattern]}})
+            let native = Vec::from_iter(self.native.then_some(FAMILY));
+            json!({"sensitive": {"action": "mask", "native": native, "patterns": [pattern]}})
         } else {
             let mask = |field| {
                 [format!(

@@ -90,17 +90,18 @@ impl Step {
 }
 
 pub fn seeded(seed: u64) -> (Shape, Vec<Step>) {
-    let sensitive = seed.is_multiple_of(5);
+    let (stock, native) = (seed.is_multiple_of(5), matches!(seed % 5, 1 | 2));
     let shape = Shape {
         direct: &["direct-0", "direct-1"],
         chain: Some([Tail::Stored, Tail::End, Tail::Beginning][seed as usize % 3]),
         logs: Some(Traffic::steady(50)),
         spans: Some(Traffic::steady(10)),
         durable: seed.is_multiple_of(4),
-        sensitive,
+        sensitive: stock || native,
+        native,
         drain_timeout: Some(8),
         // A Supervisor gives a collector 10 s to drain to a slow backend, and that counts towards this timeout.
-        apply_timeout: if sensitive { 20 } else { 14 },
+        apply_timeout: if stock { 20 } else { 14 },
         ..Shape::ONE_POD
     };
     let mut random = StdRng::seed_from_u64(seed);

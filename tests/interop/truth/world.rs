@@ -17,8 +17,7 @@ use super::pod::Pod;
 use super::said::Said;
 use super::schedule::{Action, Step, Until, Upset};
 use super::sources::{Input, Source, Traffic};
-use crate::fleet::ARRIVAL;
-use crate::fleet::STARTING;
+use crate::fleet::{ARRIVAL, STARTING};
 use crate::site::Site;
 
 const POLL: Duration = Duration::from_millis(400);

@@ -173,6 +173,11 @@ fn the_data_and_the_backups_of_4b617ce7_open_with_their_patterns_exceptions_and_
         assert_unchanged(&cli, "pods.yaml");
         let certificate = cli.ok(&["rollout", "certificate", "overlay/personal-data"]);
         assert!(certificate.contains("employee-id"), "{certificate}");
+        let leaks = cli.run(&["leaks"]).stdout;
+        assert!(
+            leaks.contains("80 times") && leaks.contains("--refresh-patterns"),
+            "{leaks}"
+        );
         let overlay = cli.ok(&["overlays", "export", "personal-data"]);
         assert!(overlay.contains("masked upstream"), "{overlay}");
         assert_pods_have_their_own_configs(&cli);

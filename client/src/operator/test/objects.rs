@@ -78,7 +78,9 @@ impl Objects {
                 notice(format_args!(
                     "{origin} selects no role in these manifests, so it is tested on minimal pipelines"
                 ));
-                subjects.push(alone(overlay)?);
+                for form in overlay.forms() {
+                    subjects.push(alone(&form)?);
+                }
             }
         }
         Ok(subjects)
@@ -106,7 +108,9 @@ impl Objects {
             for overlay in overlays
                 .filter(|it| it.selects(&family.name, &family.owner) && it.selects_role(&role.name))
             {
-                tests.extend(with_origin(qualified(&overlay.name), &overlay.tests));
+                if let Ok(form) = overlay.for_family(&family.name) {
+                    tests.extend(with_origin(qualified(&form.name), &form.tests));
+                }
             }
             for policy in &self.policies {
                 tests.extend(with_origin(

@@ -1,9 +1,18 @@
 import { useState } from 'react'
 import { field, list } from '../../model/yaml'
 import { Button } from '../../ui/Button'
-import { Checkbox, Select, TextField } from '../../ui/fields'
+import { Checkbox, Select, TextArea, TextField } from '../../ui/fields'
 
-const BUILT_IN = { email: 'Email addresses', card: 'Payment card numbers', token: 'Access tokens and keys' }
+const BUILT_IN = {
+  email: 'Email addresses',
+  card: 'Payment card numbers',
+  token: 'Access tokens and keys',
+  'us-ssn': 'US Social Security numbers',
+  credentials: 'Passwords and private keys (native engine)',
+  iban: 'IBANs (native engine)',
+  phone: 'Phone numbers (native engine)',
+  ip: 'IP addresses (native engine)',
+}
 
 type Settings = Record<string, unknown>
 
@@ -54,7 +63,82 @@ export function SensitiveForm({ initial, onChange }: { initial: Settings; onChan
           Add a pattern
         </Button>
       </div>
+      <Rules settings={settings} onChange={change} />
     </div>
+  )
+}
+
+function Rules({ settings, onChange }: { settings: Settings; onChange: (changes: Settings) => void }) {
+  const { allow, hash } = settings
+  function changeIn(section: string, changes: Settings) {
+    const next = { ...(settings[section] as Settings | undefined), ...changes }
+    onChange({ [section]: Object.values(next).some(Boolean) ? next : undefined })
+  }
+  return (
+    <>
+      <Lines
+        label="Keys to mask"
+        hint="such as password or *secret*"
+        initial={settings.keys}
+        onChange={(keys) => onChange({ keys })}
+      />
+      <Lines
+        label="Allowed keys"
+        hint="such as k8s.pod.ip"
+        initial={field(allow, 'keys')}
+        onChange={(keys) => changeIn('allow', { keys })}
+      />
+      <Lines
+        label="Allowed values"
+        hint="each a regex that fits a whole match"
+        initial={field(allow, 'values')}
+        onChange={(values) => changeIn('allow', { values })}
+      />
+      <Lines
+        label="Families with the native engine"
+        hint="or * for all. Their collectors need Muster's processor"
+        initial={settings.native}
+        onChange={(native) => onChange({ native })}
+      />
+      <Lines
+        label="Patterns to hash (native engine)"
+        hint="such as email"
+        initial={field(hash, 'patterns')}
+        onChange={(patterns) => changeIn('hash', { patterns })}
+      />
+      <TextField
+        label="Hash key"
+        hint="An environment variable of the collectors, such as ${env:PSEUDONYM_KEY}."
+        value={asText(field(hash, 'key'))}
+        onChange={({ target }) => changeIn('hash', { key: target.value || undefined })}
+      />
+    </>
+  )
+}
+
+interface LinesProps {
+  label: string
+  hint: string
+  initial: unknown
+  /** Gets nothing for an empty list. */
+  onChange: (lines?: string[]) => void
+}
+
+function Lines({ label, hint, initial, onChange }: LinesProps) {
+  return (
+    <TextArea
+      label={label}
+      hint={`One on each line, ${hint}.`}
+      rows={2}
+      defaultValue={list(initial).join('\n')}
+      onChange={({ target }) => {
+        const lines = target.value
+          .split('\n')
+          .map((line) => line.trim())
+          .filter(Boolean)
+        onChange(lines.length > 0 ? lines : undefined)
+      }}
+    />
   )
 }
 

@@ -1,19 +1,22 @@
 import { useNavigate } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { capitalize } from '../../model/format'
 import { countingOverlay, withAction } from '../../model/leaks'
 import { overlayKey } from '../../model/overlay'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
+import { Notice } from '../../ui/Notice'
 import { asManifests } from '../editor/validate'
 
 /** Stores the version after `latest`, and opens the preview of its rollout. */
 function useSaveAndPreview() {
   const navigate = useNavigate()
-  return async (name: string, latest: bigint, yaml: string, idempotencyKey: string) => {
+  return async (name: string, latest: bigint, yaml: string, idempotencyKey: string, refreshPatterns = false) => {
     const family = overlayKey(name)
-    await call(rpc.apply, { manifests: asManifests(yaml), expectedRevisions: { [family]: latest }, idempotencyKey })
+    const expectedRevisions = { [family]: latest }
+    await call(rpc.apply, { manifests: asManifests(yaml), expectedRevisions, idempotencyKey, refreshPatterns })
     const { id } = await call(rpc.preview, { family })
     await navigate(paths.preview(id))
     return undefined
@@ -65,5 +68,31 @@ export function StartMasking({ name, patterns }: { name: string; patterns: strin
         return save(name, latestRevision, withAction(yaml, 'mask'), idempotencyKey)
       }}
     />
+  )
+}
+
+/** Asks to refresh an overlay that an earlier release generated. Shows nothing without a reason. */
+export function Outdated({ name, reason }: { name: string; reason: string }) {
+  const save = useSaveAndPreview()
+  if (!reason) return null
+  const refresh = (
+    <Action
+      label="Refresh patterns"
+      title={`Refresh ${name}`}
+      description="This generates the config of the latest version again. You then preview its rollout."
+      permission={Permission.EDIT}
+      wholeFleet
+      run={async ({ idempotencyKey }) => {
+        const { yaml, latestRevision } = await call(rpc.getManifest, { object: { case: 'overlay', value: name } })
+        return save(name, latestRevision, yaml, idempotencyKey, true)
+      }}
+    />
+  )
+  return (
+    <Notice tone="warn" title="This server has newer built-in patterns" action={refresh}>
+      <>
+        {capitalize(reason)}. Refresh it here, or run <code>muster apply --refresh-patterns</code> with its manifest.
+      </>
+    </Notice>
   )
 }

@@ -4,7 +4,13 @@ import { fleetPoll, useApi } from '../../api/query'
 import { FamilyLink } from '../../components/links'
 import { SelectorFilter } from '../../components/SelectorFilter'
 import { Unreadable } from '../../components/Unreadable'
-import { LeakStatus, type AgentLeaks, type FamilyLeaks, type OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
+import {
+  LeakStatus,
+  type AgentLeaks,
+  type FamilyLeaks,
+  type LeakSource,
+  type OverlayLeaks,
+} from '../../gen/muster/v1/leaks_pb'
 import { capitalize, count, plural, sum, timestamp } from '../../model/format'
 import { agentsWith, describeMatches, headline, NOT_VERIFIED, VIOLATIONS } from '../../model/leaks'
 import { version } from '../../model/overlay'
@@ -20,7 +26,7 @@ import { Message } from '../../ui/Message'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
-import { StartCounting, StartMasking } from './LeakActions'
+import { Outdated, StartCounting, StartMasking } from './LeakActions'
 import { LeakChart } from './LeakChart'
 
 const PERIODS_MS: Record<string, bigint> = { '5m': 300_000n, '15m': 900_000n }
@@ -49,6 +55,19 @@ const AGENT_COLUMNS: Column<AgentLeaks>[] = [
   { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
 ]
 
+const SOURCE_COLUMNS: Column<LeakSource>[] = [
+  { header: 'Family', cell: ({ family }) => familyLink(family) },
+  { header: 'Service', layout: 'wrap', cell: ({ service }) => service || '–' },
+  { header: 'Signal', cell: ({ signal }) => signal },
+  { header: 'Field', layout: 'wrap', cell: ({ field }) => <code>{field}</code> },
+  { header: 'Pattern', cell: ({ pattern }) => pattern },
+  { header: 'Matched', layout: 'number', cell: ({ matched }) => count(matched) },
+  { header: 'Masked', layout: 'number', cell: ({ masked }) => count(masked) },
+]
+
+const sourceId = ({ family, service, signal, field, pattern }: LeakSource) =>
+  JSON.stringify([family, service, signal, field, pattern])
+
 export default function LeaksPage() {
   const url = useUrlState()
   const query = useApi(
@@ -59,7 +78,7 @@ export default function LeaksPage() {
   return (
     <Page
       title="Leaks"
-      description="Sensitive data in the records that collectors export. Only the counts reach Muster."
+      description="Sensitive data in the records that collectors export. No record or matched value reaches Muster."
       actions={query.data?.overlays.length === 0 && <StartCounting />}
     >
       <div className="filters">
@@ -97,7 +116,7 @@ export default function LeaksPage() {
 }
 
 function Overlay({ leaks }: { leaks: OverlayLeaks }) {
-  const { name, masks, patterns, total, history, families, agents, unlisted } = leaks
+  const { name, masks, patterns, total, history, families, sources, agents, unlisted } = leaks
   const { label, tone } = headline(leaks)
   return (
     <>
@@ -109,9 +128,11 @@ function Overlay({ leaks }: { leaks: OverlayLeaks }) {
           {total &&
             total.lastFromMs > total.fromMs &&
             `The last agent's counts begin at ${timestamp(total.lastFromMs)}. `}
+          {total && total.masked > 0n && `The native engine masked ${plural(total.masked, 'record')}. `}
           {capitalize(leaks.limits)}.
         </>
       </Notice>
+      <Outdated name={name} reason={leaks.outdated} />
       <div className="stats">
         <Stat label="Clean" value={agentsWith(total, [LeakStatus.CLEAN])} tone="ok" note="agents without a match" />
         {masks ? (
@@ -137,6 +158,11 @@ function Overlay({ leaks }: { leaks: OverlayLeaks }) {
           empty={<Empty title="No agent is in scope" />}
         />
       </Card>
+      {sources.length > 0 && (
+        <Card title="Sources" flush>
+          <LongTable label={`Sources of ${name}`} rows={sources} rowId={sourceId} columns={SOURCE_COLUMNS} />
+        </Card>
+      )}
       {agents.length > 0 && (
         <Card title="Agents that are not clean" flush>
           <LongTable label={`Agents of ${name}`} rows={agents} rowId={({ uid }) => uid} columns={AGENT_COLUMNS} />

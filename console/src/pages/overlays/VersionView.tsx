@@ -13,6 +13,7 @@ import { Badge } from '../../ui/Badge'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 import { YamlEditor } from '../../ui/YamlEditor'
+import { Outdated } from '../leaks/LeakActions'
 
 interface Props {
   name: string
@@ -20,7 +21,7 @@ interface Props {
   detail: OverlayDetail
 }
 
-export function VersionView({ name, summary, detail: { overlay, manifest, generated, outdated } }: Props) {
+export function VersionView({ name, summary, detail: { overlay, manifest, generated, outdatedReason } }: Props) {
   const [showsGenerated, setShowsGenerated] = useState(false)
   const given = summary.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
   const required = `${summary.approvals || 'None'} required by the overlay. Its families can require more`
@@ -31,11 +32,7 @@ export function VersionView({ name, summary, detail: { overlay, manifest, genera
           {summary.rejected}
         </Notice>
       )}
-      {outdated && (
-        <Notice tone="warn" title="This server has newer built-in patterns">
-          To use them, run <code>muster apply --refresh-patterns</code> with this manifest.
-        </Notice>
-      )}
+      <Outdated name={name} reason={outdatedReason} />
       <FailureNotice family={overlayKey(name)} revision={summary} />
       <Findings findings={summary.findings} />
       <Card

@@ -1,0 +1,169 @@
+package scan
+
+import "strings"
+
+// maxQuoteEscapes is the number of backslashes before a quote in JSON that was quoted three times.
+const maxQuoteEscapes = 7
+
+// These always end a value without quotes, and these do so only before a space or another key, since a password can have them.
+const hardDelimiters, softDelimiters = " \t\r\n\"&\\\x1b", ",;|)]}'"
+
+var (
+	quotedName    = except("\"'\\\n")
+	bareValue     = except(hardDelimiters + softDelimiters)
+	betweenFields = oneOf(softDelimiters + "[")
+	afterString   = oneOf(",:;)]}")
+	bareLiteral   = except(" \t\r\n\"\\,]}")
+	identifier    = oneOf(alnums + "_.@+%:<>-")
+)
+
+// valueOf matches the values of these keys in JSON and in key=value text. Where the end of a value is in doubt, it takes more
+// for a key that masks, and less for one that exempts.
+func valueOf(keys *names, masks bool) matcher {
+	find := func(text string, separator int) (start, end int, ok bool) {
+		if !keys.has(keyBefore(text, separator)) {
+			return 0, 0, false
+		}
+		start, end, ok = valueAfter(text, separator, masks)
+		return start, end, ok || masks
+	}
+	return matcher{triggers: []trigger{{anyByte, "=", anyByte}, {oneOf("\"' \t"), ":", anyByte}}, find: find, raw: true}
+}
+
+func isQuote(c byte) bool {
+	return c == '"' || c == '\''
+}
+
+// skipColour returns the end of a terminal colour at i, or else i.
+func skipColour(text string, i int) int {
+	if c := at(text, i); c == '\x1b' || c == '\\' {
+		if _, end, ok := decodeEscape(text, i); ok && text[end-1] == 'm' {
+			return end
+		}
+	}
+	return i
+}
+
+// skipColourBack returns the start of a terminal colour that ends before i, or else i.
+func skipColourBack(text string, i int) int {
+	if at(text, i-1) == 'm' {
+		for _, opening := range [...]string{"\x1b[", `\u001b[`} {
+			if before, ok := strings.CutSuffix(text[:colourCodes.skipBack(text, i-1)], opening); ok {
+				return len(before)
+			}
+		}
+	}
+	return i
+}
+
+func keyBefore(text string, separator int) string {
+	end := blank.skipBack(text, separator)
+	if isQuote(at(text, end-1)) {
+		end = backslash.skipBack(text, end-1)
+		return text[quotedName.skipBack(text, end):end]
+	}
+	if text[separator] == ':' {
+		return ""
+	}
+	// Forms send user[password]=value.
+	if end = skipColourBack(text, end); at(text, end-1) == ']' {
+		end--
+	}
+	start := nameByte.skipBack(text, end)
+	if at(text, start-1) == '\\' {
+		_, start, _ = decodeBackslash(text[:end], start)
+	} else if next := digit.skip(text, start) + 1; next <= end && skipColourBack(text, next) < next {
+		start = next
+	}
+	return strings.TrimLeft(text[start:end], "-")
+}
+
+func valueAfter(text string, separator int, isGreedy bool) (start, end int, isClosed bool) {
+	// Ruby writes "key"=>"value".
+	if start = skipColour(text, separator+1); at(text, start) == '>' {
+		start++
+	}
+	// In "key= other=1", the value is empty.
+	if text[separator] == ':' || blank[at(text, separator-1)] {
+		start = space.skip(text, start)
+	}
+	switch open := backslash.skip(text, start); {
+	case isQuote(at(text, open)) && open-start <= maxQuoteEscapes:
+		if endsString(text, separator, open) {
+			return start, start, true
+		}
+		end, isClosed = closingQuote(text, open, open-start)
+		return open + 1, end, isClosed
+	case text[separator] == '=' && isGreedy:
+		return start, bareValueEnd(text, max(start, credentialStart(text, start, "basic"), credentialStart(text, start, "bearer"))), true
+	case text[separator] == '=':
+		return start, identifier.skip(text, start), true
+	case at(text, start) == '{' || at(text, start) == '[':
+		end, isClosed = closingBracket(text, start)
+		return start + 1, end, isClosed
+	}
+	end = bareLiteral.skip(text, start)
+	// As in: cannot read "db-secret": connection refused.
+	isProse := jsonNumber.skip(text, start) < end && at(text, end) != ',' && at(text, end) != '}'
+	if literal := text[start:end]; isProse || literal == "null" || literal == "true" || literal == "false" {
+		return end, end, true
+	}
+	return start, end, true
+}
+
+// endsString reports whether the quote after a separator closes a string around the key, as in url="/login?password=" status=401.
+func endsString(text string, separator, quote int) bool {
+	if closing := blank.skipBack(text, separator) - 1; isQuote(at(text, closing)) {
+		return quote-backslash.skipBack(text, quote) < closing-backslash.skipBack(text, closing)
+	}
+	next := at(text, afterString.skip(text, quote+1))
+	return next == 0 || space[next] || next == text[quote] || next == '\\' && afterString[text[quote+1]]
+}
+
+func bareValueEnd(text string, start int) int {
+	for next := start; ; {
+		switch end := bareValue.skip(text, next); {
+		case betweenFields[at(text, end)]:
+			if next = betweenFields.skip(text, end); next == len(text) || !bareValue[text[next]] || startsKey(text, next) {
+				return end
+			}
+		case at(text, end) == '\\':
+			next = backslash.skip(text, end)
+			if r, _, _ := decodeBackslash(text, next); at(text, next) == '"' || strings.ContainsRune("\n\r\t&\x1b", r) {
+				return end
+			}
+		default:
+			return end
+		}
+	}
+}
+
+func startsKey(text string, start int) bool {
+	end := nameByte.skip(text, start)
+	// Connection strings have keys such as User Id.
+	if text[start-1] == ';' && upper[text[start]] && at(text, end) == ' ' && upper[at(text, end+1)] {
+		end = nameByte.skip(text, end+1)
+	}
+	return at(text, end) == '=' || strings.HasPrefix(text[end:], "':")
+}
+
+func closingBracket(text string, open int) (end int, ok bool) {
+	depth := 0
+	for i := open; i < len(text); i++ {
+		switch text[i] {
+		case '{', '[':
+			depth++
+		case '}', ']':
+			if depth--; depth == 0 {
+				return i, true
+			}
+		case '"':
+			escapes := i - backslash.skipBack(text, i)
+			if end, ok = closingQuote(text, i, escapes); !ok {
+				return end, false
+			}
+			i = end + escapes
+		}
+	}
+	return len(text), false
+}
