@@ -12,7 +12,21 @@ import tempfile
 import time
 from pathlib import Path
 
-from . import authoring, changes, console, durability, fleet, idle, million, queries, recovery, sensitive, wave
+from . import (
+    authoring,
+    changes,
+    console,
+    durability,
+    fleet,
+    idle,
+    masking,
+    million,
+    patterns,
+    queries,
+    recovery,
+    sensitive,
+    wave,
+)
 from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
@@ -20,7 +34,8 @@ HEADLINE = [fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, cha
 OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
-    *(sensitive.masking, sensitive.counts, sensitive.leaks, durability.durability),
+    *(masking.masking, patterns.recall, patterns.near_matches),
+    *(sensitive.counts, sensitive.leaks, durability.durability),
     *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
@@ -29,6 +44,7 @@ VARIABLES = """
 environment:
   BENCH_ROUNDS           rounds whose median is reported (3)
   BENCH_SCALE            factor for fleet sizes and durations (1); 0.01 gives a quick trial
+  BENCH_LOGS             a directory of *.log files that `masking` and `recall` also use
   MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
   MUSTER_BIN             a server to measure instead of building one, with muster-loadtest beside it
   MUSTER_OLD_BIN         likewise for the baseline release

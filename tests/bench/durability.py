@@ -12,8 +12,8 @@ from pathlib import Path
 
 from . import manifests, readings, records, servers
 from .figures import ROUNDS, Figure, ratios, scaled
+from .masking import PROTOBUF, Backend
 from .programs import ROOT, Programs, free_address, run, running, wait_for, wait_until_listening
-from .sensitive import PROTOBUF, Backend
 
 RECORDS = scaled(200, least=2) * records.BATCH
 # Each record has this attribute once.

@@ -1,7 +1,10 @@
-"""Requests in OTLP JSON, in which one record in a hundred has an email address."""
+"""Requests in OTLP JSON, and bodies of log records."""
 
+import json
 import random
 from typing import Any
+
+Json = dict[str, Any]
 
 BATCH = 500
 WORDS = "request completed for tenant with status and latency handler upstream cache miss retry 200 GET /api/v1/orders"
@@ -15,8 +18,11 @@ def attributes(values: dict[str, str | int]) -> list[dict[str, Any]]:
     ]
 
 
-def requests() -> dict[str, dict[str, Any]]:
-    """One request of BATCH records for each signal. A record has six attributes, and a log body about 370 bytes."""
+def requests(every: int = 100) -> dict[str, dict[str, Any]]:
+    """One request of BATCH records for each signal. One in `every` has an email address.
+
+    A record has six attributes, and a log body about 370 bytes.
+    """
     choose = random.Random(1)
     resource = {"attributes": attributes({"service.name": "web", "host.name": "node-1", "k8s.pod.name": "web-123"})}
 
@@ -25,8 +31,8 @@ def requests() -> dict[str, dict[str, Any]]:
             "http.route": "/api/v1/orders/{id}",
             "http.request.method": "GET",
             "http.response.status_code": 200,
-            "client.address": f"10.0.{number % 250}.7",
-            "user.name": f"kim{number}@corp.example.org" if number % 100 == 50 else f"user-{number}",
+            "client.address": f"pod-{number % 250}.web",
+            "user.name": f"kim{number}@corp.example.org" if number % every == every // 2 else f"user-{number}",
             "request.id": choose.randbytes(16).hex(),
         }
         return {"attributes": attributes(values), **fields}
@@ -51,3 +57,57 @@ def requests() -> dict[str, dict[str, Any]]:
         "traces": {"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]},
         "metrics": {"resourceMetrics": [{"resource": resource, "scopeMetrics": [{"metrics": metrics}]}]},
     }
+
+
+def logs(bodies: list[str]) -> Json:
+    """The log records of `requests` with other bodies, and without an address in their attributes."""
+    request = requests(every=4 * BATCH)["logs"]
+    scope = request["resourceLogs"][0]["scopeLogs"][0]
+    scope["logRecords"] = scope["logRecords"][: len(bodies)]
+    for record, body in zip(scope["logRecords"], bodies, strict=True):
+        record["body"] = {"stringValue": body}
+    return request
+
+
+def messages(count: int = BATCH, words: int = 20) -> list[str]:
+    choose = random.Random(1)
+    return [" ".join(choose.choices(WORDS.split(), k=words)) for _ in range(count)]
+
+
+def long_bodies(count: int, every: int) -> list[str]:
+    return [
+        f"{text[:8000]} kim{number}@corp.example.org {text[8000:]}" if number % every == 0 else text
+        for number, text in enumerate(messages(count, words=2250))
+    ]
+
+
+def as_json(lines: list[str], time_key: str) -> list[str]:
+    """As the logging libraries of the Elastic Common Schema write them."""
+    choose = random.Random(1)
+
+    def event(number: int, line: str) -> Json:
+        return {
+            time_key: f"2026-03-04T10:11:{number % 60:02}.{number:03}Z",
+            "log.level": "INFO",
+            "message": line,
+            "ecs.version": "1.2.0",
+            "service.name": "orders",
+            "process.thread.name": f"http-nio-8080-exec-{number % 20}",
+            "log.logger": "org.example.orders.OrderController",
+            "trace.id": choose.randbytes(16).hex(),
+            "transaction.id": choose.randbytes(8).hex(),
+        }
+
+    return [json.dumps(event(*it), separators=(",", ":")) for it in enumerate(lines)]
+
+
+def stack_traces() -> list[str]:
+    choose = random.Random(1)
+    packages = ("java.base@21.0.2/java.util.concurrent", "org.example.orders", "org.apache.catalina.core")
+
+    def frame() -> str:
+        name, method = choose.choices(WORDS.split()[:12], k=2)
+        place = f"{name.title()}Task.java:{choose.randrange(900)}"
+        return f"\n\tat {choose.choice(packages)}.{name.title()}Task.{method}({place})"
+
+    return ["java.lang.IllegalStateException: closed" + "".join(frame() for _ in range(55)) for _ in range(100)]
