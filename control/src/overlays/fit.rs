@@ -166,7 +166,7 @@ fn cost(sensitive: &Sensitive, reach: &Reach) -> impl Iterator<Item = String> {
             format!("the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards")
         }),
         named(stock.iter().map(|it| it.0)).map(|families| {
-            format!("the stock engine costs {families} about 2 to 5 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns")
+            format!("the stock engine costs {families} about 2 to 6 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns")
         }),
         named(able.map(|it| it.0)).map(|families| {
             format!("the collectors of {families} have the cheaper native engine: to use it, extend spec.sensitive.native")
