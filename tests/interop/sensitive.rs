@@ -210,3 +210,21 @@ fn hashing_needs_the_native_engine_and_masks_without_its_key() {
         "{stderr}"
     );
 }
+
+#[test]
+fn the_config_for_older_collectors_masks_a_number_after_two_strings() {
+    let site = Site::start();
+    let [host] = Host::start(&site, [("web", None)]);
+    deliver(&site, &[("web", spec("web", 1, &[]))]);
+    let overlay = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: personal-data}\n\
+        spec: {sensitive: {action: mask, minVersion: 0.150.0, patterns: [card]}}";
+    site.cli
+        .ok(&["apply", "-f", &site.file("overlay.yaml", overlay)]);
+    ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
+    let attributes = |string: &str, number: Value| json!([{"key": "a", "value": text(string)}, {"key": "b", "value": text(string)}, {"key": "c", "value": number}]);
+    let card = "4111111111111111";
+    let exported = host.exports(vec![
+        json!({"attributes": attributes(card, json!({"intValue": card}))}),
+    ]);
+    assert_eq!(exported[0]["attributes"], attributes("****", text("****")));
+}

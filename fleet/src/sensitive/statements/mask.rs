@@ -62,6 +62,10 @@ impl Group<'_> {
             ));
             self.add(format!(r#"merge_maps({map}, {named}, "update")"#));
         }
+        // Older collectors convert only two values, so strings must not be among those with a match.
+        if self.oldest < FIRST_WITH_STRINGIFY {
+            self.add(self.mask_entries(map, "value"));
+        }
         self.stringify_matching(map);
         self.add(self.mask_entries(map, "value"));
         self.add(self.mask_entries(map, "key"));
