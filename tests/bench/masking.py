@@ -58,7 +58,7 @@ REDACTION = json.dumps({"processors": {"redaction/pii": {"allow_all_keys": True,
 class Row:
     name: str
     request: records.Json
-    stock_target: float | None = 3
+    stock_target: float = 3
     native_target: float = 1.3
     signal: str = "logs"
     has_custom: bool = False

@@ -163,7 +163,7 @@ fn cost(sensitive: &Sensitive, reach: &Reach) -> impl Iterator<Item = String> {
         .filter(|(_, it)| it.agents > 0 && it.native == it.agents);
     let sentences = [
         named(native.iter().map(|it| it.0)).map(|families| {
-            format!("the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards")
+            format!("the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards, and more with custom patterns")
         }),
         named(stock.iter().map(|it| it.0)).map(|families| {
             format!("the stock engine costs {families} about 2 to 6 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns")

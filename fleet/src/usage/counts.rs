@@ -125,7 +125,7 @@ impl Step {
         self.exported_matches().next().is_none()
     }
 
-    /// Creates the entry if there is none. `None` for a source beyond the limit, which masked ones cannot use up for leaks.
+    /// Creates the entry if there is none. `None` for a source beyond [`SOURCES_MAX`].
     fn entry(&mut self, signal: u8, subject: &Subject) -> Option<&mut Matches> {
         let is_wanted = |it: &Matches| it.signal == signal && it.subject == *subject;
         if let Some(at) = self.matches.iter().position(is_wanted) {

@@ -5,7 +5,8 @@ import "strings"
 // maxQuoteEscapes is the number of backslashes before a quote in JSON that was quoted three times.
 const maxQuoteEscapes = 7
 
-// These always end a value without quotes, and these do so only before a space or another key, since a password can have them.
+// A hard delimiter always ends a value without quotes. A soft one can be part of a password, so it ends the value only
+// before a hard one or another key.
 const hardDelimiters, softDelimiters = " \t\r\n\"&\\\x1b", ",;|)]}'"
 
 var (
