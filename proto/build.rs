@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 26] = [
+const FILES: [&str; 27] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -15,6 +15,7 @@ const FILES: [&str; 26] = [
     "muster/store/v1/retention.proto",
     "muster/store/v1/enrolment.proto",
     "muster/store/v1/overlays.proto",
+    "muster/store/v1/leaks.proto",
     "muster/v1/types.proto",
     "muster/v1/overlay_types.proto",
     "muster/v1/change_types.proto",

@@ -1,8 +1,12 @@
 //! The counts of sensitive data in live traffic.
 
-use control::leaks::{self, Request};
+use control::certificate::of_period;
+use control::leaks::{self, Leaks, Request};
 use fleet::overlay::PREFIX;
 use fleet::usage::counts::KEPT_MS;
+use formats::certificate::period::Statement;
+use partition::control::Documents;
+use partition::ledger::now_ms;
 use proto::api;
 use tonic::Status;
 
@@ -15,20 +19,12 @@ impl Api {
     /// Blocks while it reads the partitions.
     pub(crate) fn leaks(&self, request: &api::GetLeaksRequest) -> Result<api::Leaks, Status> {
         let documents = self.node.control.read().clone();
-        let mut names = leaks::overlays(&documents);
-        let wanted = request.overlay.trim_start_matches(PREFIX);
-        if !wanted.is_empty() {
-            if !names.iter().any(|it| it == wanted) {
-                return Err(Status::not_found(format!(
-                    "no overlay `{wanted}` counts sensitive data: give it spec.sensitive, and roll it out"
-                )));
-            }
-            names = vec![wanted.to_owned()];
-        }
         let asked = Request {
             selector: selector(&request.selector)?,
             family: request.family.clone(),
             period_ms: request.period_ms,
+            since_ms: request.since_ms,
+            until_ms: request.until_ms,
             limit: match request.limit as usize {
                 0 => DEFAULT_LIMIT,
                 limit => limit.min(LIMIT_MAX),
@@ -36,26 +32,83 @@ impl Api {
             list_clean: request.list_clean,
             history: request.history,
         };
-        if let Some(overlays) = self.recent_leaks(&names, &asked) {
-            return Ok(api::Leaks {
-                overlays,
-                unreadable: vec![],
-            });
-        }
-        let read = |name: &String| Some(leaks::of(&self.node, &documents, name, &asked)?.to_api());
-        let (overlays, unreadable) = self
-            .node
-            .partial(|| names.iter().filter_map(read).collect());
+        check(&documents, &asked, !asked.is_recent())?;
+        let (names, removed) = named(&documents, &request.overlay)?;
+        let read = |name: &String| leaks::of(&self.node, &documents, name, &asked);
+        // A report on the present names a removed overlay only for a leak.
+        let has_evidence = |it: &Leaks| {
+            it.report.total().leaked > 0 || !asked.is_recent() && !it.report.families.is_empty()
+        };
+        let (mut overlays, unreadable) = self.node.partial(|| {
+            let afresh = || {
+                names
+                    .iter()
+                    .filter_map(read)
+                    .map(|it| it.to_api())
+                    .collect()
+            };
+            let mut all = self.recent_leaks(&names, &asked).unwrap_or_else(afresh);
+            all.extend(
+                removed
+                    .iter()
+                    .filter_map(read)
+                    .filter(has_evidence)
+                    .map(|it| it.to_api()),
+            );
+            all
+        });
+        overlays.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(api::Leaks {
             overlays,
             unreadable,
         })
     }
 
+    /// Blocks while it reads the partitions. One that does not respond is a gap.
+    pub(crate) fn period_statement(
+        &self,
+        request: &api::ExportPeriodCertificateRequest,
+        actor: &str,
+    ) -> Result<Statement, Status> {
+        let documents = self.node.control.read().clone();
+        let asked = Request {
+            family: request.family.clone(),
+            period_ms: request.period_ms,
+            since_ms: request.since_ms,
+            until_ms: request.until_ms,
+            ..Request::default()
+        };
+        check(&documents, &asked, true)?;
+        let (names, removed) = named(&documents, &request.overlay)?;
+        let names = if names.is_empty() { removed } else { names };
+        if names.len() > 1 {
+            return Err(Status::invalid_argument(format!(
+                "a certificate covers one overlay: name one of {}",
+                names.join(", ")
+            )));
+        }
+        let statement = names
+            .first()
+            .and_then(|name| of_period(&self.node, &documents, name, asked, actor));
+        let statement =
+            statement.ok_or_else(|| Status::not_found("no overlay counts sensitive data"))?;
+        match request.family.is_empty()
+            || !statement.families.is_empty()
+            || documents.families.contains_key(&request.family)
+        {
+            true => Ok(statement),
+            false => Err(Status::not_found(format!(
+                "family `{}` does not exist, and has no counts in this period",
+                request.family
+            ))),
+        }
+    }
+
     /// `None` unless the node's latest scan has all that was asked for.
     fn recent_leaks(&self, names: &[String], asked: &Request) -> Option<Vec<api::OverlayLeaks>> {
         let is_whole = asked.selector.is_none()
             && asked.family.is_empty()
+            && asked.is_recent()
             && !(1..KEPT_MS).contains(&asked.period_ms);
         let scan = self
             .node
@@ -73,9 +126,45 @@ impl Api {
             }
             leaks.agents.truncate(asked.limit);
             leaks.unlisted += (listed - leaks.agents.len()) as u64;
+            if let Some(period) = &mut leaks.period {
+                period.gaps.truncate(asked.limit);
+                period.rollouts.retain(|_| asked.history);
+            }
             leaks.history.retain(|_| asked.history);
             Some(leaks)
         };
         names.iter().map(shown).collect()
+    }
+}
+
+fn check(documents: &Documents, asked: &Request, needs_store: bool) -> Result<(), Status> {
+    asked
+        .check(now_ms())
+        .map_err(|error| Status::invalid_argument(error.to_string()))?;
+    match documents
+        .node_before(leaks::FIRST_RELEASE)
+        .filter(|_| needs_store)
+    {
+        Some(node) => Err(Status::failed_precondition(format!(
+            "node {} runs {}, so only the last hour can be read, and no period signed: upgrade every node to {}",
+            node.id,
+            node.version,
+            leaks::FIRST_RELEASE
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// The wanted overlay, or else all that count and all that were removed.
+fn named(documents: &Documents, wanted: &str) -> Result<(Vec<String>, Vec<String>), Status> {
+    let (counting, removed) = (leaks::overlays(documents), leaks::removed(documents));
+    match wanted.trim_start_matches(PREFIX) {
+        "" => Ok((counting, removed)),
+        wanted if counting.iter().chain(&removed).any(|it| it == wanted) => {
+            Ok((vec![wanted.to_owned()], vec![]))
+        }
+        wanted => Err(Status::not_found(format!(
+            "no overlay `{wanted}` counts sensitive data: give it spec.sensitive, and roll it out"
+        ))),
     }
 }

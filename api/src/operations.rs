@@ -25,6 +25,10 @@ impl Caller for Operator {
         self.0.role
     }
 
+    fn is_fleet_wide(&self) -> bool {
+        self.0.teams.is_none()
+    }
+
     fn owns_family(&self, documents: &Documents, family: &str) -> bool {
         teams::owns_family(documents, self.0.teams.as_ref(), family)
     }

@@ -5,9 +5,10 @@ mod export;
 use control::certificate::{KEPT, LINES_KEPT, read_lines};
 use fleet::certificate::Hash;
 use fleet::governance::actor::Act;
-use formats::certificate::document::{Document, Kind, Line};
+use formats::certificate::document::{Caveat, Document, Kind, Line};
 use formats::certificate::key::PrivateKey;
 use formats::certificate::overlay::{Counts, PASSED, UPDATED};
+use formats::certificate::period;
 use futures::stream::BoxStream;
 use partition::control::rollout_state;
 use partition::ledger::{ProposeError, act, entry, now_ms, once, put, table};
@@ -24,9 +25,12 @@ const SIGNING_KEY: &str = "certificates";
 /// The most agents that a summary names. The first chunk of a certificate holds more.
 const NAMED_MAX: usize = 100;
 
+const CHUNK_BYTES: usize = 256 << 10;
+
 #[tonic::async_trait]
 impl ProofService for Api {
     type ExportCertificateStream = BoxStream<'static, Result<api::CertificateChunk, Status>>;
+    type ExportPeriodCertificateStream = Self::ExportCertificateStream;
 
     async fn get_certificate(
         &self,
@@ -58,12 +62,15 @@ impl ProofService for Api {
             absent: statement.absent,
             left_out: statement.left_out,
             statuses: statuses.collect(),
+            counts: overlay
+                .counts
+                .as_ref()
+                .map(|it| counts(it, &statement.caveats)),
             caveats: statement.caveats.into_iter().map(Into::into).collect(),
             merkle_root: document.merkle_root,
             key_fingerprint: document.key_fingerprint,
             families: narrow(overlay.families_with(UPDATED)),
             tests_passed: narrow(overlay.tests_with(PASSED)),
-            counts: overlay.counts.as_ref().map(counts),
         }))
     }
 
@@ -81,6 +88,31 @@ impl ProofService for Api {
             agent => heavy::scan(|| export.excerpt(agent)).await?,
         };
         Ok(Response::new(stream))
+    }
+
+    async fn export_period_certificate(
+        &self,
+        request: Request<api::ExportPeriodCertificateRequest>,
+    ) -> Result<Response<Self::ExportPeriodCertificateStream>, Status> {
+        let (actor, request) = (self.require(&request, Act::Read)?, request.get_ref());
+        let key = private_key(&self.signing_key().await?)?;
+        let text = heavy::scan(|| {
+            let document = period::Document::sign(self.period_statement(request, &actor)?, &key)
+                .map_err(damaged)?;
+            match request.format() {
+                api::CertificateFormat::Html => Ok(document.page()),
+                _ => serde_json::to_string_pretty(&document)
+                    .map(|it| it + "\n")
+                    .map_err(damaged),
+            }
+        });
+        let text = text.await?;
+        let chunks = Vec::from_iter(
+            text.as_bytes()
+                .chunks(CHUNK_BYTES)
+                .map(|it| Ok(api::CertificateChunk { data: it.to_vec() })),
+        );
+        Ok(Response::new(Box::pin(futures::stream::iter(chunks))))
     }
 
     async fn get_signing_key(
@@ -220,13 +252,13 @@ impl Api {
     }
 }
 
-fn counts(counts: &Counts) -> api::CertificateCounts {
+fn counts(counts: &Counts, caveats: &[Caveat]) -> api::CertificateCounts {
     api::CertificateCounts {
         examined: counts.total.examined,
         matched: counts.total.matched,
         leaking: counts.total.leaking,
         not_verified: counts.total.not_verified,
-        summary: counts.summary(),
+        summary: counts.headline(caveats),
     }
 }
 

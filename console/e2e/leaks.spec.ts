@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises'
 import type { Page } from '@playwright/test'
 import { expectAccessible, loadAxe } from './support/axe'
 import { act, button, card, goTo, heading, rolloutStatus, signIn } from './support/console'
@@ -39,10 +40,26 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await expectAccessible(page, 'leaks')
   await act(page, 'Mask')
   await rollOut(page, 'v2')
-  await expect(card(page, 'Certificate')).toContainText(/0 of [\d,]+ examined records matched/)
+  await expect(card(page, 'Certificate')).toContainText('Last match at')
 
   await goTo(page, 'Leaks')
   await expect(row(/^logs/)).toContainText('1 clean')
   await expect(page.getByRole('img', { name: /peaked at (?!0%).*, and is now 0%/ })).toBeVisible()
   await expect(button(page, 'Mask')).toHaveCount(0)
+  await expect(page.getByRole('main')).toContainText(/Last match at .*\. 0 of [\d,]+ records since/)
+  await expect(page.locator('.rollout-mark')).toHaveCount(2)
+
+  await page.getByLabel('Period').selectOption('last year')
+  await expect(card(page, 'Gaps')).toContainText('The overlay did not exist')
+  await expect(page.locator('.chart .gap').first()).toBeVisible()
+  const [saved] = await Promise.all([page.waitForEvent('download'), button(page, 'Download Certificate').click()])
+  const certificate = await page.context().newPage()
+  await certificate.setContent(await readFile(await saved.path(), 'utf8'))
+  for (const answer of ['Protected', 'Watched', 'Leaked'])
+    await expect(certificate.getByRole('term').filter({ hasText: answer })).toBeInViewport()
+
+  await page.getByLabel('Period').selectOption('between dates')
+  await page.getByLabel('First day').fill('2020-02-01')
+  await page.getByLabel('Last day').fill('2020-01-01')
+  await expect(page.getByRole('main')).toContainText('ends before it begins')
 })

@@ -6,24 +6,38 @@
 mod caveats;
 mod counts;
 mod overlay;
+mod period;
 mod record;
 mod restarts;
+mod retention;
 mod survey;
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use formats::certificate::document;
+use partition::control::Documents;
 use partition::ledger::Fatal;
 use proto::store;
 
+pub use period::of_period;
 pub use record::record;
 
 use partition::ledger::{View, table};
 
-/// Certificates of families that are kept, and as many of overlays. The oldest go first.
+/// Certificates of families that are kept, and as many of overlays. The oldest go first. Those of stable revisions are
+/// kept besides.
 pub const KEPT: usize = 1_000;
 /// Agent lines that are kept over all certificates. The newest certificate is kept whatever its size.
 pub const LINES_KEPT: u64 = 2_000_000;
+
+/// The newest completed rollout of each family and overlay.
+fn last_completed(documents: &Documents) -> BTreeMap<&str, &store::Rollout> {
+    let all = documents.rollouts.values().map(|it| &*it.value);
+    all.filter(|it| it.state() == store::RolloutState::Completed)
+        .map(|it| (&*it.family, it))
+        .collect()
+}
 
 fn lines_key(rollout: &str, chunk: u32) -> Vec<u8> {
     [rollout.as_bytes(), &[0], &chunk.to_be_bytes()].concat()
@@ -79,4 +93,12 @@ pub fn timestamp(at_ms: u64) -> String {
         )
         .to_string(),
     }
+}
+
+/// A time in RFC 3339, without its milliseconds.
+pub(crate) fn second(at_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(
+        std::time::UNIX_EPOCH + std::time::Duration::from_millis(at_ms),
+    )
+    .to_string()
 }

@@ -81,7 +81,7 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RecordedF
     let mut next = rollout;
     // Every view of a rollout gets here, and most have no failure to compare configs for.
     let has_failed = since_stable(documents, rollout).any(|it| !it.overrides.is_empty());
-    let attempts = has_failed.then(|| earlier_attempts(documents, rollout));
+    let attempts = has_failed.then(|| attempts_under_any_overlay(documents, rollout));
     for (earlier, same) in attempts.unwrap_or_default() {
         let failures = earlier.overrides.iter().rev();
         let failures = failures.filter(|it| it.role.is_empty() || same.contains(&it.role));
@@ -149,7 +149,7 @@ pub(crate) fn check_retestable(
     }
 }
 
-/// The rollouts since another revision last became stable that gave some role a config which this one delivers too.
+/// The rollouts since another of the team's revisions last became stable that gave some role a config which this one delivers too.
 /// Newest first, each with those of its roles.
 pub(crate) fn earlier_attempts<'d>(
     documents: &'d Documents,
@@ -168,9 +168,40 @@ fn since_stable<'d>(
 ) -> impl Iterator<Item = &'d store::Rollout> {
     let all = documents.of_family(&rollout.family).map(|it| &*it.value);
     let earlier = all.filter(|it| it.id < rollout.id && it.prepared);
-    let since =
-        earlier.take_while(|it| it.state() != RolloutState::Completed || it.to == rollout.to);
+    // An overlay's rollout makes a revision stable, but not one that the team has changed.
+    let since = earlier.take_while(|it| {
+        it.state() != RolloutState::Completed
+            || !it.parent.is_empty()
+            || has_same_original(documents, it, rollout)
+    });
     since.take(EARLIER_MAX)
+}
+
+/// Whether the targets of two rollouts differ at most in their overlays.
+pub(crate) fn has_same_original(
+    documents: &Documents,
+    one: &store::Rollout,
+    other: &store::Rollout,
+) -> bool {
+    documents.original_number(&one.family, one.to)
+        == documents.original_number(&other.family, other.to)
+}
+
+/// As [`earlier_attempts`], and with all roles of those whose configs only an overlay has changed since. A version of an
+/// overlay that was given up takes its failures with it.
+fn attempts_under_any_overlay<'d>(
+    documents: &'d Documents,
+    rollout: &store::Rollout,
+) -> Vec<(&'d store::Rollout, Vec<String>)> {
+    let attempts = since_stable(documents, rollout).map(|earlier| {
+        let is_kept = earlier.parent.is_empty() || earlier.state() == RolloutState::Completed;
+        let roles = match is_kept && has_same_original(documents, earlier, rollout) {
+            true => earlier.roles.iter().map(|it| it.role.clone()).collect(),
+            false => same_roles(documents, &rollout.family, earlier.to, rollout.to),
+        };
+        (earlier, roles)
+    });
+    attempts.filter(|(_, roles)| !roles.is_empty()).collect()
 }
 
 /// The roles of revision `number` that deliver what some role of revision `other` does, comments and formatting aside.

@@ -1,56 +1,57 @@
 //! What the collectors have counted for each overlay with `spec.sensitive`.
 
+mod counts;
 mod history;
+mod matches;
+mod period;
 mod query;
+mod recorder;
 mod report;
+mod request;
 mod sources;
+mod timeline;
+mod totals;
+mod versions;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use fleet::governance::grants::TEAM_LABEL;
 use fleet::overlay::{Overlay, PREFIX, qualified};
-use fleet::selector::Selector;
+use fleet::selector::Facts;
 use fleet::sensitive::status::Status;
 use fleet::telemetry::DEFAULT_INTERVAL_MS;
-use fleet::usage::counts::{KEPT_MS, retired};
 use partition::control::{Documents, settings};
 use partition::ledger::now_ms;
-use proto::store;
-use serde::{Deserialize, Serialize};
+use proto::{api, store};
 
-pub(crate) use query::{current_process, describe_matches};
-pub use report::{Agent, Counts, Report};
+pub use counts::Counts;
+pub(crate) use matches::{Matches, current_process, is_running};
+pub(crate) use query::{describe, kinds};
+pub use recorder::record;
+pub use report::{Agent, Report};
+pub use request::{InvalidPeriod, Request};
 
 use crate::Context;
 use crate::overlays::progress::listed;
-use crate::survey::{accepted_versions, scope::Check};
+use crate::survey::accepted_versions;
+use crate::survey::scope::{Check, Scope};
 use query::Count;
+use versions::counter;
 
-/// Versions of one overlay with different counters or engines whose agents are told apart. Agents of others are uncounted.
-const VERSIONS_MAX: usize = 8;
-/// The newest versions of an overlay whose counts are in its history.
-const HISTORY_VERSIONS: u64 = 20;
-
-#[derive(Clone, Default, Serialize, Deserialize)]
-pub struct Request {
-    pub selector: Option<Selector>,
-    /// Empty for all.
-    pub family: String,
-    /// 0 for all that is kept.
-    pub period_ms: u64,
-    /// The number of agents to list.
-    pub limit: usize,
-    pub list_clean: bool,
-    pub history: bool,
-}
+/// The first release that stores evidence.
+pub const FIRST_RELEASE: &str = "0.4.0";
 
 /// One overlay's counts.
 pub struct Leaks {
-    /// The stable version, or else the one in its first rollout.
+    /// The stable version, or else the one in its first rollout, or else the last that counted. For a past period, as of its end.
     pub version: u64,
     pub overlay: Overlay,
+    pub is_removed: bool,
     /// Why it should be generated again.
     pub outdated: Option<&'static str>,
     pub report: Report,
+    /// `None` while the cluster stores no evidence.
+    pub period: Option<api::LeakPeriod>,
 }
 
 /// The names of the overlays that count, or are being rolled out to do so.
@@ -65,7 +66,25 @@ pub fn overlays(documents: &Documents) -> Vec<String> {
         .collect()
 }
 
-/// `None` if the overlay does not count. Blocks like any read of the partitions.
+/// The names of the overlays that have counted, and no longer do.
+pub fn removed(documents: &Documents) -> Vec<String> {
+    let names = documents
+        .overlays
+        .keys()
+        .filter(|it| is_stored(documents) && versions::rollouts(documents, it).next().is_some());
+    let active = overlays(documents);
+    names
+        .map(|it| it.trim_start_matches(PREFIX).to_owned())
+        .filter(|it| !active.contains(it))
+        .collect()
+}
+
+/// Evidence is stored only once every node can continue it as a leader.
+fn is_stored(documents: &Documents) -> bool {
+    documents.node_before(FIRST_RELEASE).is_none()
+}
+
+/// `None` if the overlay has never counted. Blocks like any read of the partitions.
 pub fn of(cx: &Context, documents: &Documents, name: &str, request: &Request) -> Option<Leaks> {
     let name = qualified(name);
     of_versions(
@@ -75,6 +94,10 @@ pub fn of(cx: &Context, documents: &Documents, name: &str, request: &Request) ->
         accepted_versions(documents, &name),
         request,
     )
+    .or_else(|| {
+        let last = versions::rollouts(documents, &name).next()?.to;
+        read(cx, documents, (&name, &[last]), vec![], request)
+    })
 }
 
 /// Agents are expected to run one of `numbers`, and the first that counts sets the rules.
@@ -86,79 +109,98 @@ pub(crate) fn of_versions(
     request: &Request,
 ) -> Option<Leaks> {
     numbers.retain(|it| counter(documents, name, *it).is_some());
-    let version = *numbers.first()?;
-    let check = Check::of_overlay(documents, name, &numbers);
-    let expected: Vec<u32> = numbers
+    let expected = numbers
         .iter()
         .filter_map(|it| counter(documents, name, *it))
         .collect();
-    numbers.extend(
-        documents
-            .families
-            .keys()
-            .map(|it| documents.adopted(it, name)),
-    );
-    let versions = distinct_forms(documents, name, &numbers);
-    let mut distinct = Vec::from_iter(
-        versions
-            .iter()
-            .filter_map(|it| Some(it.sensitive.as_ref()?.counter)),
-    );
+    read(cx, documents, (name, &numbers), expected, request)
+}
+
+fn read(
+    cx: &Context,
+    documents: &Documents,
+    (name, numbers): (&str, &[u64]),
+    expected: Vec<u32>,
+    request: &Request,
+) -> Option<Leaks> {
+    let (present, now_ms) = (*numbers.first()?, now_ms());
+    let past =
+        (request.until_ms != 0).then(|| versions::stable_at(documents, name, request.until_ms));
+    let version = past.flatten().unwrap_or(present);
     let overlay = documents.overlay(name, version)?;
-    let latest = documents.head(name)?.value.latest;
-    let recent = latest.saturating_sub(HISTORY_VERSIONS)..=latest;
-    distinct.extend(recent.filter_map(|it| counter(documents, name, it)));
-    let period_ms = Some(request.period_ms).filter(|it| (1..KEPT_MS).contains(it));
+    // A first rollout that was removed by retention leaves one that has a predecessor.
+    let first = versions::rollouts(documents, name)
+        .last()
+        .filter(|it| counter(documents, name, it.from).is_none());
+    let period =
+        is_stored(documents).then(|| request.period(now_ms, first.map_or(0, |it| it.started_ms)));
     let query = Count {
-        scope: crate::survey::scope::Scope::new(documents, vec![check]),
-        versions,
+        scope: Scope::new(documents, vec![Check::of_overlay(documents, name, numbers)]),
+        versions: versions::forms(documents, name, numbers),
         expected,
-        in_history: distinct.iter().flat_map(|it| [*it, retired(*it)]).collect(),
+        in_history: versions::counters(documents, name).into_keys().collect(),
         intervals_ms: intervals(documents),
         request: Request {
-            period_ms: period_ms.unwrap_or(KEPT_MS),
+            period_ms: request.age_ms(now_ms),
             ..request.clone()
         },
-        now_ms: now_ms(),
+        now_ms,
+        period,
     };
-    let report = cx
-        .gather(&query)
-        .reduce(|all, part| all.merge(part, request.limit));
+    let replies = cx.gather_each(&query).into_iter().enumerate();
+    let parts = replies.filter_map(|reply| match period {
+        Some(period) => Some(period::located(documents, reply, period, request)),
+        None => reply.1,
+    });
+    let report = parts
+        .reduce(|all, part| all.merge(part, request.limit))
+        .unwrap_or_default();
+    let described = period.map(|it| {
+        period::describe(
+            cx,
+            documents,
+            (&overlay.name, version),
+            &report,
+            it,
+            request,
+        )
+    });
     Some(Leaks {
         version,
+        is_removed: query.expected.is_empty(),
         outdated: manifest::why_outdated(&overlay),
+        period: described,
         overlay,
-        report: report.unwrap_or_default(),
+        report,
     })
 }
 
-/// One form for each pair of a counter and an engine that these versions have, in their order.
-fn distinct_forms(documents: &Documents, name: &str, numbers: &[u64]) -> Vec<Overlay> {
-    let (mut read, mut seen) = (BTreeSet::new(), BTreeSet::new());
-    let numbers = numbers.iter().filter(|it| read.insert(**it));
-    let forms = numbers
-        .filter_map(|it| documents.overlay(name, *it))
-        .flat_map(|it| it.forms());
-    let is_new = |form: &Overlay| {
-        form.sensitive
-            .as_ref()
-            .is_some_and(|it| seen.insert((it.counter, it.is_native())))
-    };
-    forms.filter(is_new).take(VERSIONS_MAX).collect()
+/// Empty if it has none.
+fn team(agent: &impl Facts) -> &str {
+    agent.label(TEAM_LABEL).unwrap_or_default()
 }
 
-fn counter(documents: &Documents, name: &str, version: u64) -> Option<u32> {
-    let sensitive = documents.overlay_spec(name, version)?.sensitive.as_ref();
-    sensitive.map(|it| it.counter)
-}
-
-/// By family, how often its collectors export their own metrics, unless that is the default.
+/// By family, how often its collectors export their own metrics, unless that is the default. During a rollout, the longer interval.
 fn intervals(documents: &Documents) -> BTreeMap<String, u64> {
-    let interval = |name: &String| {
-        let telemetry = settings(documents.stable_revision(name)?.settings.as_ref()).telemetry?;
-        Some((name.clone(), telemetry.interval_ms))
+    let interval = |family: &store::Family| {
+        let revisions = [family.stable, family.target]
+            .into_iter()
+            .filter_map(|it| documents.revisions.get(&(family.name.clone(), it)));
+        let intervals = revisions.map(|it| {
+            settings(it.value.settings.as_ref())
+                .telemetry
+                .map_or(DEFAULT_INTERVAL_MS, |it| it.interval_ms)
+        });
+        Some((
+            family.name.clone(),
+            intervals.max().filter(|it| *it != DEFAULT_INTERVAL_MS)?,
+        ))
     };
-    documents.families.keys().filter_map(interval).collect()
+    documents
+        .families
+        .values()
+        .filter_map(|it| interval(&it.value))
+        .collect()
 }
 
 /// How long after it has applied a config a collector may take to report counts.
@@ -173,7 +215,10 @@ pub(crate) fn awaited(cx: &Context, documents: &Documents, parent: &store::Rollo
     let is_recent = |family: &store::OverlayFamily| {
         let child = documents.rollouts.get(&family.child);
         child.is_some_and(|it| {
-            now_ms() < it.value.ended_ms + first_counts_ms(intervals.get(&family.family))
+            now_ms()
+                < it.value.ended_ms
+                    + recorder::PAUSE_MAX_S * 1000
+                    + first_counts_ms(intervals.get(&family.family))
         })
     };
     if !listed(parent).iter().any(is_recent) {
@@ -184,7 +229,10 @@ pub(crate) fn awaited(cx: &Context, documents: &Documents, parent: &store::Rollo
         documents,
         &parent.family,
         vec![parent.to],
-        &Request::default(),
+        &Request {
+            period_ms: 1,
+            ..Request::default()
+        },
     );
     leaks.map_or(0, |it| it.report.total().agents(|it| it == Status::Waiting))
 }

@@ -10,6 +10,7 @@ mod apply;
 pub mod approval;
 pub mod deletion;
 mod error;
+mod exemptions;
 mod expected;
 pub mod freezes;
 pub mod lookup;
@@ -56,6 +57,11 @@ pub trait Caller: Sync {
     fn name(&self) -> &str;
 
     fn role(&self) -> Role;
+
+    /// Its role is not limited to a team.
+    fn is_fleet_wide(&self) -> bool {
+        true
+    }
 
     fn owns_family(&self, _: &Documents, _family: &str) -> bool {
         true

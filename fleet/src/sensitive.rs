@@ -6,12 +6,14 @@ mod built_in;
 mod counter;
 mod engine;
 mod finder;
+pub mod gap;
 pub mod keys;
 mod native;
 mod statements;
 pub mod status;
 #[cfg(test)]
 mod tests;
+pub mod watch;
 
 pub use allowed::allowed_names;
 pub use finder::{Finder, compile_re2};
@@ -53,8 +55,8 @@ pub struct Sensitive {
     pub masks: bool,
     /// The share of the records that are counted, from 1 to 100.
     pub sample_percent: u32,
-    /// Identifies the generated components in a collector's own metrics. It changes whenever they do, so counts from
-    /// different patterns or actions are never added up.
+    /// Identifies the generated components in a collector's own metrics. It changes whenever they do, so it tells
+    /// which patterns and action a count is from.
     pub counter: u32,
     /// The overlay's first tests are generated, and the others are its author's.
     pub generated_tests: usize,
@@ -135,6 +137,18 @@ impl Sensitive {
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let keys = (!self.rules.keys.is_empty()).then_some(KEYS);
         self.patterns.iter().map(|it| &*it.name).chain(keys)
+    }
+
+    /// Whether it finds everything that `other` does.
+    pub fn finds_all_of(&self, other: &Sensitive) -> bool {
+        let within = |some: &[String], all: &[String]| some.iter().all(|it| all.contains(it));
+        let has = |wanted: &Pattern| {
+            (self.patterns.iter()).any(|it| (&it.name, &it.regex) == (&wanted.name, &wanted.regex))
+        };
+        other.patterns.iter().all(has)
+            && within(&other.rules.keys, &self.rules.keys)
+            && within(&self.rules.allowed_keys, &other.rules.allowed_keys)
+            && within(&self.rules.allowed_values, &other.rules.allowed_values)
     }
 
     /// The values of the generated leak tests. An allowed value would fail its test.

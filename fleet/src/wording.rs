@@ -21,3 +21,18 @@ pub fn plural(number: u64, noun: &str) -> String {
         if number == 1 { "" } else { "s" }
     )
 }
+
+/// A share from 0 to 1, rounded down so that only the whole is `100%`.
+pub fn percent(share: f64) -> String {
+    format!("{}%", (share * 10_000.0).floor() / 100.0)
+}
+
+/// The two largest units of a duration, rounded up to seconds: `3d 4h`, `2m 5s`.
+pub fn duration(ms: u64) -> String {
+    match ms.div_ceil(1000) {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ ..3_600 => format!("{}m {}s", seconds / 60, seconds % 60),
+        seconds @ ..86_400 => format!("{}h {}m", seconds / 3_600, seconds / 60 % 60),
+        seconds => format!("{}d {}h", thousands(seconds / 86_400), seconds / 3_600 % 24),
+    }
+}

@@ -53,6 +53,9 @@ fn member(series: &Series) -> Updated<'_> {
     Updated {
         uid: [1; 16],
         series: Some(series),
+        matches: series.steps(),
+        stored_s: u64::MAX,
+        had_counts: false,
         offered_ms: OFFERED,
         is_overdue: false,
     }
@@ -142,4 +145,39 @@ fn merged_parts_keep_every_failure_and_three_examples() {
     let tally = report.tally;
     assert_eq!((tally.passed, tally.collecting, tally.failed), (1, 1, 4));
     assert_eq!(report.examples.len(), 3);
+}
+
+#[test]
+fn one_member_that_stops_counting_or_has_an_unstored_match_holds_a_large_wave() {
+    let (silent, leaking) = (series(&[before(None)]), series(&[after(EMAIL)]));
+    let silenced = Updated {
+        is_overdue: true,
+        had_counts: true,
+        ..member(&silent)
+    };
+    let unstored = Updated {
+        matches: &[],
+        stored_s: 0,
+        ..member(&leaking)
+    };
+    for member in [silenced, unstored] {
+        let clean = vec![of(&[after(None)]); 100].into_iter();
+        let report = clean.fold(judge(&member, true), Leaks::merge).report();
+        assert!(
+            matches!(report.answer, CheckResult::Inconclusive(_)),
+            "{report:?}"
+        );
+    }
+}
+
+#[test]
+fn a_stored_match_fails_on_a_node_that_never_saw_it() {
+    let leaking = series(&[after(EMAIL)]);
+    assert_one_agent_fails(&judge(
+        &Updated {
+            series: None,
+            ..member(&leaking)
+        },
+        true,
+    ));
 }

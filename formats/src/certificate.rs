@@ -1,9 +1,10 @@
-//! The signed convergence certificate: its JSON document, its keys and its HTML page.
+//! The signed certificates of a rollout and of a period: their JSON documents, their keys and their HTML pages.
 
 pub mod document;
 pub mod key;
 pub mod overlay;
 mod page;
+pub mod period;
 
 use fleet::certificate::Hash;
 

@@ -56,6 +56,14 @@ fn the_numbers_of_later_tables_are_frozen() {
     ];
     assert_eq!(control, [33, 34, 35, 36, 37, 38, 39, 40, 41]);
     assert_eq!([table::OVERLAY, table::POLICY], [43, 44]);
+    assert_eq!(
+        [
+            table::LEAK_CHECKPOINT,
+            table::LEAK_BUCKET,
+            table::AGENT_MATCHES
+        ],
+        [16, 17, 18]
+    );
 }
 
 #[test]

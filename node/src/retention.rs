@@ -7,7 +7,7 @@ use partition::ledger::{act, delete, entry, now_ms, table};
 use partition::{chain, millis};
 use raft::NodeId;
 use state::control::rollout_state;
-use state::retention::{Retention, expired_rollouts};
+use state::retention::{Retention, expired_rollouts, is_evidence};
 use tokio_util::sync::CancellationToken;
 
 use crate::ledger::{PruneError, Replica};
@@ -89,6 +89,7 @@ async fn prune_rollouts(node: &Node, cutoff_ms: u64) -> Result<u64, PruneError> 
     let (writes, events): (Vec<_>, Vec<_>) = {
         let documents = node.control.read();
         let expired = expired_rollouts(&documents, cutoff_ms).into_iter();
+        let expired = expired.filter(|it| !is_evidence(&documents, &it.value));
         let removals = expired.take(ROLLOUTS_PER_PASS).map(|doc| {
             let rollout = &doc.value;
             let state = rollout_state(rollout.state()).name();

@@ -54,6 +54,12 @@ impl Uid {
         text
     }
 
+    /// The time in a UUID of version 7, which a Supervisor makes when it first starts.
+    pub fn created_ms(&self) -> Option<u64> {
+        let bytes = *self.as_bytes();
+        (bytes[6] >> 4 == 7).then_some((u128::from_be_bytes(bytes) >> 80) as u64)
+    }
+
     /// Hash slot, 0 to 1023: the last two bytes, which are random in every UUID version that agents use.
     pub fn slot(&self) -> u16 {
         u16::from_be_bytes([self.0[14], self.0[15]]) & 1023

@@ -1150,6 +1150,7 @@ fn regions_and_placement_are_frozen() {
         initial_voters: vec![store::InitialVoters {
             nodes: vec![4, 5, 6],
         }],
+        abandoned_ms: 0,
     };
     frozen("region", &region);
 }

@@ -98,6 +98,8 @@ pub struct GroupConfig {
     /// Entries kept in the log although a snapshot covers them. Default 50 000: slow followers
     /// catch up from the log.
     pub log_keep_entries: u64,
+    /// How often a log of large entries is replaced by a snapshot, whatever `log_keep_entries` says. Default 30 min.
+    pub log_trim_interval: Duration,
     /// Entries removed in one purge. Default 4096: one range deletion each.
     pub purge_entries_min: u64,
     /// Time a whole snapshot transfer may take. Default 600 s; stalls are for [`Peers`] to notice.
@@ -136,6 +138,7 @@ impl Default for GroupConfig {
             snapshot_entries: 50_000,
             snapshot_log_bytes: 256 << 20,
             log_keep_entries: 50_000,
+            log_trim_interval: Duration::from_secs(1_800),
             purge_entries_min: 4096,
             snapshot_timeout: Duration::from_secs(600),
             request_timeout: Duration::from_secs(2),

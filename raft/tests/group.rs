@@ -223,6 +223,32 @@ async fn a_snapshot_lets_the_log_go_and_is_found_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_short_log_of_large_entries_is_trimmed_and_one_of_small_entries_is_not() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open(dir.path());
+    let config = GroupConfig {
+        log_trim_interval: Duration::from_secs(1),
+        ..Default::default()
+    };
+    let mut groups = vec![];
+    for (id, entries, bytes) in [(1, 1_100, 1_000), (2, 55, 20_000)] {
+        let (group, _) = start_with(&store, id, config.clone()).await;
+        let answers = group
+            .propose_many((0..entries).map(|n| entry(n, "x".repeat(bytes))).collect())
+            .await;
+        assert!(answers.iter().all(Result::is_ok));
+        groups.push(group);
+    }
+    eventually("log purged", || groups[1].status().purged > Some(50)).await;
+    assert_eq!(groups[0].status().purged, None);
+    close(store, groups).await;
+
+    let store = reopen(dir.path(), StoreConfig::default()).await.unwrap();
+    let (_group, published) = start_with(&store, 2, config).await;
+    assert_eq!(published.lock().unwrap().len(), 55);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn groups_that_are_due_together_all_get_their_snapshots_even_if_one_stops() {
     let dir = tempfile::tempdir().unwrap();
     let store = open(dir.path());

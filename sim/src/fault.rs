@@ -28,4 +28,8 @@ pub enum Fault {
     GivenForgotten,
     /// Whoever does not say that it runs what it should is offered it.
     OfferByMismatch,
+    /// Stored matches are found only while their agent has a record.
+    MatchesLeaveWithAgent,
+    /// A new leader takes the time since its predecessor's last checkpoint as watched.
+    OutageUnrecorded,
 }

@@ -5,6 +5,7 @@
 //! `log`, `transport` and `time` implement their traits. After each event the checker verifies the invariants.
 
 pub mod chance;
+pub mod evidence;
 pub mod fault;
 pub mod invariants;
 pub mod runtime;

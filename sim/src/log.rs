@@ -300,7 +300,7 @@ impl Log for SimLog {
     }
 }
 
-/// Reads documents. Two planted bugs falsify the agent records that a leader decides by.
+/// Reads documents. Some planted bugs falsify what a leader decides by.
 struct Reader {
     ledger: Arc<Ledger>,
     fault: Option<Fault>,
@@ -313,6 +313,9 @@ impl Snapshot for Reader {
         let falsify = match (table, self.fault) {
             (table::AGENT, Some(Fault::OfferByMismatch)) => forget_offers,
             (table::AGENT, Some(Fault::OwnerByClaim)) => grant_to_claimant,
+            (table::LEAK_CHECKPOINT, Some(Fault::OutageUnrecorded)) => {
+                return Ok(stored.map(complete_until_now));
+            }
             _ => return Ok(stored),
         };
         Ok(stored.map(|(version, value)| {
@@ -323,8 +326,26 @@ impl Snapshot for Reader {
     }
 
     fn scan(&self, table: u8, prefix: &[u8]) -> Scan<'_> {
-        self.ledger.documents.scan(table, prefix)
+        let all = self.ledger.documents.scan(table, prefix);
+        if (table, self.fault) != (table::AGENT_MATCHES, Some(Fault::MatchesLeaveWithAgent)) {
+            return all;
+        }
+        let has_agent = |key: &[u8]| {
+            state::leaks::matches::of_key(key).is_some_and(|(_, uid)| {
+                matches!(self.get(table::AGENT, uid.as_bytes()), Ok(Some(_)))
+            })
+        };
+        Box::new(all.filter(move |it| it.as_ref().is_ok_and(|(key, _)| has_agent(key))))
     }
+}
+
+fn complete_until_now((version, value): Stored) -> Stored {
+    let mut checkpoint = store::LeakCheckpoint::decode(value).expect("it was stored");
+    checkpoint
+        .overlays
+        .values_mut()
+        .for_each(|it| it.complete_s = crate::time::wall_ms() / 1000);
+    (version, checkpoint.encode_to_vec().into())
 }
 
 fn forget_offers(agent: &mut store::Agent, _: &Control) {

@@ -63,7 +63,7 @@ enum Order {
     },
 }
 
-struct Author;
+pub struct Author;
 
 impl Caller for Author {
     fn name(&self) -> &str {
@@ -289,7 +289,7 @@ async fn apply_revision(server: &Server, family: &str, key: &str) -> ops::Result
     apply(cx, yaml, Some((family.to_owned(), stored.latest)), key).await
 }
 
-async fn apply(
+pub async fn apply(
     cx: &Context,
     yaml: String,
     expected: Option<(String, u64)>,
@@ -311,7 +311,7 @@ async fn apply(
 }
 
 /// Starts the latest revision from its preview, and confirms the reach if the preview asks for that.
-async fn start(cx: &Context, family: &str, supersede: &str, key: String) -> ops::Result<()> {
+pub async fn start(cx: &Context, family: &str, supersede: &str, key: String) -> ops::Result<()> {
     let request = api::PreviewRequest {
         family: family.to_owned(),
         plan: PLAN.to_owned(),

@@ -94,6 +94,9 @@ impl Server {
             tasks::of(partition, &life())
                 .into_iter()
                 .for_each(|task| process.spawn(task));
+            if process.watch.records_evidence() {
+                process.spawn(control::leaks::record(partition.clone(), life()));
+            }
         }
         process.spawn(Controller::new(server.context.clone()).run(life()));
         let second = Duration::from_secs(1);

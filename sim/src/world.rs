@@ -59,6 +59,8 @@ struct Inner {
     seed: u64,
     /// Every fact is printed.
     told: bool,
+    /// See [`Watch::for_evidence`].
+    evidence: bool,
     fault: Option<Fault>,
     owners: bool,
     overlay: bool,
@@ -111,8 +113,18 @@ impl Plan {
 // === impl Watch ===
 
 impl Watch {
-    fn new(plan: &Plan) -> Self {
+    /// For a world whose nodes record evidence. It has a checker of its own, since its pods bypass the gateways.
+    pub(crate) fn for_evidence(plan: &Plan) -> Self {
+        Watch::new(plan, true)
+    }
+
+    pub fn records_evidence(&self) -> bool {
+        self.0.evidence
+    }
+
+    fn new(plan: &Plan, evidence: bool) -> Self {
         Watch(Arc::new(Inner {
+            evidence,
             seed: plan.seed,
             told: std::env::var_os("MUSTER_SIM_TRACE").is_some(),
             fault: plan.fault,
@@ -181,7 +193,7 @@ impl Watch {
             eprintln!("{text}");
         }
         book.trace = fold(book.trace, &text);
-        if book.broken.is_some() {
+        if book.broken.is_some() || self.0.evidence {
             return;
         }
         if let Err((invariant, what)) = book.checker.check(now, &fact) {
@@ -245,7 +257,7 @@ fn fold(trace: u64, text: &str) -> u64 {
 
 /// Lets a world live, and tells what was seen.
 pub fn run(plan: Plan) -> Report {
-    let watch = Watch::new(&plan);
+    let watch = Watch::new(&plan, false);
     let mut runtime = SimRuntime::with_seed(plan.seed);
     crate::time::simulate(plan.seed, 4);
     let nodes = match plan.dedicated {

@@ -45,9 +45,10 @@ impl Region {
     }
 
     /// The document that replaces this region's when it is abandoned.
-    pub fn to_abandoned(&self) -> store::Region {
+    pub fn to_abandoned(&self, abandoned_ms: u64) -> store::Region {
         store::Region {
             name: format!("{}{ABANDONED}", self.name),
+            abandoned_ms,
             first_partition: self.partitions.start as u32,
             partitions: self.partitions.len() as u32,
             ..store::Region::default()
@@ -270,7 +271,7 @@ mod tests {
 
     #[test]
     fn an_abandoned_region_keeps_its_indexes_and_frees_its_name() {
-        let lost = Layout::default().regions()[0].to_abandoned();
+        let lost = Layout::default().regions()[0].to_abandoned(1);
         assert_eq!(lost.name, "default/abandoned", "this is stored");
         assert!(check_name(&lost.name).is_err());
         let layout = |regions| Layout::of(&documents(Some(false), regions), false);

@@ -18,6 +18,7 @@ pub mod partition;
 pub mod bridge;
 pub mod drift;
 pub mod freezes;
+pub mod leaks;
 pub mod retention;
 
 mod repack;

@@ -6,15 +6,43 @@ use std::time::Duration;
 use fleet::desired_state::Epoch;
 use proto::store::{Rollout, RolloutState};
 
+use crate::control::overlays::uses;
 use crate::control::{Doc, Documents, rollout_state};
 
 /// How long records are kept; `None` is forever.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug)]
 pub struct Retention {
     /// Audit events, in every group.
     pub audit: Option<Duration>,
     /// Rollouts, from when they ended.
     pub rollouts: Option<Duration>,
+    /// Counts, matches and gaps of sensitive data.
+    pub evidence: Duration,
+}
+
+impl Default for Retention {
+    fn default() -> Self {
+        Retention {
+            audit: None,
+            rollouts: None,
+            evidence: Duration::from_secs(400 * crate::leaks::DAY_S),
+        }
+    }
+}
+
+/// Whether the certificate of a period needs this rollout: for a version of its overlay, or for a failure.
+pub fn is_evidence(documents: &Documents, rollout: &Rollout) -> bool {
+    let counts = |name: &str, version| {
+        documents
+            .overlay_spec(name, version)
+            .is_some_and(|it| it.sensitive.is_some())
+    };
+    if rollout.overlay.is_some() {
+        return counts(&rollout.family, rollout.to) || counts(&rollout.family, rollout.from);
+    }
+    let revision = documents.revision(&rollout.family, rollout.to);
+    let mut overlays = revision.iter().flat_map(|it| uses(&it.value));
+    !rollout.overrides.is_empty() && overlays.any(|it| counts(&it.name, it.version))
 }
 
 /// The rollouts that ended before `cutoff_ms` and that nothing depends on, oldest first.

@@ -17,6 +17,7 @@ from . import (
     changes,
     console,
     durability,
+    evidence,
     fleet,
     idle,
     masking,
@@ -36,6 +37,7 @@ OTHERS = [
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
     *(masking.masking, patterns.recall, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, durability.durability),
+    *(evidence.evidence_year, evidence.evidence_cpu, evidence.evidence_flood),
     *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
@@ -53,7 +55,7 @@ environment:
 
 
 def wanted_steps() -> list[str]:
-    listed = "".join(f"{'*' if step in HEADLINE else ' '} {name:14}{step.__doc__}\n" for name, step in STEPS.items())
+    listed = "".join(f"{'*' if step in HEADLINE else ' '} {name:16}{step.__doc__}\n" for name, step in STEPS.items())
     parser = argparse.ArgumentParser(
         "scripts/bench",
         description=__doc__,

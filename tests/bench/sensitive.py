@@ -12,6 +12,11 @@ def overlay(sensitive: str) -> str:
     return f"{manifests.HEAD}kind: Overlay\nmetadata: {{name: pii}}\nspec: {{sensitive: {{{sensitive}}}}}\n"
 
 
+def agents_with(server: servers.Muster, status: str) -> int:
+    statuses = server.call("OverlayService/GetLeaks")["overlays"][0]["total"].get("statuses", [])
+    return sum(int(it["agents"]) for it in statuses if it["status"] == f"LEAK_STATUS_{status}")
+
+
 def ingest(programs: Programs, *options: str) -> tuple[float, float]:
     """The server's µs of CPU for each export, and its KiB of memory for each agent."""
     agents = scaled(100_000, least=100)
@@ -45,16 +50,12 @@ def leaks(programs: Programs) -> Iterator[Figure]:
         server.cli(*words)
         return (time.monotonic() - began) * 1000
 
-    def clean() -> int:
-        statuses = server.call("OverlayService/GetLeaks")["overlays"][0]["total"].get("statuses", [])
-        return sum(int(it["agents"]) for it in statuses if it["status"] == "LEAK_STATUS_CLEAN")
-
     with servers.serve(programs, authoring.FLEET.interval) as server:
         # With a stable overlay, the family's first revision has it.
         server.apply(manifests.CANARY_FIRST + overlay("action: count, patterns: [email]"))
         server.cli("rollout", "start", "overlay/pii", "--plan=canary-first", "--yes", "--wait")
         with authoring.converged(server, manifests.family("all", manifests.SMALL_CONFIG), ["agent"]):
-            wait_for("every agent's counts", lambda: clean() >= authoring.FLEET.agents, every_s=5)
+            wait_for("every agent's counts", lambda: agents_with(server, "CLEAN") >= authoring.FLEET.agents, every_s=5)
             selector = ("agents", "list", "-l", "role = agent", "--limit=50")
             whole, filtered, baseline = [], [], []
             # The pauses spread the rounds over several of the server's own scans, which unfiltered reads share.

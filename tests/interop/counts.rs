@@ -202,17 +202,19 @@ fn counts_find_the_leaks_prove_that_masking_ends_them_and_notice_their_return() 
 
     apply(&site, "action: mask");
     roll_out(&site, OVERLAY, &["--plan", "canary"]).completed();
+    // Records count as later than a match from the next full second on.
+    std::thread::sleep(Duration::from_secs(2));
     let arrived = Value::from_iter(send()).to_string();
     assert!(
         !arrived.contains(EMAIL)
             && !arrived.contains(CARD)
             && arrived.contains("getty@tty1.service")
     );
-    until_counted(&site, 4000, 0);
+    until_counted(&site, 8000, 30);
     roll_out(&site, OVERLAY, &["--plan", "canary"]).completed();
     let certificate = site.cli.ok(&["rollout", "certificate", OVERLAY]);
     for expected in [
-        "0 of 4,000 examined records matched",
+        "0 of 4,000 records since. In all, 30 of 8,000 examined records matched",
         "traffic of web-2 (not verified: no record was examined)",
     ] {
         assert!(certificate.contains(expected), "{certificate}");

@@ -15,4 +15,5 @@ mod sources;
 mod world;
 
 mod cases;
+mod evidence;
 mod seeds;

@@ -1,6 +1,7 @@
 //! What an older version has made is taken over by this one: a cluster process by process, while agents poll and a rollout
 //! runs, and the data of one process. `make upgrade` builds the older program (scripts/upgrade).
 
+mod evidence;
 mod fixtures;
 mod retention;
 

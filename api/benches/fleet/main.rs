@@ -1,14 +1,15 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
 //! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search.
-//! Each prints one JSON object; `scripts/bench` runs them.
+//! `year` generates stored evidence. Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview|query|search AGENTS ROUNDS
+//! Usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year FAMILIES DATA_DIR
 
 mod preview;
 mod query;
 mod search;
 mod tick;
 mod world;
+mod year;
 
 use std::time::Duration;
 
@@ -36,6 +37,9 @@ fn main() {
         Some("preview") => runtime.block_on(preview::run(number(1, 100_000), number(2, 5))),
         Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 100))),
         Some("search") => runtime.block_on(search::run(number(1, 1_000_000), number(2, 25))),
+        Some("year") if words.len() == 3 => {
+            runtime.block_on(year::run(words[2].as_ref(), number(1, 0)))
+        }
         // `cargo test --benches` runs it without a word: nothing is measured there.
         None => return,
         Some(_) => usage(),
@@ -44,7 +48,9 @@ fn main() {
 }
 
 fn usage() -> ! {
-    eprintln!("usage: fleet tick|preview|query|search AGENTS ROUNDS");
+    eprintln!(
+        "usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year FAMILIES DATA_DIR"
+    );
     std::process::exit(2);
 }
 

@@ -146,6 +146,7 @@ fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
         "ListOverlays" | "GetOverlay" => (Act::Read, Rule::InHandler),
         "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
         "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),
+        "ExportPeriodCertificate" => (Act::Read, Rule::FleetOnly),
         "DeleteOverlay" | "DeletePolicy" => (Act::Edit, Rule::FleetOnly),
         "SkipFamilies" => (Act::MoveRollout, Rule::FleetOnly),
         _ => return None,

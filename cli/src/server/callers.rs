@@ -23,6 +23,7 @@ fn calls_max(method: &str) -> Option<usize> {
         "WatchRollout" => Some(1000),
         // Each holds a blocking thread for as long as its client does not read.
         "VerifyAudit" | "ExportAudit" | "ExportCertificate" => Some(32),
+        "ExportPeriodCertificate" => Some(4),
         "Preview" | "StartRollout" | "Apply" => Some(100),
         _ => method.starts_with("Watch").then_some(100),
     }

@@ -44,6 +44,14 @@ fn some_time(text: &str) -> Result<Duration, String> {
     }
 }
 
+fn some_days(text: &str) -> Result<Duration, String> {
+    let time = proto::duration::parse(text).map_err(|error| error.to_string())?;
+    match time.as_secs() < state::leaks::DAY_S {
+        true => Err("must be at least 1d".to_owned()),
+        false => Ok(time),
+    }
+}
+
 /// What the fleet is like, and who may be asked about it.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Fleet {
@@ -74,6 +82,10 @@ pub struct Fleet {
     /// Remove rollouts this long after they ended, unless they are still needed [default: keep them]
     #[arg(long, env = "MUSTER_KEEP_ROLLOUTS", value_name = "DURATION", value_parser = some_time)]
     pub keep_rollouts: Option<Duration>,
+
+    /// Remove stored counts, matches and gaps of sensitive data after this time
+    #[arg(long, env = "MUSTER_KEEP_EVIDENCE", default_value = "400d", value_name = "DURATION", value_parser = some_days)]
+    pub keep_evidence: Duration,
 
     /// Ask new agents to retry later while a partition has this many reports in flight
     #[arg(long, default_value_t = partition::SHED_REGISTRATIONS_AT, value_name = "REPORTS", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
@@ -270,6 +282,7 @@ impl State {
                 retention: partition::Retention {
                     audit: fleet.keep_audit,
                     rollouts: fleet.keep_rollouts,
+                    evidence: fleet.keep_evidence,
                 },
                 shed_registrations_at: fleet.shed_registrations_at,
             },

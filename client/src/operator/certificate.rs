@@ -4,9 +4,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use formats::certificate::Page;
 use formats::certificate::document::{Document, Invalid};
 use formats::certificate::key::PublicKey;
+use formats::certificate::{Page, period};
 use proto::api::{self, CertificateFormat};
 
 use crate::exit::{Code, Failure};
@@ -50,7 +50,7 @@ pub struct CertificateArgs {
 
 #[derive(Args)]
 pub struct VerifyArgs {
-    /// Certificate in JSON, or - for stdin
+    /// Certificate of a rollout or of a period in JSON, or - for stdin
     file: PathBuf,
     /// Public key (PEM) from `muster rollout signing-key`, obtained separately from the certificate
     #[arg(long, value_name = "FILE")]
@@ -93,8 +93,11 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
         format: CertificateFormat::Json.into(),
         agent: args.agent.unwrap_or_default(),
     };
-    let text = download(client, &action, &request).await?;
-    let document = check(&text, &read_key(client).await?)?;
+    let chunks = client
+        .call(&action, Proof::export_certificate, &request)
+        .await?;
+    let text = download(client, &action, chunks).await?;
+    let document = check(&text, &read_key(client).await?, Document::verify)?;
     if let Some(path) = &args.json {
         save(path, &text)?;
     }
@@ -114,30 +117,51 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
     Ok(())
 }
 
+/// Downloads and verifies the certificate of a period, and writes it to the files that are given.
+pub async fn export_period(
+    request: &api::ExportPeriodCertificateRequest,
+    [json, html]: [Option<&Path>; 2],
+    client: &Client,
+) -> Result<period::Statement, Failure> {
+    let action = "sign the period";
+    let chunks = client
+        .call(action, Proof::export_period_certificate, request)
+        .await?;
+    let text = download(client, action, chunks).await?;
+    let document = check(&text, &read_key(client).await?, period::Document::verify)?;
+    json.map(|path| save(path, &text)).transpose()?;
+    html.map(|path| save(path, &document.page())).transpose()?;
+    notice(format_args!(
+        "verified: the signature matches the server's key {}",
+        short(&document.key_fingerprint)
+    ));
+    Ok(document.statement)
+}
+
 async fn download(
     client: &Client,
     action: &str,
-    request: &api::ExportCertificateRequest,
+    mut chunks: tonic::Streaming<api::CertificateChunk>,
 ) -> Result<String, Failure> {
-    let mut chunks = client
-        .call(action, Proof::export_certificate, request)
-        .await?;
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     while let Some(chunk) = chunks
         .message()
         .await
         .map_err(|status| client.failure(action, &status))?
     {
-        // The server splits the stream between agents, never inside a character, so each chunk is valid UTF-8.
-        text += &String::from_utf8_lossy(&chunk.data);
+        bytes.extend(chunk.data);
     }
-    Ok(text)
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn check(text: &str, key: &api::SigningKey) -> Result<Document, Failure> {
+fn check<T>(
+    text: &str,
+    key: &api::SigningKey,
+    verify: fn(&str, &PublicKey) -> Result<T, Invalid>,
+) -> Result<T, Failure> {
     let key = PublicKey::from_pem(&key.public_key_pem)
         .ok_or_else(|| Failure::new(Code::NotIntact, "the server sent no Ed25519 public key"))?;
-    Document::verify(text, &key).map_err(|invalid| {
+    verify(text, &key).map_err(|invalid| {
         let why = clean(&invalid.to_string());
         let what = format!("the server's certificate does not verify: {why}");
         let failure = Failure::new(Code::NotIntact, what);
@@ -174,7 +198,7 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
         .hint("an operator prints it with: muster rollout signing-key")
     })?;
     let text = read_text(&args.file)?;
-    let document = Document::verify(&text, &key).map_err(|invalid| {
+    let refused = |invalid: Invalid| {
         let what = format!(
             "{} does not verify: {}",
             args.file.display(),
@@ -186,7 +210,16 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
             ),
             false => Failure::new(Code::NotIntact, what),
         }
-    })?;
+    };
+    if period::is_format_of(&text) {
+        let document = period::Document::verify(&text, &key).map_err(refused)?;
+        args.html
+            .as_ref()
+            .map(|path| save(path, &document.page()))
+            .transpose()?;
+        return out.show(&document, render::verified_period);
+    }
+    let document = Document::verify(&text, &key).map_err(refused)?;
     if let Some(path) = &args.html {
         save(path, &Page::render(&document))?;
     }

@@ -1,14 +1,16 @@
 //! `muster leaks`: how much sensitive data leaves the collectors, and where.
 
-use std::time::Duration;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
-use proto::api::{self, LeakStatus};
+use fleet::usage::counts::KEPT_MS;
+use proto::api::{self, LeakGapCause, LeakStatus};
 
 use crate::exit::{Code, Failure};
+use crate::operator::certificate::export_period;
 use crate::operator::client::{Client, Overlays, Proof};
-use crate::operator::moment::millis;
-use crate::output::{Output, notice, warn_unreadable};
+use crate::operator::moment::{Moment, millis};
+use crate::output::{Output, notice, now_ms, warn_unreadable};
 use crate::render::leaks as render;
 use crate::render::overlays::PREFIX;
 use crate::render::text::{clean, plural};
@@ -20,11 +22,13 @@ const LIMIT_MAX: u32 = 10_000;
 const EXAMPLES: &str = "\
 Shows what the collectors have counted for each overlay with spec.sensitive. Exits with 9 if a record
 matched that should have been masked. Otherwise it exits with 10 if an agent is uncounted or blind, or
-if no record was examined, and with 3 if there is no such overlay.
+if no record was examined, and with 3 if there is no such overlay. For any other period than the last
+hour or less, a gap also gives 10. With --certificate or --html, it exits with 0 once they are written.
 
 Examples:
   muster leaks
   muster leaks personal-data --family checkout --since 10m --all
+  muster leaks --since 2026-07-01 --until 2026-10-01 --certificate q3.json --html q3.html
   muster leaks -o json | jq '.overlays[].total.matched'";
 
 #[derive(Args)]
@@ -38,9 +42,18 @@ pub struct LeaksArgs {
     /// Only agents of this family
     #[arg(long)]
     family: Option<String>,
-    /// How far back to count, up to 1h
-    #[arg(long, default_value = "1h", value_name = "DURATION", value_parser = period)]
-    since: Duration,
+    /// Start of the period: a date or a time in UTC, or a duration before now
+    #[arg(long, default_value = "1h", value_name = "TIME", value_parser = start)]
+    since: Moment,
+    /// End of the period, which it does not include [default: now]
+    #[arg(long, value_name = "TIME", value_parser = Moment::parse, requires = "since")]
+    until: Option<Moment>,
+    /// Write the period's signed certificate to this file, and print its summary
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["selector", "all", "limit"])]
+    certificate: Option<PathBuf>,
+    /// Write that certificate to this file as a page
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["selector", "all", "limit"])]
+    html: Option<PathBuf>,
     /// Also list the agents that are clean
     #[arg(long)]
     all: bool,
@@ -49,20 +62,27 @@ pub struct LeaksArgs {
     limit: Option<u32>,
 }
 
-fn period(text: &str) -> Result<Duration, String> {
-    let period = proto::duration::parse(text).map_err(|error| error.to_string())?;
-    match (1_000..=fleet::usage::counts::KEPT_MS).contains(&millis(period)) {
-        true => Ok(period),
-        false => Err("counts are kept for an hour: use 1s to 1h".to_owned()),
+fn start(text: &str) -> Result<Moment, String> {
+    match Moment::parse(text)? {
+        Moment::Ago(ago) if millis(ago) < 1_000 => Err("must be at least 1s".to_owned()),
+        moment => Ok(moment),
     }
 }
 
 pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    // To the server, 0 means that no time was given.
+    let at_ms = |moment: Moment| moment.at_ms(now_ms()).max(1);
+    let (period_ms, since_ms) = match (args.since, args.until) {
+        (Moment::Ago(ago), None) => (millis(ago), 0),
+        (since, _) => (0, at_ms(since)),
+    };
     let request = api::GetLeaksRequest {
         overlay: args.overlay.unwrap_or_default(),
         selector: args.selector.unwrap_or_default(),
         family: args.family.unwrap_or_default(),
-        period_ms: millis(args.since),
+        period_ms,
+        since_ms,
+        until_ms: args.until.map_or(0, at_ms),
         limit: args.limit.unwrap_or(match out.is_machine_readable() {
             true => LIMIT_MAX,
             false => DEFAULT_LIMIT,
@@ -70,15 +90,89 @@ pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Fa
         list_clean: args.all,
         history: false,
     };
+    let files = [args.certificate.as_deref(), args.html.as_deref()];
+    if files != [None; 2] {
+        return certify(request, files, client, out).await;
+    }
     let leaks = client
         .call("read the counts", Overlays::get_leaks, &request)
         .await?;
+    show(&leaks, (1..=KEPT_MS).contains(&period_ms), out)
+}
+
+/// `is_recent`: the period is the last hour, or less.
+fn show(leaks: &api::Leaks, is_recent: bool, out: Output) -> Result<(), Failure> {
+    if !is_recent && leaks.overlays.iter().any(|it| it.period.is_none()) {
+        return Err(Failure::usage("this server keeps counts for an hour")
+            .hint("use --since 1s to 1h, or upgrade it to 0.4.0"));
+    }
     warn_unreadable(&leaks.unreadable);
-    out.show(&leaks, render::report)?;
+    out.show(leaks, render::report)?;
     if leaks.overlays.iter().any(|it| it.unlisted > 0) {
         notice("not all agents are listed; raise --limit, or narrow it with -l or --family");
     }
-    verdict(&leaks)
+    let verdict = verdict(leaks);
+    let has_leaked = verdict
+        .as_ref()
+        .is_err_and(|it| it.code() == Code::NotCovered);
+    if let Some(it) = leaks
+        .overlays
+        .iter()
+        .find(|it| it.removed && is_recent && !has_leaked)
+    {
+        let failure = Failure::new(
+            Code::NotFound,
+            format!(
+                "overlay {} no longer counts sensitive data",
+                clean(&it.name)
+            ),
+        );
+        return Err(failure.hint("read an earlier period with --since and --until"));
+    }
+    verdict?;
+    let mut causes = leaks
+        .overlays
+        .iter()
+        .flat_map(|it| &it.period)
+        .flat_map(|it| &it.causes);
+    match !is_recent
+        && causes.any(|it| {
+            !matches!(
+                it.cause(),
+                LeakGapCause::Excepted | LeakGapCause::NotSelected
+            )
+        }) {
+        true => Err(Failure::new(
+            Code::Partial,
+            "parts of the period were not watched",
+        )),
+        false => Ok(()),
+    }
+}
+
+async fn certify(
+    asked: api::GetLeaksRequest,
+    files: [Option<&Path>; 2],
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
+    if files[0] == files[1] {
+        return Err(Failure::usage(
+            "--certificate and --html name the same file",
+        ));
+    }
+    let request = api::ExportPeriodCertificateRequest {
+        overlay: asked.overlay,
+        family: asked.family,
+        period_ms: asked.period_ms,
+        since_ms: asked.since_ms,
+        until_ms: asked.until_ms,
+        format: api::CertificateFormat::Json.into(),
+    };
+    out.show(
+        &export_period(&request, files, client).await?,
+        crate::render::certificate::period,
+    )
 }
 
 /// Idle and new agents do not keep it from succeeding, since a large fleet always has some.

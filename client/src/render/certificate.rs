@@ -5,6 +5,7 @@ use formats::certificate::document::{Line, Statement};
 use formats::certificate::overlay::{
     EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED, UPDATED,
 };
+use formats::certificate::period;
 use proto::api;
 use serde::Serialize;
 
@@ -104,7 +105,7 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
             overlay
                 .iter()
                 .flat_map(|it| &it.counts)
-                .map(|it| clean(&it.summary()))
+                .map(|it| clean(&it.headline(&statement.caveats)))
                 .collect(),
         ),
         ("Members", members(statement.members, statuses)),
@@ -121,6 +122,22 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         "{}: {scope}\n{facts}{caveats}",
         style.paint(Tone::Good, "verified")
     )
+}
+
+pub fn verified_period(document: &period::Document, style: &Style) -> String {
+    format!(
+        "{}: the signature and the statement\n{}",
+        style.paint(Tone::Good, "verified"),
+        self::period(&document.statement, style)
+    )
+}
+
+pub fn period(statement: &period::Statement, _: &Style) -> String {
+    let answers = statement
+        .answers()
+        .into_iter()
+        .map(|(name, text)| (name, clean(&text)));
+    format!("{}\n{}", clean(&statement.headline), facts(answers))
 }
 
 fn agent(line: &Line) -> String {

@@ -1,5 +1,7 @@
 //! The output of `muster leaks`.
 
+use fleet::wording::{duration, percent};
+use formats::certificate::period::METHOD;
 use proto::api::{self, LeakStatus};
 
 use crate::render::table::table;
@@ -24,16 +26,20 @@ fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
     });
     let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
     let mut summary = format!(
-        "{}\nOverlay: {} r{} {} {}\nAgents:  {}\nLimits:  {}\n",
-        headline(&total, style),
-        clean(&leaks.name),
-        leaks.version,
-        if leaks.masks { "masks" } else { "counts" },
-        clean(&leaks.patterns.join(", ")),
+        "{}\nOverlay: {}\nAgents:  {}\nLimits:  {}\nMethod:  {METHOD}\n",
+        leaks
+            .period
+            .as_ref()
+            .map_or_else(|| headline(&total, style), |it| period(it, &total, style)),
+        version(leaks),
         Some(statuses.chain(absent).collect::<Vec<_>>().join(", "))
             .filter(|it| !it.is_empty())
             .as_deref()
-            .unwrap_or("none"),
+            .unwrap_or(if total.examined > 0 {
+                "none leaked"
+            } else {
+                "none"
+            }),
         clean(&leaks.limits),
     );
     if total.masked > 0 {
@@ -54,8 +60,38 @@ fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
             ("By pattern", patterns(&total)),
             ("By family", head(&families(&leaks.families), lines)),
             ("By source", head(&sources(&leaks.sources, style), lines)),
+            (
+                "Gaps",
+                leaks.period.iter().map(|it| gaps(it, style)).collect(),
+            ),
             ("Agents", agents(&leaks.agents, style)),
         ])
+}
+
+fn version(leaks: &api::OverlayLeaks) -> String {
+    let action = if leaks.masks { "mask" } else { "count" };
+    let (tense, end) = if leaks.removed {
+        ("ed", ", and has been removed")
+    } else {
+        ("s", "")
+    };
+    let mut text = format!(
+        "{} r{} {action}{tense} {}{end}",
+        leaks.name,
+        leaks.version,
+        leaks.patterns.join(", ")
+    );
+    let others = Vec::from_iter(
+        leaks
+            .period
+            .iter()
+            .flat_map(|it| &it.other_versions)
+            .map(|it| format!("r{it}")),
+    );
+    if !others.is_empty() {
+        text += &format!("; the period also had {}", others.join(", "));
+    }
+    clean(&text)
 }
 
 /// What to do about an overlay that an earlier release generated. An older server gives no reason.
@@ -71,6 +107,80 @@ pub(super) fn refresh(reason: &str) -> String {
     )
 }
 
+fn period(period: &api::LeakPeriod, total: &api::LeakCounts, style: &Style) -> String {
+    let tone = match (period.leaked, total.matched, total.examined) {
+        (1.., ..) => Tone::Bad,
+        (_, 0, 1..) => Tone::Good,
+        _ => Tone::InProgress,
+    };
+    let mut text = format!(
+        "{}\nWatched: {} of agent time, from {} to {}",
+        style.paint(tone, &clean(&period.headline)),
+        percent(period.watched),
+        timestamp(period.from_ms),
+        timestamp(period.to_ms),
+    );
+    if period.complete_ms < period.to_ms {
+        text += &format!(
+            "; counts for the last {} are still to come",
+            duration(period.to_ms - period.complete_ms)
+        );
+    }
+    if total.matched > 0 {
+        text += &format!(
+            "\nMatched: {} of {}; {} should have been masked",
+            thousands(total.matched),
+            plural(total.examined, "examined record"),
+            thousands(period.leaked)
+        );
+    }
+    text
+}
+
+/// By cause, and with `-o wide` also by family and region.
+fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
+    if period.causes.is_empty() {
+        return String::new();
+    }
+    let columns = if style.wide { 7 } else { 5 };
+    let row = |it: &api::LeakGap| {
+        let time = if it.agent_ms == 0 {
+            "unknown".to_owned()
+        } else {
+            duration(it.agent_ms)
+        };
+        let detail = style.fit(clean(&it.detail), DETAIL_WIDTH);
+        [
+            clean(&it.name),
+            timestamp(it.from_ms),
+            timestamp(it.to_ms),
+            time,
+            detail,
+            or_dash(&it.family),
+            or_dash(&it.region),
+        ][..columns]
+            .to_vec()
+    };
+    let gaps = if style.wide {
+        &period.gaps
+    } else {
+        &period.causes
+    };
+    table(
+        &[
+            "CAUSE",
+            "FIRST",
+            "LAST",
+            ">AGENT TIME",
+            "DETAIL",
+            "FAMILY",
+            "REGION",
+        ][..columns],
+        gaps.iter().map(row),
+    )
+}
+
+/// For a server that stores no evidence.
 fn headline(total: &api::LeakCounts, style: &Style) -> String {
     if total.examined == 0 {
         return style.paint(Tone::InProgress, "No record was examined");
@@ -186,7 +296,9 @@ fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
             thousands(it.matched),
             style.fit(or_dash(&it.detail), DETAIL_WIDTH),
         ];
-        row.extend(style.wide.then(|| clean(&it.uid)));
+        if style.wide {
+            row.extend([clean(&it.uid), timestamp(it.last_match_ms)]);
+        }
         row
     };
     let mut headers = vec![
@@ -197,7 +309,9 @@ fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
         ">MATCHED",
         "DETAIL",
     ];
-    headers.extend(style.wide.then_some("UID"));
+    if style.wide {
+        headers.extend(["UID", "LAST MATCH"]);
+    }
     table(&headers, agents.iter().map(row))
 }
 

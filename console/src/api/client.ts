@@ -68,8 +68,18 @@ export async function opampListener(signal: AbortSignal) {
   return (await response.json()) as { port: number; path: string; tls: boolean }
 }
 
+async function file(chunks: AsyncIterable<{ data: Uint8Array }>) {
+  const parts = []
+  for await (const { data } of chunks) parts.push(new Uint8Array(data))
+  return parts
+}
+
+export const exportPeriodCertificate = (
+  request: MessageInitShape<typeof ProofService.method.exportPeriodCertificate.input>,
+) => file(createClient(ProofService, transport).exportPeriodCertificate(request))
+
 export const exportCertificate = (rollout: string, format: CertificateFormat) =>
-  createClient(ProofService, transport).exportCertificate({ rollout, format })
+  file(createClient(ProofService, transport).exportCertificate({ rollout, format }))
 
 /** `crypto.randomUUID` is missing on plain-HTTP origins. */
 export function newIdempotencyKey(): string {

@@ -1,6 +1,6 @@
 import { parseDocument } from 'yaml'
-import { LeakStatus, type LeakCounts, type OverlayLeaks } from '../gen/muster/v1/leaks_pb'
-import { count, plural, sum } from './format'
+import { LeakGapCause, LeakStatus, type LeakCounts, type OverlayLeaks } from '../gen/muster/v1/leaks_pb'
+import { count, parseUtc, plural, sum, timestamp } from './format'
 import type { Status } from './status'
 
 const { LEAKING, LEAKED, UNCOUNTED, BLIND, WAITING, IDLE } = LeakStatus
@@ -11,14 +11,54 @@ export const NOT_VERIFIED = [UNCOUNTED, BLIND, WAITING, IDLE]
 export const agentsWith = (counts: LeakCounts | undefined, wanted: LeakStatus[]) =>
   sum((counts?.statuses ?? []).filter(({ status }) => wanted.includes(status)).map(({ agents }) => agents))
 
-/** The verdict in one sentence. Zero matches are good news only if every agent was verified. */
-export function headline({ total, masks }: OverlayLeaks): Status {
-  if (!total?.examined) return { label: 'No record was examined', tone: 'muted' }
-  const sample = total.samplePercent < 100 ? `, in a sample of ${total.samplePercent}%` : ''
-  const label = `${count(total.matched)} of ${plural(total.examined, 'examined record')} matched${sample}`
-  if (total.matched > 0n) return { label, tone: masks && agentsWith(total, VIOLATIONS) > 0n ? 'bad' : 'warn' }
-  return { label, tone: agentsWith(total, NOT_VERIFIED) > 0n ? 'info' : 'ok' }
+const HOUR_MS = 3_600_000n
+const DAY_MS = 24n * HOUR_MS
+
+export const CUSTOM = 'dates'
+export const PERIODS = [
+  { key: '5m', label: 'last 5 minutes', ms: HOUR_MS / 12n },
+  { key: '15m', label: 'last 15 minutes', ms: HOUR_MS / 4n },
+  { key: '', label: 'last hour', ms: HOUR_MS },
+  { key: '1d', label: 'last 24 hours', ms: DAY_MS },
+  { key: '7d', label: 'last 7 days', ms: 7n * DAY_MS },
+  { key: '30d', label: 'last 30 days', ms: 30n * DAY_MS },
+  { key: '90d', label: 'last 90 days', ms: 90n * DAY_MS },
+  { key: '365d', label: 'last year', ms: 365n * DAY_MS },
+]
+
+/** As in a request. */
+export interface Period {
+  periodMs: bigint
+  sinceMs?: bigint
+  untilMs?: bigint
 }
+
+/** The days count only for CUSTOM, and both are included. Without a first one, the period is a day long. */
+export function toPeriod(key: string, first: string, last: string, nowMs: number): Period {
+  if (key !== CUSTOM) return { periodMs: PERIODS.find((period) => period.key === key)?.ms ?? HOUR_MS }
+  const [sinceMs, lastMs] = [parseUtc(`${first}T00:00`), parseUtc(`${last}T00:00`)]
+  return { periodMs: DAY_MS, sinceMs, untilMs: lastMs > 0n && lastMs + DAY_MS <= nowMs ? lastMs + DAY_MS : 0n }
+}
+
+export const isRecent = ({ periodMs }: Period) => periodMs <= HOUR_MS
+
+/** The verdict in one sentence. Zero matches are good news only if every agent was verified, all the time. */
+export function headline({ total, period }: OverlayLeaks): Status {
+  if (!total?.examined && !total?.matched) return { label: 'No record was examined', tone: 'muted' }
+  const sample = total.samplePercent < 100 ? `, in a sample of ${total.samplePercent}%` : ''
+  const since = period?.examinedSince ? `. 0 of ${plural(period.examinedSince, 'record')} since` : ''
+  const label =
+    (period?.lastMatchMs ? `Last match at ${timestamp(period.lastMatchMs)}${since}` : matchedShare(total)) + sample
+  if (agentsWith(total, VIOLATIONS) > 0n) return { label, tone: 'bad' }
+  if (agentsWith(total, [LeakStatus.MATCHED]) > 0n) return { label, tone: 'warn' }
+  const isWhole =
+    total.matched + agentsWith(total, NOT_VERIFIED) === 0n &&
+    !period?.causes.some(({ cause }) => cause !== LeakGapCause.NOT_SELECTED)
+  return { label, tone: isWhole ? 'ok' : 'info' }
+}
+
+export const matchedShare = ({ matched, examined }: LeakCounts) =>
+  `${count(matched)} of ${plural(examined, 'examined record')} matched`
 
 /** `12 email in logs, 3 card in traces`. */
 export const describeMatches = (counts: LeakCounts | undefined) =>

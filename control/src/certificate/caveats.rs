@@ -11,7 +11,7 @@ use crate::{Context, failures, regions};
 
 pub(super) const NOT_VERIFIED: &str = "not verified";
 const NOT_ENFORCED: &str = "not enforced";
-const OVERRIDDEN: &str = "overridden";
+pub(super) const OVERRIDDEN: &str = "overridden";
 const DATA_LOST: &str = "data lost";
 const MISSING_REGION: &str = "missing region";
 
@@ -44,12 +44,14 @@ fn dropped(rollout: &store::Rollout) -> Option<Caveat> {
     })
 }
 
-/// The rollout that made the revision stable, if this one only repeats it. Repeating it proves no more than that did.
+/// The rollout that made these configs stable, if this one only repeats them. Repeating it proves no more than that did.
 fn first_completed(cx: &Context, rollout: &store::Rollout) -> Option<store::Rollout> {
     let documents = cx.control.read();
     let earlier = failures::earlier_attempts(&documents, rollout).into_iter();
     let completed = earlier.filter(|(it, _)| it.state() == store::RolloutState::Completed);
-    completed.map(|(it, _)| it.clone()).next_back()
+    let mut repeated =
+        completed.filter(|(it, _)| failures::has_same_original(&documents, it, rollout));
+    repeated.next_back().map(|(it, _)| it.clone())
 }
 
 fn failures(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {

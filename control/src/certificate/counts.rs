@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use fleet::sensitive::status::Status;
 use formats::certificate::document::{AgentCounts, Caveat, Kind, Line};
-use formats::certificate::overlay::{Counts, Records};
+use formats::certificate::overlay::{Counts, LAST_MATCH, Records};
 use partition::control::Documents;
 use proto::store;
 
 use super::caveats::NOT_VERIFIED;
 use super::survey::ACCEPTED;
-use super::timestamp;
+use super::{second, timestamp};
 use crate::Context;
 use crate::leaks::{self, Leaks, Request};
 
@@ -83,7 +83,31 @@ pub(super) fn statement(leaks: &Leaks) -> Counts {
     }
 }
 
-/// One for each status that a member's line does not show by its kind.
+/// A caveat and not a field, because a verifier before 0.4.0 refuses fields that it does not know.
+pub(super) fn last_match(leaks: &Leaks) -> Option<Caveat> {
+    let period = leaks.period.as_ref().filter(|it| it.last_match_ms != 0)?;
+    Some(Caveat {
+        by: String::new(),
+        detail: period.headline.clone(),
+        kind: LAST_MATCH.to_owned(),
+        subject: "live traffic".to_owned(),
+    })
+}
+
+fn gap(gap: &proto::api::LeakGap) -> Caveat {
+    Caveat {
+        by: String::new(),
+        detail: gap.detail.clone(),
+        kind: NOT_VERIFIED.to_owned(),
+        subject: format!(
+            "some traffic from {} to {}",
+            second(gap.from_ms),
+            second(gap.to_ms)
+        ),
+    }
+}
+
+/// One for each cause of gaps, and for each status that a member's line does not show by its kind.
 pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
     let groups = leaks.report.agents.chunk_by(|a, b| a.status == b.status);
     let caveat = |agents: &[leaks::Agent]| {
@@ -110,5 +134,10 @@ pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
             subject: format!("traffic of {}{more}", names.join(", ")),
         })
     };
-    groups.filter_map(caveat).collect()
+    let gaps = leaks
+        .period
+        .iter()
+        .flat_map(|it| &it.causes)
+        .filter(|it| it.cause() != proto::api::LeakGapCause::NotSelected);
+    groups.filter_map(caveat).chain(gaps.map(gap)).collect()
 }

@@ -19,8 +19,8 @@ use state::control::config_map;
 use state::control::overlays::version_in;
 
 use super::caveats::{self, NOT_VERIFIED};
-use super::counts;
 use super::survey::ACCEPTED;
+use super::{counts, last_completed};
 use crate::Context;
 use crate::leaks::Leaks;
 use crate::overlays::preview::redacted_manifest;
@@ -51,7 +51,8 @@ pub(super) fn complete(
         tests: tests(planned, &families),
         families,
     };
-    let mut found = family_caveats(&overlay, planned);
+    let mut found = Vec::from_iter(leaks.and_then(counts::last_match));
+    found.extend(family_caveats(&overlay, planned));
     found.extend(leaks.into_iter().flat_map(counts::caveats));
     let exceptions = fleet::exception::live(&spec.exceptions, now_ms());
     found.extend(
@@ -74,7 +75,7 @@ pub(super) fn complete(
             .filter(|it| seen.insert(it.clone())),
     );
     found.append(&mut statement.caveats);
-    found.extend(of_children(cx, documents, rollout)?);
+    found.extend(of_children(cx, documents, &overlay.families)?);
     if found.len() > CAVEATS_MAX {
         let detail = format!(
             "{} did not fit: see the families' own certificates",
@@ -315,16 +316,22 @@ fn test_caveats(overlay: &Overlay) -> Vec<Caveat> {
 fn of_children(
     cx: &Context,
     documents: &Documents,
-    parent: &store::Rollout,
+    families: &[Family],
 ) -> Result<Vec<Caveat>, Fatal> {
     let view = cx.control_ledger.view()?;
     let mut shared: BTreeMap<Caveat, Vec<&str>> = BTreeMap::new();
-    let planned = parent.overlay.iter().flat_map(|it| &it.families);
-    for plan in planned.filter(|it| it.skipped_by.is_empty() && !it.child.is_empty()) {
-        let stored = view.get::<store::Certificate>(table::CERTIFICATE, plan.child.as_bytes())?;
+    let completed = last_completed(documents);
+    for family in families.iter().filter(|it| it.status != SKIPPED) {
+        // A family that had this version already keeps the caveats of the rollout that last changed it.
+        let child = match completed.get(&*family.name) {
+            _ if !family.rollout.is_empty() => &family.rollout,
+            Some(earlier) if family.status == UPDATED => &earlier.id,
+            _ => continue,
+        };
+        let stored = view.get::<store::Certificate>(table::CERTIFICATE, child.as_bytes())?;
         let stated =
             stored.and_then(|(_, it)| serde_json::from_str::<Statement>(&it.statement).ok());
-        let found = match (stated, documents.rollouts.get(&plan.child)) {
+        let found = match (stated, documents.rollouts.get(child)) {
             (Some(statement), _) => statement.caveats,
             (None, Some(child)) => caveats::of(cx, &child.value),
             (None, None) => vec![caveat(
@@ -334,7 +341,7 @@ fn of_children(
             )],
         };
         for caveat in found {
-            shared.entry(caveat).or_default().push(&plan.family);
+            shared.entry(caveat).or_default().push(&family.name);
         }
     }
     let attributed = |(caveat, families): (Caveat, _)| Caveat {

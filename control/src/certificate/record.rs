@@ -10,9 +10,7 @@ use formats::certificate::document::{
 };
 use formats::certificate::overlay::OverlayVersion;
 use partition::client::{Query, StoreError};
-use partition::ledger::{
-    Fatal, Log, ProposeError, View, delete_any, entry, now_ms, put, put_any, table,
-};
+use partition::ledger::{Fatal, Log, ProposeError, entry, now_ms, put, put_any, table};
 use partition::{Partition, chain, desired_of};
 use proto::store::{self, Link, Write};
 use proto::uid::Uid;
@@ -20,8 +18,9 @@ use state::control::overlays::uses;
 use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
+use super::retention::{of_stable, removals};
 use super::survey::Survey;
-use super::{KEPT, LINES_KEPT, counts, lines_key, timestamp};
+use super::{counts, lines_key, timestamp};
 use crate::Context;
 use crate::controller::queue_loss;
 
@@ -43,7 +42,13 @@ pub async fn record(
         let (cx, rollout) = (cx.clone(), rollout.clone());
         move || {
             let (certificate, chunks) = cx.current(|| observe(&cx, &rollout))??;
-            let removals = removals(&cx.control_ledger.view()?, &rollout.id, &certificate)?;
+            let stable = of_stable(&cx.control.read());
+            let removals = removals(
+                &cx.control_ledger.view()?,
+                &rollout.id,
+                &certificate,
+                &stable,
+            )?;
             Ok::<_, Fatal>((certificate, chunks, removals))
         }
     });
@@ -73,35 +78,6 @@ pub async fn record(
         ledger.propose(entry(writes, vec![])).await?;
     }
     Ok(vec![put(table::CERTIFICATE, id, draft, &certificate)])
-}
-
-/// Deletes an earlier attempt for this rollout, and the oldest certificates beyond the limits.
-fn removals(view: &View, rollout: &str, new: &store::Certificate) -> Result<Vec<Write>, Fatal> {
-    let mut all: Vec<(Vec<u8>, u64, store::Certificate)> = view
-        .scan(table::CERTIFICATE, &[])
-        .collect::<Result<_, _>>()?;
-    all.sort_by_key(|(_, version, _)| std::cmp::Reverse(*version));
-    // Counted apart, because one overlay's rollout can add a certificate for each of hundreds of families.
-    let class =
-        |it: &store::Certificate| usize::from(it.family.starts_with(fleet::overlay::PREFIX));
-    let (mut kept, mut lines) = ([0; 2], new.agents);
-    kept[class(new)] = 1;
-    let mut writes = Vec::new();
-    for (key, _, certificate) in all {
-        let id = String::from_utf8_lossy(&key);
-        if id != rollout {
-            let kept = &mut kept[class(&certificate)];
-            *kept += 1;
-            lines += certificate.agents;
-            if *kept <= KEPT && lines <= LINES_KEPT {
-                continue;
-            }
-            writes.push(delete_any(table::CERTIFICATE, key.as_slice()));
-        }
-        let chunks = (0..certificate.chunks).map(|number| lines_key(&id, number));
-        writes.extend(chunks.map(|key| delete_any(table::CERTIFICATE_LINES, key)));
-    }
-    Ok(writes)
 }
 
 fn observe(

@@ -1,4 +1,4 @@
-//! Counts over time, for a chart.
+//! The chart of a cluster that stores no evidence yet, in the form that nodes before 0.4.0 exchange.
 
 use fleet::usage::counts::Step;
 use proto::api::LeakInterval;
@@ -66,6 +66,7 @@ impl History {
             to_ms: (seconds[0].0 + seconds.len() as u64) * 1000,
             examined: seconds.iter().map(|it| it.1[0]).sum(),
             matched: seconds.iter().map(|it| it.1[1]).sum(),
+            unwatched: 0.0,
         };
         let width = seconds.len().div_ceil(INTERVALS_MAX).max(1);
         seconds.chunks(width).map(interval).collect()

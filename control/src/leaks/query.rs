@@ -1,29 +1,33 @@
-//! Adds up one partition's counts for one overlay.
+//! One partition's report for one overlay: stored totals, the agents that leaked, and the status of the others.
+
+mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::desired_state::Snapshot;
-use fleet::gaps::{Cause, Demand, Situation, Verdict, cause};
+use fleet::exception::Exception;
 use fleet::overlay::Overlay;
-use fleet::sensitive::Sensitive;
-use fleet::sensitive::status::{Evidence, Reporting, Status};
-use fleet::usage::Usage;
-use fleet::usage::counts::{SIGNALS, Step, Subject};
+use fleet::sensitive::status::Status;
+use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
-use fleet::wording::plural;
-use partition::Partition;
 use partition::client::Query;
-use proto::opamp::AgentCapabilities;
-use proto::store::{Link, Match};
+use partition::ledger::Fatal;
+use partition::{Partition, chain};
+use proto::store::{AgentMatches, LeakRow, LeakRowKind, MatchSpan};
+use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;
+use state::leaks::counts;
+use state::leaks::matches::to_step;
 
+use super::Request;
 use super::history::History;
+use super::matches::{self, Matches};
 use super::report::{Agent, Report};
-use super::{Request, first_counts_ms};
-use crate::survey::scope::{Scope, runs_no_collector};
+use super::request::Period;
+use super::totals::{self, Totals};
+use super::versions::{self, Counters};
+use crate::survey::scope::Scope;
 use crate::survey::short;
-use crate::survey::verdicts::Judge;
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct Count {
@@ -31,309 +35,329 @@ pub(super) struct Count {
     pub scope: Scope,
     /// One for each counter and engine that agents may have. The first sets the rules.
     pub versions: Vec<Overlay>,
-    /// The counters of the versions that agents should run.
+    /// The counters of the versions that agents should run. Empty if the overlay was removed.
     pub expected: Vec<u32>,
+    /// All of its counters. Only a node before 0.4.0 reads this.
     pub in_history: Vec<u32>,
     pub intervals_ms: BTreeMap<String, u64>,
     pub request: Request,
     pub now_ms: u64,
+    /// `None` while the cluster stores no evidence. Everything then comes from memory.
+    #[serde(default)]
+    pub period: Option<Period>,
 }
 
 partition::client::register!(Count, "leaks");
 
-/// One agent, with the counter that it has.
-struct Counted<'a> {
-    row: &'a Row,
-    series: Option<&'a Series>,
-    counter: &'a Sensitive,
-    /// On whether its effective config has that counter.
-    verdict: &'a Verdict,
-    /// On whether it can send its own metrics.
-    own_metrics: &'a Verdict,
+/// A query with what it has read from the store.
+struct Reader<'a> {
+    query: &'a Count,
+    partition: &'a Partition,
+    counters: Counters,
+    matches: Matches,
+    /// Sorted uids.
+    backlogs: Vec<Vec<u8>>,
+    since_s: u64,
+    /// Stored totals cannot tell the selected agents apart, or do not exist.
+    sums_agents: bool,
 }
 
 impl Query for Count {
     type Reply = Report;
 
     fn run(&self, partition: &Partition) -> Report {
-        let snapshot = partition.snapshot();
-        let counters = self
-            .versions
-            .iter()
-            .map(|it| Demand::Counter(Box::new(it.clone())));
-        let demands: Vec<_> = counters.chain([Demand::OwnMetrics]).collect();
-        let selector = self.request.selector.as_ref();
-        let is_wanted = |row: &Row| !row.alias && selector.is_none_or(|it| it.matches(row));
-        let judge = Judge::new(demands.iter().collect());
-        judge.scan(partition, is_wanted, |columns, verdicts| {
-            let usages = partition.usages();
-            let mut report = Report::default();
-            if self.request.history {
-                report.history = History::new(self.now_ms, self.request.period_ms);
-            }
-            for row in columns.rows.values().filter(|row| is_wanted(row)) {
-                if let Some(agent) = self.counted(row, usages.series(row.uid), verdicts.of(row)) {
-                    self.add(&mut report, &agent, &snapshot);
-                }
-            }
-            report.trim(self.request.limit);
+        let name = self.versions.first().map_or("", |it| &it.name);
+        let mut reader = Reader {
+            query: self,
+            partition,
+            counters: versions::counters(&partition.control().read(), name),
+            matches: Matches::default(),
+            backlogs: vec![],
+            since_s: self.period.map_or(
+                self.now_ms.saturating_sub(self.request.period_ms) / 1000,
+                |it| it.from_s,
+            ),
+            sums_agents: self.period.is_none() || self.request.selects_agents(),
+        };
+        let mut report = match self.period {
+            None => reader.read_memory(),
+            Some(period) => reader.read_store(name, period).unwrap_or_else(|error| {
+                tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
+                Report::missing(period, &self.request, u64::MAX)
+            }),
+        };
+        if self.request.until_ms == 0 && !self.expected.is_empty() {
+            reader.add_statuses(&mut report);
+        }
+        for (uid, agent) in &reader.matches.agents {
+            reader.add_leaker(&mut report, *uid, agent);
+        }
+        if reader.sums_agents {
             report
-        })
+                .families
+                .retain(|_, it| it.agents(|_| true) + it.examined() > 0);
+        }
+        report.trim(self.request.limit);
+        report
     }
 }
 
-impl Count {
-    /// Its effective config tells which counter it has. If that has none whole, the one that it reported last does.
-    fn counted<'a>(
-        &'a self,
-        row: &'a Row,
-        series: Option<&'a Series>,
-        verdicts: &'a [Verdict],
-    ) -> Option<Counted<'a>> {
-        let (own_metrics, verdicts) = verdicts.split_last()?;
-        let steps = series.map_or(&[][..], Series::steps);
-        let counters = self.versions.iter().filter_map(|it| it.sensitive.as_ref());
-        let rank = |(counter, verdict): &(&Sensitive, &Verdict)| {
-            let is_there = matches!(verdict, Verdict::Met | Verdict::Altered(_));
-            (
-                is_there,
-                steps.iter().rposition(|it| it.counter == counter.counter),
-            )
+impl Reader<'_> {
+    fn read_memory(&mut self) -> Report {
+        let Count {
+            request,
+            expected,
+            now_ms,
+            ..
+        } = self.query;
+        self.matches = Matches::in_memory(self.partition, self.since_s, |step, is_running| {
+            let counter = self.counters.get(&step.counter);
+            counter.is_some_and(|it| {
+                it.masks
+                    || is_running && versions::should_mask(&self.counters, expected, it.counter)
+            })
+        });
+        let history = if request.history {
+            History::new(*now_ms, request.period_ms)
+        } else {
+            History::default()
         };
-        // Of equals, the first.
-        let (counter, verdict) = counters
-            .zip(verdicts)
-            .min_by_key(|it| std::cmp::Reverse(rank(it)))?;
-        Some(Counted {
-            row,
-            series,
-            counter,
-            verdict,
-            own_metrics,
+        Report {
+            history,
+            ..Report::default()
+        }
+    }
+
+    fn read_store(&mut self, overlay: &str, period: Period) -> Result<Report, Fatal> {
+        let (view, request, counters) = (
+            self.partition.ledger.view()?,
+            &self.query.request,
+            &self.counters,
+        );
+        let (mut checkpoint, mut report) =
+            (matches::checkpoint(&view)?, Report::of(period, request));
+        Totals {
+            overlay,
+            counters,
+            request,
+            period,
+        }
+        .add_to(&mut report, &view, &checkpoint)?;
+        // A span that was merged can reach over a period in which nothing matched.
+        let has_matches = |family| {
+            self.sums_agents
+                || report
+                    .families
+                    .get(family)
+                    .is_some_and(|it| it.last_match_s != 0)
+        };
+        let families = BTreeSet::from_iter(report.families.keys().filter(|it| has_matches(*it)));
+        let is_wanted = |it: &MatchSpan| {
+            counters.contains_key(&it.counter)
+                && families.contains(&it.family)
+                && request.covers(&it.family, &it.team, false)
+        };
+        self.matches =
+            Matches::stored(&view, &checkpoint, period.from_s..period.end_s(), is_wanted)?;
+        self.backlogs = checkpoint
+            .overlays
+            .remove(overlay)
+            .unwrap_or_default()
+            .backlogs;
+        Ok(report)
+    }
+
+    /// The steps of an agent in memory that the stored totals include.
+    fn steps<'s>(&'s self, series: Option<&'s Series>) -> impl Iterator<Item = &'s Step> + Clone {
+        let until_s = self
+            .query
+            .period
+            .map_or(u64::MAX, Period::end_s)
+            .min(self.matches.through_s);
+        let steps = series.map_or(&[][..], Series::steps).iter();
+        steps.filter(move |it| {
+            (self.since_s + 1..=until_s).contains(&it.to_s.into())
+                && self.counters.contains_key(&it.counter)
         })
     }
 
-    fn in_period<'a>(
-        &self,
-        agent: &Counted<'a>,
-    ) -> impl Iterator<Item = &'a Step> + Clone + use<'a> {
-        let since_s = self.now_ms.saturating_sub(self.request.period_ms) / 1000;
-        let steps = agent.series.map_or(&[][..], Series::steps).iter();
-        steps.filter(move |it| u64::from(it.to_s) > since_s)
-    }
-
-    fn add(&self, report: &mut Report, agent: &Counted<'_>, snapshot: &Snapshot) {
-        let row = agent.row;
-        let has_counter = is_counted(agent) && row.owner().is_some();
-        let scoped = (!has_counter).then(|| self.scope.agent(row, snapshot));
-        let family = match &scoped {
-            Some(scoped) => &*scoped.owner.family,
-            None => row.owner().map_or("", |it| it.0),
-        };
-        if !self.request.family.is_empty() && self.request.family != family {
-            return;
-        }
-        let kept = self.in_period(agent);
-        self.add_history(report, kept.clone());
-        let steps = kept.filter(|it| it.counter == agent.counter.counter);
-        let is_there = row.link == Link::Connected && !runs_no_collector(row);
-        let is_in_scope = *agent.verdict != Verdict::Unaffected
-            && scoped.as_ref().is_none_or(|it| it.is_subject_to(0));
-        if !is_there || !is_in_scope {
-            report.absent += u64::from(is_in_scope && row.link != Link::Connected && !row.is_sdk());
-            if !self.expected.contains(&agent.counter.counter) || steps.clone().next().is_none() {
-                return;
-            }
-        }
-        let evidence = self.evidence(agent, family, steps.clone(), is_there);
-        let found = Status::of(evidence);
-        let is_open = found.is_violation() || found.is_unverified();
-        let mut exceptions = self.scope.checks[0].exceptions.iter();
-        let exception = exceptions.find(|it| is_open && it.covers(family, row));
-        let status = exception.map_or(found, |_| Status::Excepted);
-        steps
-            .clone()
-            .for_each(|it| report.sources.add_step(family, it, agent.counter));
-        let counts = report.family(family);
-        counts.add(steps.clone(), agent.counter);
-        if !(is_there && is_in_scope) && evidence.matched == 0 {
-            return;
-        }
-        counts.statuses[status as usize] += 1;
-        if status == Status::Clean && !self.request.list_clean {
-            return;
-        }
-        let name = row.name_text();
-        let listed = || Agent {
-            uid: row.uid,
-            name: short(&name).to_owned(),
-            family: family.to_owned(),
-            status,
-            examined: evidence.examined,
-            matched: evidence.matched,
-            native: evidence.is_counted && agent.counter.is_native(),
-            detail: match exception {
-                Some(it) => format!("{} ({})", found.name(), it.terms()),
-                None => short(&self.detail(agent, found, steps, snapshot)).to_owned(),
-            },
-        };
-        let rank = (status, evidence.matched, short(&name));
-        report.list(self.request.limit, rank, listed);
-    }
-
-    fn add_history<'a>(&self, report: &mut Report, steps: impl Iterator<Item = &'a Step>) {
-        if self.request.history {
-            let ours = steps.filter(|it| self.in_history.contains(&it.counter));
-            ours.for_each(|it| report.history.add(it));
+    /// Adds a step's sources, and its counts unless the stored totals have them.
+    fn add_step(&self, report: &mut Report, family: &str, step: &Step, kind: LeakRowKind) {
+        let counter = &self.counters[&step.counter];
+        report.sources.add_step(family, step, counter);
+        if self.sums_agents {
+            let ([spans, points, logs], [from_s, to_s]) = (
+                step.examined.map(u64::from),
+                [step.from_s, step.to_s].map(u64::from),
+            );
+            let (kind, counts) = (
+                kind.into(),
+                step.matches.iter().map(counts::to_store).collect(),
+            );
+            let row = LeakRow {
+                kind,
+                from_s,
+                to_s,
+                spans,
+                points,
+                logs,
+                counts,
+                ..LeakRow::default()
+            };
+            report
+                .family(family)
+                .add(&row, [from_s.max(self.since_s), to_s], Some(counter));
+            report.history.add(step);
+            totals::chart(report, &row);
         }
     }
 
-    fn evidence<'a>(
-        &self,
-        agent: &Counted<'_>,
-        family: &str,
-        steps: impl Iterator<Item = &'a Step>,
-        is_there: bool,
-    ) -> Evidence {
-        let process = agent.series.filter(|_| is_there);
-        let process = process.and_then(|it| current_process(agent.row, it));
-        let is_current = || {
-            agent
-                .series
-                .is_some_and(|it| it.current(self.now_ms).is_some())
-        };
-        let is_due = || {
-            let applied_ms = agent
-                .row
-                .delivery
+    fn exception(&self, family: &str, row: &Row) -> Option<&Exception> {
+        self.query.scope.checks[0]
+            .exceptions
+            .iter()
+            .find(|it| it.covers(family, row))
+    }
+
+    /// Lists an agent with stored matches, once for each family that it had them in.
+    fn add_leaker(&self, report: &mut Report, uid: Uid, agent: &AgentMatches) {
+        let request = &self.query.request;
+        let row = self.partition.index().read().rows.get(&uid).cloned();
+        let needs_facts = request.selects_agents()
+            || request.is_recent() && !self.query.scope.checks[0].exceptions.is_empty();
+        let row = row.or_else(|| needs_facts.then(|| matches::forgotten(self.partition, uid))?);
+        if request.selects_agents()
+            && row
                 .as_ref()
-                .map_or(0, |it| it.converged_ms.max(it.offered_ms));
-            self.now_ms >= applied_ms + first_counts_ms(self.intervals_ms.get(family))
-        };
-        let rules = self.versions.first().and_then(|it| it.sensitive.as_ref());
-        let mut evidence = Evidence {
-            is_counted: is_counted(agent),
-            masks: agent.counter.masks,
-            is_sampled: agent.counter.sample_percent < 100,
-            should_mask: rules.is_some_and(|it| it.masks)
-                && !self.expected.contains(&agent.counter.counter),
-            reporting: match process {
-                Some(usage) if is_current() => Reporting::Yes {
-                    has_exported: usage.exported() > 0.0,
-                },
-                None if *agent.own_metrics == Verdict::Met && !is_due() => Reporting::NotYet,
-                _ => Reporting::No,
-            },
-            examined: 0,
-            matched: 0,
-            unreadable: 0,
-            matches_now: false,
-        };
-        for step in steps {
-            evidence.examined += step.examined();
-            evidence.matched += step.matched();
-            evidence.unreadable += step.total(&Subject::Unreadable);
-            evidence.matches_now |=
-                step.matched() > 0 && process.is_some_and(|it| it.started_ms == step.started_ms);
+                .zip(request.selector.as_ref())
+                .is_some_and(|(row, it)| !it.matches(row))
+        {
+            return;
         }
-        evidence
+        let mut spans = Vec::from_iter(
+            agent
+                .spans
+                .iter()
+                .filter(|it| request.covers(&it.family, &it.team, false)),
+        );
+        spans.sort_by_key(|it| &it.family);
+        for spans in spans.chunk_by(|a, b| a.family == b.family) {
+            let mut listed = Agent {
+                name: agent.name.clone(),
+                ..self.leaker(uid, row.as_ref(), spans)
+            };
+            for span in spans.iter().filter(|it| self.counters[&it.counter].masks) {
+                let kind = if span.excepted {
+                    LeakRowKind::Matched
+                } else {
+                    LeakRowKind::Leaked
+                };
+                self.add_step(report, &span.family, &to_step(span), kind);
+            }
+            let family = report.family(&listed.family);
+            family.statuses[listed.status as usize] += 1;
+            if listed.status.is_violation() {
+                family
+                    .leaked_patterns
+                    .extend(self.kinds(spans).into_iter().map(|it| it.0.to_owned()));
+            }
+            // Its spans can reach beyond the period.
+            listed.matched = listed.matched.min(family.matched());
+            listed.examined = listed.examined.min(family.examined());
+            listed.matched_s = listed
+                .matched_s
+                .map(|(from_s, to_s)| (from_s.max(self.since_s), to_s.min(family.last_match_s)));
+            report.list(
+                request.limit,
+                (listed.status, listed.matched, &agent.name),
+                || listed,
+            );
+        }
     }
 
-    fn detail<'a>(
-        &self,
-        agent: &Counted<'_>,
-        status: Status,
-        steps: impl Iterator<Item = &'a Step>,
-        snapshot: &Snapshot,
-    ) -> String {
-        let text = match status {
-            Status::Leaking | Status::Matched => return describe_matches(steps, agent.counter),
-            Status::Leaked => {
-                return describe_matches(steps, agent.counter)
-                    + ", before its collector last stopped";
-            }
-            Status::Uncounted if is_counted(agent) => {
-                match steps.map(|it| it.total(&Subject::Unreadable)).sum() {
-                    0 => "it exports records, but its own metrics have no counts",
-                    records => {
-                        return format!(
-                            "{} had bytes that cannot be examined",
-                            plural(records, "record")
-                        );
-                    }
-                }
-            }
-            Status::Uncounted => return self.why_uncounted(agent, snapshot),
-            Status::Blind if matches!(agent.own_metrics, Verdict::Broken(_)) => {
-                agent.own_metrics.detail()
-            }
-            Status::Blind => "its own metrics do not arrive",
-            Status::Waiting => "its first counts have not arrived yet",
-            Status::Idle => "no record was examined",
-            Status::Excepted | Status::Clean => "",
+    /// `spans` are of one family. The result has no name.
+    fn leaker(&self, uid: Uid, row: Option<&Row>, spans: &[&MatchSpan]) -> Agent {
+        let (usages, family, request) = (
+            self.partition.usages(),
+            &spans[0].family,
+            &self.query.request,
+        );
+        let series = usages.series(uid);
+        let is_running =
+            row.is_some_and(|row| spans.iter().any(|it| matches::is_running(it, row, series)));
+        let found = if is_running && request.until_ms == 0 {
+            Status::Leaking
+        } else {
+            Status::Leaked
         };
-        text.to_owned()
+        let kinds = describe(self.kinds(spans));
+        // A new exception clears the present, but does not change what a past period says.
+        let (status, detail) = match row
+            .filter(|_| request.is_recent())
+            .and_then(|it| self.exception(family, it))
+        {
+            Some(exception) => (
+                Status::Excepted,
+                format!("{} ({})", found.name(), exception.terms()),
+            ),
+            None if spans.iter().all(|it| it.excepted) => {
+                (Status::Excepted, kinds + ", under an exception")
+            }
+            None if is_running || !request.is_recent() => (found, kinds),
+            None => (found, kinds + ", before its collector last stopped"),
+        };
+        let steps = self
+            .steps(series)
+            .filter(|step| spans.iter().any(|it| it.counter == step.counter));
+        Agent {
+            uid,
+            name: String::new(),
+            family: family.clone(),
+            status,
+            examined: steps
+                .map(Step::examined)
+                .sum::<u64>()
+                .max(spans.iter().map(|it| it.examined).sum()),
+            matched: spans.iter().map(|it| counts::matched(&it.counts)).sum(),
+            detail: short(&detail).to_owned(),
+            native: spans
+                .iter()
+                .all(|it| self.counters[&it.counter].is_native_in(family)),
+            matched_s: spans
+                .iter()
+                .map(|it| (it.from_s, it.to_s))
+                .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))),
+        }
     }
 
-    fn why_uncounted(&self, agent: &Counted<'_>, snapshot: &Snapshot) -> String {
-        let scoped = self.scope.agent(agent.row, snapshot);
-        let situation = Situation {
-            family_fault: scoped.family_fault(0),
-            ..scoped.situation()
-        };
-        let text = match cause(situation) {
-            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => fleet::gaps::REPORT_ONLY,
-            Cause::Unassigned => "no active family manages it",
-            Cause::Pinned => "it is pinned to a revision without the overlay",
-            Cause::Skipped => "its family lacks this version of the overlay",
-            Cause::MissingComponent => {
-                return format!(
-                    "its build lacks {}",
-                    scoped.missing_components().unwrap_or_default()
-                );
-            }
-            Cause::NotApplied => "it does not run its family's stable revision",
-            _ => agent.verdict.detail(),
-        };
-        text.to_owned()
+    fn kinds(&self, spans: &[&MatchSpan]) -> BTreeSet<(&str, &'static str)> {
+        spans
+            .iter()
+            .flat_map(|it| kinds(&to_step(it), &self.counters[&it.counter]))
+            .collect()
     }
 }
 
-/// The stored config is redacted, so a pattern can look altered. Its agreement with the delivery was judged before that.
-fn is_counted(agent: &Counted<'_>) -> bool {
-    let agrees = || {
-        let delivery = agent.row.delivery.as_ref();
-        delivery.is_some_and(|it| matches!(it.effective, Match::Yes | Match::More))
+/// The pattern and the signal of each kind of match.
+pub(crate) fn kinds<'a>(
+    step: &Step,
+    counter: &'a fleet::sensitive::Sensitive,
+) -> Vec<(&'a str, &'static str)> {
+    let named = |(signal, pattern): (u8, Option<u8>)| {
+        Some((
+            counter.names().nth(pattern?.into())?,
+            SIGNALS[usize::from(signal)],
+        ))
     };
-    match agent.verdict {
-        Verdict::Met => true,
-        Verdict::Altered(_) => agrees(),
-        _ => false,
-    }
+    step.exported_matches().filter_map(named).collect()
 }
 
-/// The agent's latest interval, unless that is from before it applied its present config.
-pub(crate) fn current_process(row: &Row, series: &Series) -> Option<Usage> {
-    let converged_ms = row.delivery.as_ref().map_or(0, |it| it.converged_ms);
-    series.latest().filter(|it| it.to_ms > converged_ms)
-}
-
-/// `email in logs, card in traces`.
-pub(crate) fn describe_matches<'a>(
-    steps: impl Iterator<Item = &'a Step>,
-    counter: &Sensitive,
-) -> String {
-    let matches = steps.flat_map(Step::exported_matches);
-    let kinds: BTreeSet<_> = matches
-        .filter_map(|(signal, pattern)| Some((pattern?, signal)))
-        .collect();
-    let describe = |(pattern, signal): (u8, u8)| {
-        let pattern = counter.names().nth(usize::from(pattern))?;
-        Some(format!("{pattern} in {}", SIGNALS[usize::from(signal)]))
-    };
-    kinds
-        .into_iter()
-        .filter_map(describe)
-        .collect::<Vec<_>>()
-        .join(", ")
+/// `card in traces, email in logs`.
+pub(crate) fn describe(kinds: BTreeSet<(&str, &str)>) -> String {
+    Vec::from_iter(
+        kinds
+            .into_iter()
+            .map(|(pattern, signal)| format!("{pattern} in {signal}")),
+    )
+    .join(", ")
 }

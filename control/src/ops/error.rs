@@ -184,7 +184,7 @@ pub enum Refused {
     #[error("revision {} of family {} has no agents to roll out to: {why}; start it after a matching agent registers \
              (`muster preview {}`)", revision.number, revision.family, revision.family)]
     NoAgents { revision: RevisionName, why: String },
-    #[error("role {1} failed a flow or resource check in rollout {0}, and this revision has the same config for it: accept \
+    #[error("role {1} failed a flow, resource or leak check in rollout {0}, and this revision has the same config for it: accept \
              the failure with `muster rollout resume {0}`, or roll back with `muster rollout rollback {0}`")]
     SameRegression(String, String),
     #[error("role {1} failed with this config in rollout {0}, and has no agent to test it again: start it once one is connected")]

@@ -312,6 +312,9 @@ impl Start<'_> {
         let revision = &*revision.ok_or(Conflict::RevisionDeleted)?.value;
         self.check_revision(documents, revision)?;
         check_overlays(documents, &self.preview)?;
+        if !self.caller.is_fleet_wide() {
+            super::exemptions::check_start(documents, &self.preview, self.request.back)?;
+        }
         let mut tx = Transaction::new(documents, self.caller.name());
         let revision = &self.stage_revision(&mut tx, revision)?;
         let mut rollout = self.planned_rollout(documents, family, revision);

@@ -6,7 +6,8 @@ use fleet::exception::{self, Exception};
 use fleet::gaps::{Cause, Demand, Situation, Verdict, cause};
 use fleet::overlay::qualified;
 use fleet::selector::Selector;
-use fleet::usage::counts::Step;
+use fleet::sensitive::Sensitive;
+use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
 use fleet::wording::{plural, thousands};
 use partition::Partition;
@@ -14,7 +15,7 @@ use partition::client::Query;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
 use proto::api;
-use proto::store::{Link, RolloutState};
+use proto::store::{Link, MatchSpan, RolloutState};
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;
@@ -191,6 +192,15 @@ impl Query for Compliance {
             !row.alias && !runs_no_collector(row) && selector.is_none_or(|it| it.matches(row))
         };
         let is_judged = |row: &Row| row.link == Link::Connected && counts(row);
+        let masks = |counter| {
+            self.scope
+                .checks
+                .iter()
+                .flat_map(masking)
+                .any(|it| it.counter == counter)
+        };
+        let matches =
+            leaks::Matches::since(partition, now_ms().saturating_sub(KEPT_MS) / 1000, masks);
         self.scope
             .judge()
             .scan(partition, is_judged, |columns, verdicts| {
@@ -213,7 +223,12 @@ impl Query for Compliance {
                         report.unaffected += 1;
                         continue;
                     }
-                    let gaps = self.gaps(&agent, verdicts.of(row), row, usages.series(row.uid));
+                    let gaps = self.gaps(
+                        &agent,
+                        verdicts.of(row),
+                        row,
+                        (usages.series(row.uid), matches.of(row.uid)),
+                    );
                     self.add(&mut report, row, &agent, gaps);
                 }
                 report
@@ -258,7 +273,7 @@ impl Compliance {
         agent: &Agent<'_>,
         verdicts: &[Verdict],
         row: &Row,
-        series: Option<&Series>,
+        (series, spans): (Option<&Series>, &[MatchSpan]),
     ) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
         let mut situation = None;
@@ -266,7 +281,7 @@ impl Compliance {
             let verdict = agent.verdict(at, &verdicts[at]);
             // A gap in the config explains a leak, so it is the better one to report.
             if !matches!(*verdict, Verdict::Altered(_) | Verdict::Broken(_))
-                && let Some(detail) = series.and_then(|it| leak(check, row, it))
+                && let Some(detail) = leak(check, row, series, spans)
             {
                 gaps.push((at, Cause::Leaking, detail));
                 continue;
@@ -328,21 +343,33 @@ impl Compliance {
 }
 
 /// What the collector that runs now has exported, although the check's overlay should have masked it.
-fn leak(check: &Check, row: &Row, series: &Series) -> Option<String> {
-    let counters = check.overlays().filter_map(|it| it.sensitive.as_ref());
-    counters.filter(|it| it.masks).find_map(|counter| {
-        let started_ms = leaks::current_process(row, series)?.started_ms;
-        let steps = series.steps().iter();
-        let steps = steps.filter(|it| (it.counter, it.started_ms) == (counter.counter, started_ms));
-        let matched: u64 = steps.clone().map(Step::matched).sum();
-        (matched > 0).then(|| {
-            let examined = plural(steps.clone().map(Step::examined).sum(), "examined record");
-            let kinds = leaks::describe_matches(steps, counter);
+fn leak(check: &Check, row: &Row, series: Option<&Series>, spans: &[MatchSpan]) -> Option<String> {
+    let running = spans.iter().filter(|it| leaks::is_running(it, row, series));
+    running.rev().find_map(|span| {
+        let counter = masking(check).find(|it| it.counter == span.counter)?;
+        let started_ms = series.and_then(Series::latest).map(|it| it.started_ms);
+        let steps = series.into_iter().flat_map(Series::steps);
+        let steps =
+            steps.filter(|it| (it.counter, Some(it.started_ms)) == (span.counter, started_ms));
+        let examined = plural(
+            span.examined.max(steps.map(Step::examined).sum()),
+            "examined record",
+        );
+        let step = state::leaks::matches::to_step(span);
+        let kinds = leaks::describe(leaks::kinds(&step, counter).into_iter().collect());
+        Some(
             short(&format!(
                 "{} of {examined} matched: {kinds}",
-                thousands(matched)
+                thousands(step.matched())
             ))
-            .to_owned()
-        })
+            .to_owned(),
+        )
     })
+}
+
+fn masking(check: &Check) -> impl Iterator<Item = &Sensitive> {
+    check
+        .overlays()
+        .filter_map(|it| it.sensitive.as_ref())
+        .filter(|it| it.masks)
 }

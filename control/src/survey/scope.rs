@@ -288,7 +288,7 @@ pub(crate) fn runs_no_collector(row: &Row) -> bool {
 }
 
 /// Whether an overlay is meant for agents that have no family too.
-pub(super) fn selects_all(overlay: &Overlay) -> bool {
+pub(crate) fn selects_all(overlay: &Overlay) -> bool {
     overlay.families.iter().any(|glob| glob == "*")
 }
 
@@ -302,7 +302,7 @@ pub(crate) struct Owner<'a> {
 }
 
 impl<'a> Owner<'a> {
-    pub(super) fn of(row: &'a Row, snapshot: &Snapshot) -> Self {
+    pub(crate) fn of(row: &'a Row, snapshot: &Snapshot) -> Self {
         if let Some((family, role)) = row.owner().filter(|(family, _)| !family.is_empty()) {
             let (family, role) = (family.into(), role.into());
             return Owner {

@@ -59,8 +59,17 @@ impl Verdicts {
 impl<'a> Judge<'a> {
     pub(crate) fn new(demands: Vec<&'a Demand>) -> Self {
         let text = format!("{demands:?}");
+        Judge::with_digest(demands, Digest::of("muster.demands.v1", &[text.as_bytes()]))
+    }
+
+    pub(crate) fn digest(&self) -> Digest {
+        self.digest
+    }
+
+    /// Saves hashing the demands again. `digest` is that of an earlier judge of the same ones.
+    pub(crate) fn with_digest(demands: Vec<&'a Demand>, digest: Digest) -> Self {
         Judge {
-            digest: Digest::of("muster.demands.v1", &[text.as_bytes()]),
+            digest,
             demands,
             prepared: OnceLock::new(),
         }

@@ -18,12 +18,24 @@ pub struct Leaks {
     /// On the members that failed.
     matched: u64,
     examples: Vec<[u8; 16]>,
+    /// Members that sent counts before their update, and send none since.
+    #[serde(default)]
+    silenced: u32,
+    /// Members with a new match that is not stored yet.
+    #[serde(default)]
+    unstored: u32,
 }
 
 /// A member that was offered the revision.
 pub struct Updated<'a> {
     pub uid: [u8; 16],
     pub series: Option<&'a Series>,
+    /// Its stored matches.
+    pub matches: &'a [Step],
+    /// Steps of `series` that end later are not stored yet.
+    pub stored_s: u64,
+    /// Its own metrics reached Muster before the rollout.
+    pub had_counts: bool,
     /// 0 if its collector needed no restart.
     pub offered_ms: u64,
     /// Its first counts are overdue.
@@ -40,18 +52,22 @@ impl Leaks {
             offered_ms => offered_ms.saturating_sub(SKEW_MS),
         };
         let steps = member.series.map_or(&[][..], Series::steps).iter();
-        let steps = steps.filter(|it| gates(it.counter));
-        let after = steps.clone().filter(|it| it.started_ms >= since_ms);
-        // A process that exported nothing has no steps, and is no baseline either.
+        let steps = steps.filter(|it| gates(it.counter) && it.started_ms >= since_ms);
+        let stored = member.matches.iter().filter(|it| gates(it.counter));
+        let after = stored.clone().filter(|it| it.started_ms >= since_ms);
+        // A process that exported nothing is no baseline.
         let history = member.series.into_iter().flat_map(Series::history);
         let previous_ms = history.map(|it| it.started_ms).rfind(|it| *it < since_ms);
-        let before = steps.filter(|it| has_baseline && Some(it.started_ms) == previous_ms);
+        let previous = previous_ms.filter(|_| has_baseline);
+        // Another node may have estimated the start of a stored step's process.
+        let previous = previous.map_or(0..0, |it| it.saturating_sub(SKEW_MS)..since_ms);
+        let before = stored.filter(|it| previous.contains(&it.started_ms));
         let kinds = |step: &'_ Step| {
             let all = step.exported_matches();
             all.map(|it| (step.counter, it)).collect::<Vec<_>>()
         };
         let known: Vec<_> = before.flat_map(kinds).collect();
-        let examined: u64 = after.clone().map(Step::examined).sum();
+        let examined: u64 = steps.clone().map(Step::examined).sum();
         let matched: u64 = after.clone().map(Step::matched).sum();
         self.examined += examined;
         let tally = &mut self.tally;
@@ -63,7 +79,13 @@ impl Leaks {
             return;
         }
         let has_reported = latest.is_some_and(|it| it.started_ms >= since_ms);
+        let unstored = steps.filter(|it| u64::from(it.to_s) > member.stored_s);
+        let is_unstored = unstored.flat_map(kinds).any(|it| !known.contains(&it));
+        let is_silenced = member.had_counts && member.is_overdue && !has_reported;
+        self.unstored += u32::from(is_unstored);
+        self.silenced += u32::from(is_silenced);
         *match (matched, examined) {
+            _ if is_unstored || is_silenced => &mut tally.collecting,
             (1.., _) => &mut tally.no_baseline,
             (0, 1..) => &mut tally.passed,
             _ if has_reported => &mut tally.idle,
@@ -83,6 +105,8 @@ impl Leaks {
         own.no_samples += added.no_samples;
         self.examined += other.examined;
         self.matched += other.matched;
+        self.silenced += other.silenced;
+        self.unstored += other.unstored;
         self.examples.extend(other.examples);
         self.examples.truncate(EXAMPLES_MAX);
         self
@@ -98,7 +122,13 @@ impl Leaks {
                 plural(tally.failed.into(), "agent")
             );
             (CheckResult::Fail(summary.clone()), summary)
-        } else if tally.waits() {
+        } else if self.silenced > 0 {
+            let summary = format!(
+                "{} sent counts before the update, and none since: check the revision's `telemetry`, or roll back",
+                plural(self.silenced.into(), "agent")
+            );
+            (CheckResult::Inconclusive(summary.clone()), summary)
+        } else if tally.waits() || self.unstored > 0 {
             let summary = Waiting::Metrics { agents }.to_string();
             (CheckResult::Inconclusive(summary.clone()), summary)
         } else {

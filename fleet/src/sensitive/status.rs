@@ -41,18 +41,14 @@ pub enum Reporting {
 pub struct Evidence {
     /// Its effective config counts every pipeline that exports.
     pub is_counted: bool,
-    /// The version of the overlay that it runs.
-    pub masks: bool,
     pub is_sampled: bool,
-    /// The overlay's stable version masks, and no rollout is moving it to the version that it runs.
-    pub should_mask: bool,
     pub reporting: Reporting,
     pub examined: u64,
     pub matched: u64,
     /// Records that are not among the examined ones, because they have bytes that the engine cannot search.
     pub unreadable: u64,
-    /// Some of the matches are from the collector that runs now.
-    pub matches_now: bool,
+    /// Its queues hold earlier records that may be unmasked.
+    pub has_backlog: bool,
 }
 
 impl Status {
@@ -68,14 +64,12 @@ impl Status {
         Status::Clean,
     ];
 
-    /// Never [`Status::Excepted`].
+    /// Of an agent without a violation or an exception.
     pub fn of(agent: Evidence) -> Status {
         match agent.reporting {
-            _ if agent.matches_now && (agent.masks || agent.should_mask) => Status::Leaking,
-            _ if agent.matched > 0 && agent.masks => Status::Leaked,
             _ if !agent.is_counted => Status::Uncounted,
             _ if agent.matched > 0 => Status::Matched,
-            _ if agent.unreadable > 0 => Status::Uncounted,
+            _ if agent.unreadable > 0 || agent.has_backlog => Status::Uncounted,
             Reporting::No => Status::Blind,
             Reporting::NotYet => Status::Waiting,
             _ if agent.examined > 0 => Status::Clean,
@@ -116,14 +110,12 @@ mod tests {
     fn status(change: fn(&mut Evidence)) -> &'static str {
         let mut agent = Evidence {
             is_counted: true,
-            masks: true,
             is_sampled: false,
-            should_mask: true,
             reporting: Reporting::Yes { has_exported: true },
             examined: 100,
             matched: 0,
             unreadable: 0,
-            matches_now: false,
+            has_backlog: false,
         };
         change(&mut agent);
         Status::of(agent).name()
@@ -136,27 +128,12 @@ mod tests {
         assert_eq!(status(|it| it.reporting = Reporting::No), "blind");
         assert_eq!(status(|it| it.reporting = Reporting::NotYet), "waiting");
         assert_eq!(status(|it| it.examined = 0), "uncounted");
+        assert_eq!(status(|it| it.has_backlog = true), "uncounted");
+        assert_eq!(status(|it| it.matched = 1), "matched");
         assert_eq!(status(|it| it.unreadable = 1), "uncounted");
         assert_eq!(
             status(|it| (it.examined, it.is_sampled) = (0, true)),
             "idle"
         );
-    }
-
-    #[test]
-    fn a_match_is_a_violation_wherever_it_should_have_been_masked() {
-        assert_eq!(status(|it| it.matched = 1), "leaked");
-        assert_eq!(
-            status(|it| (it.matches_now, it.is_counted) = (true, false)),
-            "leaking"
-        );
-        assert_eq!(
-            status(|it| (it.matches_now, it.masks) = (true, false)),
-            "leaking"
-        );
-        let counting = |it: &mut Evidence| {
-            (it.matched, it.matches_now, it.masks, it.should_mask) = (1, true, false, false);
-        };
-        assert_eq!(status(counting), "matched");
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use super::counts::Queued;
 use super::loss::Activity;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 
@@ -205,6 +206,18 @@ impl Components {
             queue.lasts_seconds -= seconds;
             (queue.lasts_seconds > 0.0).then_some(queue)
         })
+    }
+
+    pub(super) fn queued(&self) -> Queued {
+        let holding = self.exporters().filter(|(_, it)| it.queue_fill > 0.0);
+        let states = holding.map(|(_, it)| {
+            if it.rates[0] > 0.0 {
+                Queued::Flowing
+            } else {
+                Queued::Stalled
+            }
+        });
+        states.max().unwrap_or_default()
     }
 
     pub(super) fn queues(&self) -> &[Queue] {

@@ -1,7 +1,6 @@
-//! The records that one collector's counters have examined and matched during the last hour.
+//! Turns the running totals of a collector's counters into what each export has added.
 //!
-//! These are exact totals, because a rounded rate could hide a single match. A collector has a few steps for each counter.
-//! Neighbours are merged as new ones arrive, in a way that keeps restarts and the end of a leak in place.
+//! The partition's leader stores that. Each agent also keeps a few steps of the last hour, to show its own share.
 
 use std::sync::Arc;
 
@@ -19,15 +18,6 @@ const SOURCES_MAX: usize = 100;
 const STEPS_PER_COUNTER: usize = 4;
 /// Leaves room for the steps of counters that were replaced.
 const STEPS_MAX: usize = STEPS_PER_COUNTER * (COUNTERS_MAX + 2);
-
-/// A collector that restarts sooner than this goes on with its counts.
-const GAP_S_MAX: u32 = 30;
-
-/// Takes the place of a counter in its steps without matches, once a collector has run without it. They stay in the history,
-/// but a later zero must not seem to cover the time in between.
-pub fn retired(counter: u32) -> u32 {
-    !counter
-}
 
 /// Which records are counted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,11 +80,58 @@ pub struct Step {
     pub matches: Box<[Matches]>,
 }
 
+/// The state of a collector's exporter queues, from best to worst.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Queued {
+    #[default]
+    Nothing,
+    Flowing,
+    /// One has data, and has sent none during the interval.
+    Stalled,
+    /// The collector has closed them, so this is its last export.
+    Stopped,
+}
+
+/// What one export has added. Times are on the server's clock.
+#[derive(Clone, Debug, Default)]
+pub struct Interval {
+    /// See [`super::series::Series::process`].
+    pub process: u64,
+    pub from_ms: u64,
+    pub to_ms: u64,
+    /// This node has seen no earlier export of the process.
+    pub is_first: bool,
+    pub has_sent: bool,
+    pub queued: Queued,
+    /// One for each counter.
+    pub steps: Vec<Step>,
+    /// Since the process started. Empty if no step has a match, or if the collector sends only deltas.
+    pub totals: Vec<Step>,
+}
+
 #[derive(Default)]
 pub struct Counts {
-    /// Oldest first. They are followed by each counter's totals, its latest readings modulo 2^32, to save an allocation.
+    /// Oldest first.
     steps: Vec<Step>,
-    counters: usize,
+    /// Each counter's latest readings, modulo 2^32.
+    totals: Vec<Step>,
+}
+
+impl Reading {
+    fn is_valid(&self) -> bool {
+        usize::from(self.signal) < SIGNALS.len()
+            && !matches!(self.subject, Subject::Pattern(at) if usize::from(at) >= PATTERNS_MAX)
+    }
+}
+
+impl Subject {
+    pub fn is_exported_match(&self) -> bool {
+        match self {
+            Subject::Any | Subject::Pattern(_) => true,
+            Subject::Source(source) => !source.was_masked,
+            Subject::Masked | Subject::Unreadable => false,
+        }
+    }
 }
 
 impl Step {
@@ -121,7 +158,7 @@ impl Step {
         })
     }
 
-    fn is_clean(&self) -> bool {
+    pub fn is_clean(&self) -> bool {
         self.exported_matches().next().is_none()
     }
 
@@ -171,6 +208,7 @@ impl Step {
                 added
             }
         };
+        totals.to_s = self.to_s;
         if reading.subject == Subject::Any {
             let at = usize::from(signal);
             self.examined[at] = advance(&mut totals.examined[at], reading.incoming);
@@ -198,69 +236,49 @@ impl Step {
 impl Counts {
     /// Oldest first.
     pub fn steps(&self) -> &[Step] {
-        &self.steps[..self.steps.len() - self.counters]
+        &self.steps
     }
 
-    /// It has neither steps nor totals.
-    pub(super) fn is_empty(&self) -> bool {
-        self.steps.is_empty()
+    pub(super) fn totals(&self) -> &[Step] {
+        &self.totals
     }
 
-    /// Takes the readings of an export that ends `interval`. With `from_zero` they cover only that interval.
-    pub(super) fn update(&mut self, readings: &[Reading], interval: &Step, from_zero: bool) {
+    /// Returns each counter's step for the export that ends `interval`. With `from_zero` its readings cover only that.
+    pub(super) fn update(
+        &mut self,
+        readings: &[Reading],
+        interval: &Step,
+        from_zero: bool,
+    ) -> Vec<Step> {
         let since_s = interval.to_s.saturating_sub((KEPT_MS / 1000) as u32);
-        let mut totals: Vec<Step> = self.steps.drain(self.steps().len()..).collect();
         self.steps.retain(|it| it.to_s > since_s);
-        for ended in totals
-            .iter()
-            .filter(|it| it.started_ms != interval.started_ms)
-        {
-            let goes_on = interval.from_s <= ended.to_s + GAP_S_MAX
-                && readings.iter().any(|it| it.counter == ended.counter);
-            let is_ended =
-                |it: &&mut Step| !goes_on && it.counter == ended.counter && it.is_clean();
-            self.steps
-                .iter_mut()
-                .filter(is_ended)
-                .for_each(|it| it.counter = retired(it.counter));
-        }
-        totals.retain(|it| it.started_ms == interval.started_ms);
-        let is_valid = |it: &&Reading| {
-            usize::from(it.signal) < SIGNALS.len()
-                && !matches!(it.subject, Subject::Pattern(at) if usize::from(at) >= PATTERNS_MAX)
+        self.totals
+            .retain(|it| it.started_ms == interval.started_ms);
+        let empty = |counter| Step {
+            counter,
+            ..interval.clone()
         };
-        for Reading { counter, .. } in readings.iter().filter(is_valid) {
-            if totals.len() < COUNTERS_MAX && totals.iter().all(|it| it.counter != *counter) {
-                totals.push(Step {
-                    counter: *counter,
-                    ..interval.clone()
-                });
-            }
-        }
-        // All at once: agents grow in step, so the allocator could not reuse smaller blocks.
-        let full = totals.len() * (STEPS_PER_COUNTER + 1);
-        self.steps
-            .reserve_exact(full.saturating_sub(self.steps.len()));
-        for totals in &mut totals {
-            let counter = totals.counter;
-            totals.to_s = interval.to_s;
-            let mut step = Step {
-                counter,
-                ..interval.clone()
-            };
-            for reading in readings
+        let mut added = Vec::from_iter(self.totals.iter().map(|it| empty(it.counter)));
+        for reading in readings.iter().filter(|it| it.is_valid()) {
+            let at = added
                 .iter()
-                .filter(is_valid)
-                .filter(|it| it.counter == counter)
-            {
-                step.add(reading, totals, from_zero);
+                .take_while(|it| it.counter != reading.counter)
+                .count();
+            if at == COUNTERS_MAX {
+                continue;
             }
-            self.push(step);
+            if at == added.len() {
+                added.push(empty(reading.counter));
+                self.totals.reserve_exact(1);
+                self.totals.push(empty(reading.counter));
+            }
+            added[at].add(reading, &mut self.totals[at], from_zero);
         }
-        self.counters = totals.len();
-        self.steps.extend(totals);
+        added.iter().for_each(|it| self.push(it.clone()));
+        added
     }
 
+    /// Makes room by merging two neighbours, if possible not across a restart or the end of a leak.
     fn push(&mut self, step: Step) {
         let own = (0..self.steps.len()).filter(|at| self.steps[*at].counter == step.counter);
         let own: Vec<usize> = own.collect();
@@ -364,18 +382,6 @@ mod tests {
     }
 
     #[test]
-    fn a_zero_does_not_reach_back_over_a_time_without_the_counter() {
-        let mut collector = Collector::default();
-        collector.export(10, 0);
-        collector.minute += 1;
-        collector.restart();
-        collector.export(5, 0);
-        let steps = collector.counts.steps().iter();
-        let found: Vec<_> = steps.map(|it| (it.counter, it.examined())).collect();
-        assert_eq!(found, [(retired(7), 10), (7, 5)]);
-    }
-
-    #[test]
     fn masked_sources_are_limited_and_leave_room_for_a_leak() {
         let reading = |number: usize| {
             let (service, field) = (number.to_string(), "body".to_owned());
@@ -416,7 +422,9 @@ mod tests {
     fn an_agent_without_matches_needs_less_than_300_bytes() {
         let mut collector = Collector::default();
         (0..600).for_each(|_| collector.export(10, 0));
-        let bytes = size_of::<Counts>() + collector.counts.steps.capacity() * size_of::<Step>();
+        let Counts { steps, totals } = &collector.counts;
+        let bytes =
+            size_of::<Counts>() + (steps.capacity() + totals.capacity()) * size_of::<Step>();
         assert!(bytes < 300, "{bytes}");
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Usage;
 use super::components::{Components, Counters, Kind, Layouts, Rates};
-use super::counts::{Counts, Reading, Step};
+use super::counts::{self, Counts, Queued, Reading, Step};
 use super::exits::{Exit, Exits, Failed};
 use super::loss::Losses;
 use crate::queues::Queue;
@@ -167,16 +167,17 @@ pub struct Series {
     counts: Counts,
     losses: Losses,
     exits: Exits,
+    had_queues: bool,
 }
 
 impl Series {
-    /// Adds the interval that this export ends. Repeated and overtaken exports change nothing.
-    pub fn record(&mut self, export: Export, layouts: &mut Layouts) {
+    /// Adds the interval that this export ends, and returns its counts. Repeated and overtaken exports change nothing.
+    pub fn record(&mut self, export: Export, layouts: &mut Layouts) -> Option<counts::Interval> {
         let (now, last) = (export.totals, self.last);
         let previous = self.intervals.last().copied();
         let behind_ms = last.time_ms.checked_sub(now.time_ms);
         if previous.is_some() && behind_ms.is_some_and(|ms| ms < REORDERED_MS) {
-            return;
+            return None;
         }
         let process = previous.filter(|_| now.continues(&last, export.reported_start_ms));
         let from_zero = now.delta || process.is_none();
@@ -190,18 +191,58 @@ impl Series {
         // Intervals never overlap, whatever the delays on the way here.
         let earliest_ms = previous.map_or(0, |previous| previous.to_ms);
         let to_ms = export.received_ms.max(earliest_ms + 1);
-        let from_ms = match process {
-            Some(_) => earliest_ms,
-            None => (to_ms.saturating_sub((seconds * 1000.0) as u64)).max(earliest_ms),
-        };
+        let counted_ms = to_ms.saturating_sub((seconds * 1000.0) as u64);
+        let from_ms = process.map_or(counted_ms.max(earliest_ms), |_| earliest_ms);
         let started_ms = process.map_or(from_ms, |process| process.started_ms);
-        self.count(&export.readings, [started_ms, from_ms, to_ms], from_zero);
+        let steps = self.count(&export.readings, [started_ms, from_ms, to_ms], from_zero);
         if export.without_queues {
             self.exits.record(export.exit(started_ms, to_ms));
         }
-        if is_too_short {
-            return;
+        let is_adjacent = process.is_some() && (!now.delta || now.start_ms == last.time_ms);
+        let had_queues = std::mem::replace(&mut self.had_queues, !export.without_queues);
+        let has_stopped = export.without_queues && had_queues && process.is_some();
+        if !is_too_short {
+            let before = (!from_zero).then_some(last);
+            self.measure(
+                export,
+                before,
+                seconds,
+                [started_ms, from_ms, to_ms],
+                layouts,
+            );
         }
+        let has_matches = steps.iter().any(|it| !it.is_clean());
+        Some(counts::Interval {
+            process: self.process(),
+            from_ms: if is_adjacent { from_ms } else { counted_ms },
+            to_ms,
+            is_first: process.is_none(),
+            has_sent: self.latest().is_some_and(|it| it.exported() > 0.0),
+            queued: if has_stopped {
+                Queued::Stopped
+            } else {
+                self.components.queued()
+            },
+            totals: if has_matches {
+                self.totals().to_vec()
+            } else {
+                vec![]
+            },
+            steps,
+        })
+    }
+
+    /// Adds the rates since `before`, or since the export's counters began.
+    fn measure(
+        &mut self,
+        export: Export,
+        before: Option<Totals>,
+        seconds: f64,
+        [started_ms, from_ms, to_ms]: [u64; 3],
+        layouts: &mut Layouts,
+    ) {
+        let (now, from_zero, before) =
+            (export.totals, before.is_none(), before.unwrap_or_default());
         let rate = |count: f64| (count / seconds).min(f64::from(f32::MAX)) as f32;
         let components = (export.components, export.omitted_components);
         self.components
@@ -219,7 +260,7 @@ impl Series {
         };
         // A stopping exporter counts its backlog as failed. That must not excuse a successor whose data is rejected.
         let was_waiting = self.losses.current.all.iter().any(|it| it.is_waiting());
-        if !(export.without_queues && process.is_some() && was_waiting) {
+        if !(export.without_queues && started_ms != from_ms && was_waiting) {
             (self.losses).record(&interval.usage(), self.components.activity());
         }
         self.push(interval);
@@ -231,17 +272,35 @@ impl Series {
         readings: &[Reading],
         [started_ms, from_ms, to_ms]: [u64; 3],
         from_zero: bool,
-    ) {
-        if self.counts.is_empty() && readings.is_empty() {
-            return;
-        }
+    ) -> Vec<Step> {
         let interval = Step {
             started_ms,
             from_s: u32::try_from(from_ms / 1000).unwrap_or(u32::MAX),
             to_s: u32::try_from(to_ms.div_ceil(1000)).unwrap_or(u32::MAX),
             ..Step::default()
         };
-        self.counts.update(readings, &interval, from_zero);
+        self.counts.update(readings, &interval, from_zero)
+    }
+
+    /// Tells the collector's processes apart. While it has [`Series::totals`], this is the same on every node.
+    pub fn process(&self) -> u64 {
+        match self.has_totals() {
+            true => self.last.start_ms,
+            false => self.intervals.last().map_or(0, |it| it.started_ms),
+        }
+    }
+
+    /// What its counters of sensitive data saw since the latest process started, if it reports that.
+    pub fn totals(&self) -> &[Step] {
+        if self.has_totals() {
+            self.counts.totals()
+        } else {
+            &[]
+        }
+    }
+
+    fn has_totals(&self) -> bool {
+        !self.last.delta && self.last.start_ms != 0
     }
 
     /// What its counters of sensitive data saw, oldest first.

@@ -86,7 +86,7 @@ pub struct Caveat {
     /// The cause, or the operator's reason.
     pub detail: String,
     /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`,
-    /// `leaked`, `data lost` or `restart risk`.
+    /// `matched`, `leaked`, `data lost` or `restart risk`.
     pub kind: String,
     pub subject: String,
 }
@@ -247,16 +247,12 @@ impl Document {
         if document.format != FORMAT {
             return Err(Invalid::Format(document.format));
         }
-        if document.key_fingerprint != key.fingerprint() {
-            return Err(Invalid::OtherKey {
-                named: document.key_fingerprint,
-                given: key.fingerprint(),
-            });
-        }
-        let signature = hex::decode(&document.signature).unwrap_or_default();
-        if !key.verifies(message(&document.merkle_root).as_bytes(), &signature) {
-            return Err(Invalid::Signature);
-        }
+        check_signature(
+            key,
+            &document.key_fingerprint,
+            &message(&document.merkle_root),
+            &document.signature,
+        )?;
         let computed = root(&document.statement, &document.agents_root()?)?;
         match hex::encode(computed) == document.merkle_root {
             true => Ok(document),
@@ -283,7 +279,29 @@ impl Document {
     }
 }
 
-fn leaf(value: &impl Serialize) -> serde_json::Result<Hash> {
+/// `named` is the fingerprint of the key that the document claims.
+pub(super) fn check_signature(
+    key: &PublicKey,
+    named: &str,
+    message: &str,
+    signature: &str,
+) -> Result<(), Invalid> {
+    if named != key.fingerprint() {
+        return Err(Invalid::OtherKey {
+            named: named.to_owned(),
+            given: key.fingerprint(),
+        });
+    }
+    match key.verifies(
+        message.as_bytes(),
+        &hex::decode(signature).unwrap_or_default(),
+    ) {
+        true => Ok(()),
+        false => Err(Invalid::Signature),
+    }
+}
+
+pub(super) fn leaf(value: &impl Serialize) -> serde_json::Result<Hash> {
     Ok(TREE.leaf(&serde_json::to_vec(value)?))
 }
 

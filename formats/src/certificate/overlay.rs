@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use fleet::wording::{plural, thousands};
 use serde::{Deserialize, Serialize};
 
-use super::document::Role;
+use super::document::{Caveat, Role};
+
+/// The kind of the caveat that says when the last match was.
+pub const LAST_MATCH: &str = "matched";
 
 /// Values of [`Test::outcome`].
 pub const PASSED: &str = "passed";
@@ -35,7 +38,7 @@ pub struct Overlay {
     pub tests: Vec<Test>,
 }
 
-/// The exported records that the collectors examined with this version's patterns.
+/// The exported records that the collectors examined during the last hour, with any version of the overlay.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Counts {
@@ -72,6 +75,14 @@ pub struct Records {
 }
 
 impl Counts {
+    /// The summary, after when the matches ended if the statement's caveats say so.
+    pub fn headline(&self, caveats: &[Caveat]) -> String {
+        match caveats.iter().find(|it| it.kind == LAST_MATCH) {
+            Some(last) => format!("{}. In all, {}", last.detail, self.summary()),
+            None => self.summary(),
+        }
+    }
+
     /// `0 of 1,200 examined records matched email or card, from … to …`.
     pub fn summary(&self) -> String {
         let Records {

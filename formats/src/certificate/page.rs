@@ -1,6 +1,7 @@
 //! Renders a certificate as a self-contained HTML page, incrementally so that large ones can be streamed.
 
 mod overlay;
+mod period;
 
 use std::fmt::{self, Write};
 
@@ -28,6 +29,10 @@ dl { display: grid; grid-template-columns: max-content 1fr; gap: .2rem 1.5rem }
 dt { color: #57606a }
 dd { margin: 0; overflow-wrap: anywhere }
 code { font: 12px ui-monospace, monospace; overflow-wrap: anywhere }
+.chart { display: block; width: 100%; height: 5rem; border-bottom: 1px solid #57606a }
+.ends { display: flex; justify-content: space-between; margin: 0; font-size: 13px }
+h2, h3 { break-after: avoid }
+@media print { body { margin: 0; font-size: 10pt } table { font-size: 8.5pt } }
 </style>
 "#;
 
@@ -309,20 +314,17 @@ fn details(out: &mut String, document: &Document) -> fmt::Result {
         Some(overlay) => overlay::details(out, overlay)?,
         None => roles(out, &document.statement)?,
     }
-    writeln!(
+    signature(
         out,
-        "<h2>Signature</h2>\n<p>The signature covers the JSON certificate, not this page. To check the JSON and produce this page from it, run <code>muster rollout verify certificate.json --key signing-key.pem --html certificate.html</code> with a public key that you obtained separately.</p>\n<dl>"
+        [
+            &document.merkle_root,
+            &document.key_fingerprint,
+            &document.signature,
+        ],
     )?;
-    for (name, value) in [
-        ("Merkle root", &document.merkle_root),
-        ("Key fingerprint", &document.key_fingerprint),
-        ("Ed25519 signature", &document.signature),
-    ] {
-        writeln!(out, "<dt>{name}<dd><code>{}</code>", Text(value))?;
-    }
     writeln!(
         out,
-        "</dl>\n<h2>Audit log positions</h2>\n<table>\n<tr><th>Group<th>Log index<th>Last audit event<th>Its hash"
+        "<h2>Audit log positions</h2>\n<table>\n<tr><th>Group<th>Log index<th>Last audit event<th>Its hash"
     )?;
     for group in &document.statement.groups {
         writeln!(
@@ -335,4 +337,22 @@ fn details(out: &mut String, document: &Document) -> fmt::Result {
         )?;
     }
     writeln!(out, "</table>")
+}
+
+fn signature(
+    out: &mut String,
+    [merkle_root, key_fingerprint, signature]: [&str; 3],
+) -> fmt::Result {
+    writeln!(
+        out,
+        "<h2>Signature</h2>\n<p>The signature covers the JSON certificate, not this page. To check the JSON and produce this page from it, run <code>muster rollout verify certificate.json --key signing-key.pem --html certificate.html</code> with a public key that you obtained separately.</p>\n<dl>"
+    )?;
+    for (name, value) in [
+        ("Merkle root", merkle_root),
+        ("Key fingerprint", key_fingerprint),
+        ("Ed25519 signature", signature),
+    ] {
+        writeln!(out, "<dt>{name}<dd><code>{}</code>", Text(value))?;
+    }
+    writeln!(out, "</dl>")
 }

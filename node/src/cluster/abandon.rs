@@ -67,7 +67,7 @@ impl Abandonment<'_> {
                 .push(act(actor, "node.remove", format!("node/{id}"), detail));
             removed_nodes.push(id);
         }
-        let abandoned = region.to_abandoned();
+        let abandoned = region.to_abandoned(partition::ledger::now_ms());
         let key = region_key(abandoned.first_partition);
         // The first region of an old cluster has no document.
         let version = documents.regions.get(&key).map_or(0, |known| known.version);

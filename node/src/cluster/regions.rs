@@ -27,6 +27,7 @@ pub async fn create(node: &Node, regions: &[NewRegion]) -> Result<(), String> {
             partitions: region.voters.len() as u32,
             replication_factor: region.replication_factor,
             initial_voters: initial.collect(),
+            abandoned_ms: 0,
         };
         writes.push(put(table::REGION, region_key(first_partition), 0, &stored));
         let detail = format!(

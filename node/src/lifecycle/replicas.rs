@@ -94,7 +94,11 @@ impl Node {
             partition::tasks::take_lead(&replica, leadership.term).await;
         }
         let stop = self.stop.child_token();
-        let tasks = partition::tasks::of(&replica, &stop).into_iter().collect();
+        let recorder = control::leaks::record(replica.clone(), stop.clone());
+        let tasks = partition::tasks::of(&replica, &stop)
+            .into_iter()
+            .chain([recorder])
+            .collect();
         lock(&self.replicas.tasks).insert(partition, (stop, tasks));
         self.replicas.running.rcu(|running| {
             let mut running = Running::clone(running);

@@ -31,13 +31,21 @@ fn condition(leaks: &Leaks, family: &str, counts: &Counts) -> Condition {
         .take(EXAMPLES_MAX)
         .map(|it| one_line(&it.name))
         .collect();
-    let patterns = Vec::from_iter(counts.patterns().into_keys()).join(", ");
+    let patterns = match leaks.period {
+        Some(_) => Vec::from_iter(counts.leaked_patterns.iter().cloned()).join(", "),
+        None => Vec::from_iter(counts.patterns().into_keys()).join(", "),
+    };
+    let matched = if leaks.period.is_some() {
+        counts.leaked
+    } else {
+        counts.matched()
+    };
     let sample = counts
         .sample_percent
         .map(|it| format!(" in a sample of {it}%"));
     let detail = format!(
         "{} of {} matched {patterns}{}",
-        thousands(counts.matched()),
+        thousands(matched),
         plural(counts.examined(), "examined record"),
         sample.unwrap_or_default()
     );

@@ -84,7 +84,7 @@ pub struct Config {
     pub offer_timeout: Duration,
     /// Retention of an agent's transitions. Default 30 days.
     pub history: Duration,
-    /// Retention of audit events and ended rollouts. Default: forever.
+    /// Retention of audit events, ended rollouts and evidence.
     pub retention: Retention,
     /// With this many reports in flight in a partition, those of unknown agents are refused.
     pub shed_registrations_at: usize,
@@ -288,6 +288,15 @@ impl Partition {
             usages: RwLock::default(),
             exporters: Mutex::default(),
         }
+    }
+
+    /// This node's copy of the control group's documents.
+    pub fn control(&self) -> &Control {
+        &self.control
+    }
+
+    pub fn retention(&self) -> Retention {
+        self.config.retention
     }
 
     /// The column index, for queries.

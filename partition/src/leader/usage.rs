@@ -1,4 +1,5 @@
-//! The collectors' own metrics and logs of one partition. Every replica keeps them in memory; they are never replicated or stored.
+//! The collectors' own metrics and logs of one partition. Every replica keeps them in memory; they are never replicated.
+//! The leader also queues their counts of sensitive data, of which `control::leaks` stores sums.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
@@ -6,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 use fleet::sensitive::branch::{MASKED, UNREADABLE};
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
-use fleet::usage::counts::{Reading, Source, Subject};
+use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
 use proto::edge::{ComponentSample, CountSample, Sample, notice};
@@ -19,6 +20,9 @@ use crate::ledger::now_ms;
 /// An agent's history is freed this long after its last export.
 const KEPT_MS: u64 = 3_600_000;
 
+/// Exports that wait to be recorded. The queue is emptied every second, unless the group has no quorum.
+const UNRECORDED_MAX: usize = 100_000;
+
 /// Every agent's series.
 #[derive(Default)]
 pub struct Usages {
@@ -30,6 +34,8 @@ pub struct Usages {
     losing_until_ms: BTreeMap<Uid, u64>,
     layouts: Layouts,
     recorded: Recorded,
+    /// `None` while nothing records them, and after an overflow.
+    unrecorded: Option<Vec<(Uid, Interval)>>,
     pub(super) logs: BTreeMap<Uid, Log>,
     pub(super) messages: Messages,
 }
@@ -46,6 +52,10 @@ impl Usages {
     /// None if the agent has sent nothing lately.
     pub fn series(&self, uid: Uid) -> Option<&Series> {
         self.series.get(&uid).map(Box::as_ref)
+    }
+
+    pub fn all(&self) -> impl Iterator<Item = (&Uid, &Series)> {
+        self.series.iter().map(|(uid, it)| (uid, it.as_ref()))
     }
 
     /// Whether the last export for this uid was refused for its token.
@@ -129,7 +139,11 @@ impl Partition {
             usages.wrong_token_ms.remove(&uid);
             let export = export(sample, now, row.started_ms);
             let series = usages.series.entry(uid).or_default();
-            series.record(export, &mut usages.layouts);
+            let counted = series.record(export, &mut usages.layouts);
+            usages.unrecorded.take_if(|it| it.len() >= UNRECORDED_MAX);
+            if let Some(queue) = &mut usages.unrecorded {
+                queue.extend(counted.map(|it| (uid, it)));
+            }
             match series.losing_until_ms() {
                 Some(until_ms) => usages.losing_until_ms.insert(uid, until_ms),
                 None => usages.losing_until_ms.remove(&uid),
@@ -138,6 +152,35 @@ impl Partition {
                 self.notify_agent(uid, notice::Kind::Pending);
             }
         }
+    }
+
+    /// Starts to queue exports. The queue begins with the totals that have matches, which an earlier leader may not have stored.
+    pub fn queue_counts(&self) {
+        let usages = &mut *self.usages_mut();
+        let with_matches = |(uid, series): (&Uid, &Series)| {
+            let totals = series.totals();
+            totals.iter().any(|it| !it.is_clean()).then(|| {
+                let (process, totals) = (series.process(), totals.to_vec());
+                (
+                    *uid,
+                    Interval {
+                        process,
+                        totals,
+                        ..Interval::default()
+                    },
+                )
+            })
+        };
+        usages.unrecorded = Some(usages.all().filter_map(with_matches).collect());
+    }
+
+    pub fn stop_queuing_counts(&self) {
+        self.usages_mut().unrecorded = None;
+    }
+
+    /// The exports since the last call. `None` if some are missing.
+    pub fn take_counts(&self) -> Option<Vec<(Uid, Interval)>> {
+        self.usages_mut().unrecorded.as_mut().map(std::mem::take)
     }
 
     /// Frees the series of agents that were forgotten or have stopped exporting.

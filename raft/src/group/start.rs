@@ -270,6 +270,16 @@ fn is_snapshot_due(config: &GroupConfig, entries: u64, bytes: u64, snapshot_byte
         && bytes / LOG_PER_SNAPSHOT_BYTE >= snapshot_bytes.saturating_sub(SMALL_SNAPSHOT_BYTES)
 }
 
+/// At this mean size, the entries that are kept for slow followers would take 100 MB.
+const LARGE_ENTRY_BYTES: u64 = 2 << 10;
+
+/// Whether the log since the last snapshot has large entries, and is worth writing another one for.
+fn is_worth_trimming(entries: u64, bytes: u64, snapshot_bytes: u64) -> bool {
+    entries > 0
+        && bytes / entries >= LARGE_ENTRY_BYTES
+        && bytes >= SMALL_SNAPSHOT_BYTES.max(snapshot_bytes / 8)
+}
+
 /// Takes a snapshot when enough was applied since the last; the core purges the log after it.
 async fn trigger<M: StateMachine>(
     raft: Raft<TypeConfig, Worker<M>>,
@@ -280,14 +290,24 @@ async fn trigger<M: StateMachine>(
 ) {
     let mut tick = tokio::time::interval(TRIGGER_INTERVAL);
     tick.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let (mut trimmed, mut purge_to) = (tokio::time::Instant::now(), None);
     loop {
         tick.tick().await;
+        // Followers get some time to catch up from the log.
+        if let Some(index) = purge_to.take_if(|_| trimmed.elapsed() >= config.log_trim_interval / 6)
+            && raft.trigger().purge_log(index).await.is_err()
+        {
+            return;
+        }
         let metrics = current(&raft);
         let covered = metrics.snapshot.map_or(0, |id| id.index + 1);
         let applied = metrics.last_applied.map_or(0, |id| id.index + 1);
         let entries = applied.saturating_sub(covered);
         let size = shelf.upgrade().map_or(0, |shelf| shelf.bytes());
-        if !is_snapshot_due(&config, entries, backlog.load(Ordering::Relaxed), size) {
+        let bytes = backlog.load(Ordering::Relaxed);
+        let trims = trimmed.elapsed() >= config.log_trim_interval
+            && is_worth_trimming(entries, bytes, size);
+        if !trims && !is_snapshot_due(&config, entries, bytes, size) {
             continue;
         }
         let _turn = turn.lock().await;
@@ -302,6 +322,9 @@ async fn trigger<M: StateMachine>(
         let built = wait.metrics(|now| now.snapshot != metrics.snapshot, "build a snapshot");
         // If it takes too long or the core stops, the next group gets its turn all the same.
         let _late_or_stopped = built.await;
+        if trims {
+            (trimmed, purge_to) = (tokio::time::Instant::now(), applied.checked_sub(1));
+        }
     }
 }
 

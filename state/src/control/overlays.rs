@@ -168,7 +168,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
     })
 }
 
-fn sensitive(stored: store::Sensitive) -> Sensitive {
+pub fn sensitive(stored: store::Sensitive) -> Sensitive {
     let pattern = |it: store::SensitivePattern| Pattern {
         name: it.name,
         regex: it.regex,

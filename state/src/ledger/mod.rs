@@ -29,6 +29,12 @@ pub mod table {
     pub const TOMBSTONE: u8 = 14;
     /// `store::Numbers`: where a clean stop left each conversation.
     pub const NUMBERS: u8 = 15;
+    /// `store::LeakCheckpoint`: one, under [`crate::leaks::CHECKPOINT_KEY`].
+    pub const LEAK_CHECKPOINT: u8 = 16;
+    /// `store::LeakBucket` by [`crate::leaks::buckets::Bucket::key`].
+    pub const LEAK_BUCKET: u8 = 17;
+    /// `store::AgentMatches` by [`crate::leaks::matches::key`].
+    pub const AGENT_MATCHES: u8 = 18;
     /// `store::Family` by name.
     pub const FAMILY: u8 = 20;
     /// `store::Revision` by family, 0, number.

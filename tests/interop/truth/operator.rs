@@ -57,7 +57,7 @@ pub fn lists_losing_data(site: &Site) -> bool {
 }
 
 /// Polling through the CLI would take more CPU than the collectors do.
-fn call(site: &Site, method: &str, request: &Value) -> Value {
+pub fn call(site: &Site, method: &str, request: &Value) -> Value {
     let (api, body) = (site.server.api, request.to_string());
     let mut stream = TcpStream::connect(api).unwrap();
     stream.set_read_timeout(Some(SOON)).unwrap();

@@ -28,13 +28,13 @@ const DRAIN: Duration = Duration::from_secs(90);
 const STRAGGLERS: Duration = Duration::from_secs(2);
 
 pub struct World {
-    sources: Vec<Source>,
-    pods: Vec<Pod>,
+    pub sources: Vec<Source>,
+    pub pods: Vec<Pod>,
     pub site: Site,
     pub backend: Arc<Backend>,
     shape: Shape,
     addresses: Addresses,
-    ledger: Arc<Ledger>,
+    pub ledger: Arc<Ledger>,
     changes: Vec<Change>,
     replacements: Vec<Replacement>,
     runtime: Runtime,
@@ -116,7 +116,7 @@ impl World {
         world
     }
 
-    fn sources_of(&self, pod: &Pod) -> Vec<Source> {
+    pub fn sources_of(&self, pod: &Pod) -> Vec<Source> {
         let role = pod.name.split('-').next().unwrap();
         let exit = if role == "edge" { "gateway" } else { pod.name };
         let start = |kind, receiver, input, traffic: Option<Traffic>| {

@@ -37,7 +37,8 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         ALL,
         Reach::Nothing,
         "GetFleetSummary WatchFleet AgentsAt ListCatalog DiffCatalog ServerInfo ListAudit WatchAudit VerifyAudit \
-         ExportAudit GetCluster PlanCluster GetBudget ListSources ListExpectations GetCoverage ListWebhooks ListDeliveries",
+         ExportAudit GetCluster PlanCluster GetBudget ListSources ListExpectations GetCoverage ListWebhooks ListDeliveries \
+         ExportPeriodCertificate",
     ),
     (
         "editor admin",

@@ -1,6 +1,8 @@
 //! Counts of sensitive data from simulated agents: the gate, announcements and accepted exceptions. `tests/interop` has
 //! the counts of real collectors.
 
+mod evidence;
+
 use muster_loadtest::{Behaviour, Script};
 use system_tests::metrics::Exposed;
 
@@ -146,7 +148,8 @@ async fn a_new_leak_on_one_member_stops_a_teams_rollout_until_an_operator_accept
     .await;
     expect(&scene, start, 7, "left 1 agent unmasked after the update");
     run(&scene, "rollout resume web --reason accepted --yes");
-    expect(&scene, "rollout watch web", 7, "left 2 agents unmasked");
+    // The first stored match stops the wave, whether or not the other member's is stored yet.
+    expect(&scene, "rollout watch web", 7, "wave 2: Check leaks failed");
 }
 
 #[tokio::test(flavor = "multi_thread")]

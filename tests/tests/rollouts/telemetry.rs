@@ -190,7 +190,11 @@ async fn a_failed_flow_check_must_be_accepted_and_stays_in_the_certificate_of_a_
     let again: Vec<_> = again.split(' ').collect();
     let refused = scene.cli.run(&again);
     assert_eq!(refused.code, 4, "{refused:?}");
-    assert!(refused.stderr.contains("failed a flow or resource check"));
+    assert!(
+        refused
+            .stderr
+            .contains("failed a flow, resource or leak check")
+    );
 
     (scene.cli).ok(&["rollout", "resume", "edge", "--reason", "known"]);
     scene.cli.ok(&again);
@@ -222,7 +226,11 @@ async fn a_fix_that_does_not_work_is_compared_with_the_stable_revision() {
     let again: Vec<_> = again.split(' ').collect();
     apply(BROKEN, "# only a comment\n");
     let refused = scene.cli.run(&again);
-    assert!(refused.stderr.contains("failed a flow or resource check"));
+    assert!(
+        refused
+            .stderr
+            .contains("failed a flow, resource or leak check")
+    );
 
     apply(&format!("{BROKEN}-too"), "");
     scene.cli.ok(&again);

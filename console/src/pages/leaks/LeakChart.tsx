@@ -1,15 +1,22 @@
 import { scaleLinear, scaleUtc } from 'd3-scale'
 import { area, line } from 'd3-shape'
-import type { LeakInterval } from '../../gen/muster/v1/leaks_pb'
+import type { LeakInterval, LeakRollout } from '../../gen/muster/v1/leaks_pb'
 import { timestamp } from '../../model/format'
 import { useWidth } from '../../ui/hooks'
 
 const HEIGHT = 160
-const MARGIN = { top: 8, right: 8, bottom: 22, left: 58 }
+const MARGIN = { top: 18, right: 8, bottom: 22, left: 72 }
 const TICK_SPACING = 110
 
 const percent = new Intl.NumberFormat('en-US', { style: 'percent', maximumSignificantDigits: 2 })
-const clock = (ms: number) => timestamp(ms).slice(11, 19)
+const tiny = new Intl.NumberFormat('en-US', { style: 'percent', notation: 'scientific', maximumSignificantDigits: 2 })
+const DAY_MS = 86_400_000
+/** A label would overlap that of a rollout which is nearer than this. */
+const LABEL_SPACING = 36
+
+/** Midnight shows the date, and any other time the clock. */
+const clock = (ms: number) => (ms % DAY_MS === 0 ? timestamp(ms).slice(0, 10) : timestamp(ms).slice(11, 19))
+const target = ({ family, revision }: LeakRollout) => `${family.startsWith('overlay/') ? 'v' : 'r'}${revision}`
 
 interface Point {
   ms: number
@@ -18,7 +25,7 @@ interface Point {
 }
 
 /** It shows a share, because the newest counts are incomplete: a number of matches would always seem to fall. */
-export function LeakChart({ history }: { history: LeakInterval[] }) {
+export function LeakChart({ history, rollouts }: { history: LeakInterval[]; rollouts: LeakRollout[] }) {
   const [measure, width] = useWidth()
   const points = history.flatMap(({ fromMs, toMs, examined, matched }) =>
     [fromMs, toMs].map((ms): Point => ({ ms: Number(ms), share: examined > 0 ? matched / examined : undefined })),
@@ -38,16 +45,47 @@ export function LeakChart({ history }: { history: LeakInterval[] }) {
         role="img"
         aria-label={`The share of records that match peaked at ${percent.format(peak)}, and is now ${percent.format(shares.at(-1) ?? 0)}.`}
       >
+        {history
+          .filter(({ unwatched }) => unwatched > 0)
+          .map((gap) => {
+            const [left, height] = [x(Number(gap.fromMs)), Math.max(3, gap.unwatched * (y(0) - MARGIN.top))]
+            return (
+              <rect
+                key={gap.fromMs}
+                className="gap"
+                x={left}
+                y={MARGIN.top}
+                width={x(Number(gap.toMs)) - left}
+                height={height}
+              >
+                <title>{`${percent.format(gap.unwatched)} not watched from ${timestamp(gap.fromMs)}`}</title>
+              </rect>
+            )
+          })}
+        {rollouts.map((rollout, at) => {
+          const [left, next] = [x(Number(rollout.startedMs)), rollouts[at + 1]]
+          return (
+            <g key={rollout.id} className="rollout-mark" transform={`translate(${left} 0)`}>
+              <title>{`${rollout.family} ${target(rollout)} started at ${timestamp(rollout.startedMs)}`}</title>
+              <line y1={MARGIN.top - 4} y2={y(0)} />
+              {(!next || x(Number(next.startedMs)) - left > LABEL_SPACING) && (
+                <text y={10} textAnchor="middle">
+                  {target(rollout)}
+                </text>
+              )}
+            </g>
+          )
+        })}
         {y.ticks(3).map((tick) => (
           <g key={tick} transform={`translate(0 ${y(tick)})`}>
             <line x1={MARGIN.left} x2={x(toMs)} />
             <text x={MARGIN.left - 6} dy="0.32em" textAnchor="end">
-              {percent.format(tick)}
+              {(tick > 0 && peak < 1e-6 ? tiny : percent).format(tick)}
             </text>
           </g>
         ))}
         {times
-          .filter((tick) => tick % 1000 === 0 && x(tick) < width - 24)
+          .filter((tick) => tick % 1000 === 0 && x(tick) < width - 32)
           .map((tick) => (
             <text key={tick} x={x(tick)} y={HEIGHT - 5} textAnchor="middle">
               {clock(tick)}
@@ -58,6 +96,7 @@ export function LeakChart({ history }: { history: LeakInterval[] }) {
           <path className="curve" d={line<Point>(atX, atY).defined(isKnown)(points) ?? ''} />
         </g>
       </svg>
+      <small className="muted">Grey is the share of agent time that was not watched. Dashed lines are rollouts.</small>
     </div>
   )
 }

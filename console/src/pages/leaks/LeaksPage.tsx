@@ -1,3 +1,4 @@
+import { useState } from 'react'
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
@@ -11,14 +12,23 @@ import {
   type LeakSource,
   type OverlayLeaks,
 } from '../../gen/muster/v1/leaks_pb'
-import { capitalize, count, plural, sum, timestamp } from '../../model/format'
-import { agentsWith, describeMatches, headline, NOT_VERIFIED, VIOLATIONS } from '../../model/leaks'
+import { capitalize, count, duration, plural, sum, timestamp } from '../../model/format'
+import {
+  agentsWith,
+  describeMatches,
+  headline,
+  isRecent,
+  matchedShare,
+  NOT_VERIFIED,
+  toPeriod,
+  VIOLATIONS,
+  type Period,
+} from '../../model/leaks'
 import { version } from '../../model/overlay'
 import { leakStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import type { Column } from '../../ui/DataTable'
-import { Select } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
@@ -26,10 +36,13 @@ import { Message } from '../../ui/Message'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
+import { CertificateFiles, Gaps } from './Evidence'
 import { Outdated, StartCounting, StartMasking } from './LeakActions'
 import { LeakChart } from './LeakChart'
+import { PeriodFilter } from './PeriodFilter'
 
-const PERIODS_MS: Record<string, bigint> = { '5m': 300_000n, '15m': 900_000n }
+/** A longer period changes slowly, and costs more to read. */
+const SLOW_POLL_MS = 60_000
 
 const familyLink = (family: string) => (family ? <FamilyLink name={family} /> : '–')
 
@@ -52,6 +65,7 @@ const AGENT_COLUMNS: Column<AgentLeaks>[] = [
   { header: 'Status', cell: ({ status }) => <Badge {...leakStatus(status)} /> },
   { header: 'Examined', layout: 'number', cell: ({ examined }) => count(examined) },
   { header: 'Matched', layout: 'number', cell: ({ matched }) => count(matched) },
+  { header: 'Last leak', cell: ({ lastMatchMs }) => (lastMatchMs > 0n ? timestamp(lastMatchMs) : '–') },
   { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
 ]
 
@@ -70,10 +84,17 @@ const sourceId = ({ family, service, signal, field, pattern }: LeakSource) =>
 
 export default function LeaksPage() {
   const url = useUrlState()
+  const [openedMs] = useState(Date.now)
+  const asked = toPeriod(url.get('period'), url.get('first'), url.get('last'), openedMs)
   const query = useApi(
     rpc.getLeaks,
-    { selector: url.get('selector'), periodMs: PERIODS_MS[url.get('period')], history: true },
-    { poll: (data) => fleetPoll(sum(data?.overlays[0]?.total?.statuses.map(({ agents }) => agents) ?? [])) },
+    { selector: url.get('selector'), ...asked, history: true },
+    {
+      poll: (data) =>
+        !isRecent(asked)
+          ? SLOW_POLL_MS
+          : fleetPoll(sum(data?.overlays[0]?.total?.statuses.map(({ agents }) => agents) ?? [])),
+    },
   )
   return (
     <Page
@@ -83,16 +104,7 @@ export default function LeaksPage() {
     >
       <div className="filters">
         <SelectorFilter />
-        <Select
-          label="Period"
-          options={[
-            ['', 'last hour'],
-            ['15m', 'last 15 minutes'],
-            ['5m', 'last 5 minutes'],
-          ]}
-          value={url.get('period')}
-          onChange={(event) => url.set({ period: event.target.value })}
-        />
+        <PeriodFilter />
       </div>
       <Loaded query={query}>
         {({ overlays, unreadable }) => (
@@ -106,7 +118,7 @@ export default function LeaksPage() {
               </div>
             )}
             {overlays.map((leaks) => (
-              <Overlay key={leaks.name} leaks={leaks} />
+              <Overlay key={leaks.name} leaks={leaks} asked={asked} isFiltered={url.get('selector') !== ''} />
             ))}
           </>
         )}
@@ -115,40 +127,61 @@ export default function LeaksPage() {
   )
 }
 
-function Overlay({ leaks }: { leaks: OverlayLeaks }) {
-  const { name, masks, patterns, total, history, families, sources, agents, unlisted } = leaks
+function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Period; isFiltered: boolean }) {
+  const { name, masks, patterns, total, period, history, families, sources, agents, unlisted } = leaks
+  const isPresent = !asked.untilMs && !leaks.removed
   const { label, tone } = headline(leaks)
   return (
     <>
-      <Notice tone={tone} title={label} action={!masks && <StartMasking name={name} patterns={patterns} />}>
+      <Notice
+        tone={tone}
+        title={label}
+        action={!masks && isPresent && <StartMasking name={name} patterns={patterns} />}
+      >
         <>
           <Link to={paths.overlay(name)}>{name}</Link> {version(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
-          {patterns.join(', ')}.{' '}
-          {total && total.toMs > 0n && `From ${timestamp(total.fromMs)} to ${timestamp(total.toMs)}. `}
-          {total &&
-            total.lastFromMs > total.fromMs &&
-            `The last agent's counts begin at ${timestamp(total.lastFromMs)}. `}
+          {patterns.join(', ')}. {leaks.removed && <b>It has been removed, and no longer does. </b>}
+          {period &&
+            period.otherVersions.length > 0 &&
+            `The period also had ${period.otherVersions.map(version).join(', ')}. `}
+          {period &&
+            `${Math.floor(period.watched * 10_000) / 100}% of agent time was watched, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}. `}
+          {period &&
+            period.completeMs < period.toMs &&
+            `Counts for the last ${duration(period.toMs - period.completeMs)} are still to come. `}
+          {period &&
+            total &&
+            total.matched > 0n &&
+            `In all, ${matchedShare(total)}, of which ${count(period.leaked)} should have been masked. `}
+          {!period && total && total.toMs > 0n && `From ${timestamp(total.fromMs)} to ${timestamp(total.toMs)}. `}
           {total && total.masked > 0n && `The native engine masked ${plural(total.masked, 'record')}. `}
+          One detector masks and counts, and a record is counted at each collector that it passes.{' '}
           {capitalize(leaks.limits)}.
         </>
       </Notice>
-      <Outdated name={name} reason={leaks.outdated} />
-      <div className="stats">
-        <Stat label="Clean" value={agentsWith(total, [LeakStatus.CLEAN])} tone="ok" note="agents without a match" />
-        {masks ? (
-          <Stat label="Leaking" value={agentsWith(total, VIOLATIONS)} tone="bad" note="exported a match" />
-        ) : (
-          <Stat label="Matched" value={agentsWith(total, [LeakStatus.MATCHED])} tone="warn" note="export matches" />
-        )}
-        <Stat label="Not verified" value={agentsWith(total, NOT_VERIFIED)} tone="warn" note="without whole counts" />
-        <Stat label="Excepted" value={agentsWith(total, [LeakStatus.EXCEPTED])} note="by an accepted exception" />
-        <Stat label="Absent" value={leaks.absent} note="lost or left" />
-      </div>
+      {isPresent && <Outdated name={name} reason={leaks.outdated} />}
+      {isPresent && (
+        <div className="stats">
+          <Stat label="Clean" value={agentsWith(total, [LeakStatus.CLEAN])} tone="ok" note="agents without a match" />
+          {masks ? (
+            <Stat label="Leaking" value={agentsWith(total, VIOLATIONS)} tone="bad" note="exported a match" />
+          ) : (
+            <Stat label="Matched" value={agentsWith(total, [LeakStatus.MATCHED])} tone="warn" note="export matches" />
+          )}
+          <Stat label="Not verified" value={agentsWith(total, NOT_VERIFIED)} tone="warn" note="without whole counts" />
+          <Stat label="Excepted" value={agentsWith(total, [LeakStatus.EXCEPTED])} note="by an accepted exception" />
+          <Stat label="Absent" value={leaks.absent} note="lost or left" />
+        </div>
+      )}
       {history.length > 0 && (
-        <Card title="Share of records that match">
-          <LeakChart history={history} />
+        <Card
+          title="Share of records that match"
+          aside={period && !isFiltered && <CertificateFiles overlay={name} period={asked} />}
+        >
+          <LeakChart history={history} rollouts={period?.rollouts ?? []} />
         </Card>
       )}
+      {period && <Gaps overlay={name} period={period} />}
       <Card title="Families" flush>
         <LongTable
           label={`Families of ${name}`}

@@ -1,6 +1,4 @@
 import { Code } from '@connectrpc/connect'
-import { useMutation } from '@tanstack/react-query'
-import { Download } from 'lucide-react'
 import { Link } from 'react-router'
 import { call, exportCertificate, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
@@ -12,27 +10,19 @@ import { bucketLabel } from '../../model/rollout'
 import { shellQuote } from '../../model/shell'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
-import { Button } from '../../ui/Button'
 import type { Column } from '../../ui/DataTable'
-import { download } from '../../ui/download'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
 import { Legend, Meter } from '../../ui/Meter'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
+import { Save } from '../../ui/Save'
 import { Snippet } from '../../ui/Snippet'
-import { toast } from '../../ui/toast'
 import { useCertificate, useListsMembers } from './useRollout'
 
 const KEY_FILE = 'signing-key.pem'
 const NAMED_SHOWN = 5
-
-async function certificateFile(rollout: string, format: CertificateFormat) {
-  const parts = []
-  for await (const { data } of exportCertificate(rollout, format)) parts.push(new Uint8Array(data))
-  return parts
-}
 
 export function Certificate({ rollout }: { rollout: Rollout }) {
   const { id } = rollout
@@ -45,8 +35,8 @@ export function Certificate({ rollout }: { rollout: Rollout }) {
       aside={
         query.data && (
           <>
-            <Save label="JSON" name={`${stem}.json`} load={() => certificateFile(id, CertificateFormat.JSON)} />
-            <Save label="HTML" name={`${stem}.html`} load={() => certificateFile(id, CertificateFormat.HTML)} />
+            <Save label="JSON" name={`${stem}.json`} load={() => exportCertificate(id, CertificateFormat.JSON)} />
+            <Save label="HTML" name={`${stem}.html`} load={() => exportCertificate(id, CertificateFormat.HTML)} />
             <Save
               label="Public key"
               name={KEY_FILE}
@@ -194,20 +184,5 @@ function Named({ summary }: { summary: CertificateSummary }) {
       )}
       {more > 0n && <p className="pager muted">The download names {plural(more, 'more agent')}.</p>}
     </>
-  )
-}
-
-function Save({ label, name, load }: { label: string; name: string; load: () => Promise<BlobPart[]> }) {
-  const save = useMutation({
-    // With an opaque type, the browser never renders the file in the console's origin.
-    mutationFn: async () => download(name, 'application/octet-stream', await load()),
-    onError: (error) => toast(errorMessage(error), 'bad'),
-  })
-  return (
-    <Button disabledReason={save.isPending ? 'Downloading.' : undefined} onClick={() => save.mutate()}>
-      <Download aria-hidden />
-      <span className="sr-only">Download </span>
-      {label}
-    </Button>
   )
 }

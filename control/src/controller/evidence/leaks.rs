@@ -5,15 +5,20 @@ use fleet::evidence::first_sample_ms;
 use fleet::evidence::leaks::{Leaks, Updated};
 use fleet::exception::{self, Exception};
 use fleet::overlay::qualified;
+use fleet::usage::counts::{KEPT_MS, Step};
+use fleet::usage::series::Series;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::Documents;
 use partition::control::overlays::exceptions;
 use partition::ledger::now_ms;
 use proto::store;
+use state::inventory::Row;
+use state::leaks::matches::to_step;
 use state::partition::status::StatusScan;
 
 use super::query::offered_ms;
+use crate::leaks::{Matches, current_process};
 
 /// A counter that must have no new matches.
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
@@ -75,6 +80,10 @@ impl Query for CountMembers {
     fn run(&self, partition: &Partition) -> Leaks {
         let (rollout, snapshot) = (&self.rollout, partition.snapshot());
         let mut scan = StatusScan::of(rollout, &snapshot, now_ms(), partition.silent_after_ms());
+        let since_s = rollout.started_ms.saturating_sub(KEPT_MS) / 1000;
+        let matches = Matches::since(partition, since_s, |counter| {
+            self.gated.iter().any(|it| it.counter == counter)
+        });
         let columns = partition.index().read();
         let usages = partition.usages();
         let members = columns
@@ -85,40 +94,89 @@ impl Query for CountMembers {
         let members = members
             .filter(|(_, it)| (it.role, it.wave, it.unchanged) == (self.role.0, self.wave, false));
         let mut leaks = Leaks::default();
-        for (row, member) in members.filter_map(|(uid, it)| Some((columns.rows.get(uid)?, it))) {
-            let delivery = row.delivery.as_deref();
-            let is_running = match scan.bucket(row, member, true) {
-                Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying => {
+        for (uid, member) in members {
+            let (row, series) = (columns.rows.get(uid), usages.series(*uid));
+            let delivery = row.and_then(|it| it.delivery.as_deref());
+            let is_running = match row.map(|row| scan.bucket(row, member, true)) {
+                Some(Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying) => {
                     leaks.tally.pending += 1;
                     continue;
                 }
-                Bucket::Converged | Bucket::Soaking => true,
-                // What a member leaked before it failed or left still counts.
-                _ if delivery.is_some_and(|it| *it.rollout == rollout.id) => false,
+                Some(Bucket::Converged | Bucket::Soaking) => true,
+                // What a member leaked before it failed, left or was forgotten still counts.
+                Some(_) if delivery.is_some_and(|it| *it.rollout == rollout.id) => false,
+                None if !matches.of(*uid).is_empty() => false,
                 _ => continue,
             };
             let applied_ms = delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms));
             let due_ms = applied_ms.max(self.watched_ms) + first_sample_ms(self.interval_ms);
+            let gated = || self.gated.iter().filter(|it| self.applies(it, row));
+            let spans = matches
+                .of(*uid)
+                .iter()
+                .filter(|it| row.is_some() || !it.excepted);
             let updated = Updated {
-                uid: *row.uid.as_bytes(),
-                series: usages.series(row.uid),
-                offered_ms: offered_ms(row),
+                uid: *uid.as_bytes(),
+                series,
+                matches: &Vec::from_iter(spans.map(|it| step(it, series))),
+                stored_s: matches.through_s,
+                had_counts: is_running
+                    && gated().next().is_some()
+                    && (series.is_some() || row.is_some_and(|it| self.had_counts(it))),
+                offered_ms: row.map_or(rollout.started_ms, |it| judged_since_ms(it, series)),
                 is_overdue: !is_running || self.now_ms >= due_ms,
             };
-            let applies = |it: &Gated| {
-                !it.exempt_roles.contains(&self.role.1)
-                    && !it
-                        .exceptions
-                        .iter()
-                        .any(|it| it.covers(&rollout.family, row))
-            };
-            let gates = |counter| {
-                self.gated
-                    .iter()
-                    .any(|it| it.counter == counter && applies(it))
-            };
-            leaks.add(&updated, gates, rollout.replaced.is_empty());
+            leaks.add(
+                &updated,
+                |counter| gated().any(|it| it.counter == counter),
+                rollout.replaced.is_empty(),
+            );
         }
         leaks
+    }
+}
+
+impl CountMembers {
+    fn applies(&self, gated: &Gated, row: Option<&Row>) -> bool {
+        let is_excepted = |row| {
+            gated
+                .exceptions
+                .iter()
+                .any(|it| it.covers(&self.rollout.family, row))
+        };
+        !gated.exempt_roles.contains(&self.role.1) && !row.is_some_and(is_excepted)
+    }
+
+    /// By the stored baselines, which outlast a restart of this node. A replacement stands for any member.
+    fn had_counts(&self, row: &Row) -> bool {
+        let samples = self
+            .rollout
+            .samples
+            .iter()
+            .filter(|it| it.role == self.role.1);
+        let mut measured = samples
+            .flat_map(|it| &it.members)
+            .filter(|it| it.baseline.is_some());
+        measured
+            .any(|it| it.uid == row.uid.as_bytes() || row.first_seen_ms > self.rollout.started_ms)
+    }
+}
+
+/// A collector that needed no restart is judged on its running process, once that has shown that it still reports.
+fn judged_since_ms(row: &Row, series: Option<&Series>) -> u64 {
+    match series.and_then(|it| current_process(row, it)) {
+        Some(_) => offered_ms(row),
+        None => row.delivery.as_ref().map_or(0, |it| it.offered_ms),
+    }
+}
+
+/// With the start of the running process as this node has estimated it.
+fn step(span: &store::MatchSpan, series: Option<&Series>) -> Step {
+    let running = series
+        .filter(|it| it.process() == span.process)
+        .and_then(Series::latest);
+    Step {
+        started_ms: running.map_or(span.started_ms, |it| it.started_ms),
+        ..to_step(span)
     }
 }

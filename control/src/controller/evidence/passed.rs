@@ -38,7 +38,7 @@ pub(super) fn revise(old: WaveEvidence, new: WaveEvidence, is_running: bool) -> 
         (Some(before), Some(now)) if !supersedes(now, before, is_running) => old,
         _ => new.or(old),
     };
-    // What a member leaked before its update is remembered for an hour, or until a restart.
+    // Which process a member ran before its update is remembered for an hour, or until a restart.
     let known = old.leaks.as_ref().map_or(0, |it| it.no_baseline);
     let is_known = |it: &CheckEvidence| it.failed > 0 && it.failed + it.no_baseline <= known;
     WaveEvidence {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Claim, Desired, Snapshot};
+use fleet::exception::Exception;
 use fleet::governance::actor::Act;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
@@ -18,8 +19,8 @@ use state::inventory::{Interner, Row};
 
 use crate::Context;
 use crate::authority::{self, Change};
-use crate::ops::Caller;
 use crate::ops::ownership::check_handover;
+use crate::ops::{Caller, exemptions};
 
 /// Judges the changes of one call by the desired state at its start.
 pub(super) struct Guards<'a> {
@@ -27,6 +28,8 @@ pub(super) struct Guards<'a> {
     pub caller: &'a dyn Caller,
     snapshot: Arc<Snapshot>,
     guarded: Vec<Guarded>,
+    /// Each with its overlay or policy. Empty for a fleet-wide caller.
+    exceptions: Vec<(String, Exception)>,
 }
 
 /// The stable or target revision of a family that requires approvals.
@@ -98,6 +101,11 @@ impl<'a> Guards<'a> {
             cx,
             caller,
             snapshot,
+            exceptions: if caller.is_fleet_wide() {
+                vec![]
+            } else {
+                exemptions::live_exceptions(&documents)
+            },
             guarded: families
                 .flat_map(|family| guarded(&documents, caller, &family.value))
                 .collect(),
@@ -160,6 +168,7 @@ impl<'a> Guards<'a> {
 
     /// Refuses a change after which an owned agent would be offered another config at once, unless that has authority.
     pub fn check_move(&self, before: &Row, after: &Row) -> Result<(), String> {
+        self.check_exceptions(before, after)?;
         let (Some((from, _)), Some(to)) = (before.owner(), self.new_config(before, after)) else {
             return Ok(());
         };
@@ -178,6 +187,29 @@ impl<'a> Guards<'a> {
         };
         let missing = authority::missing(&documents, &change).pop();
         missing.map_or(Ok(()), |it| Err(refusal(&effect, from, &it)))
+    }
+
+    /// Only a fleet-wide role can move an agent into an exception.
+    fn check_exceptions(&self, before: &Row, after: &Row) -> Result<(), String> {
+        if self.exceptions.is_empty() {
+            return Ok(());
+        }
+        let [from, to] = [before, after].map(|row| {
+            desired_of(row, None, &self.snapshot)
+                .owner
+                .unwrap_or_default()
+                .0
+        });
+        match self
+            .exceptions
+            .iter()
+            .find(|(_, it)| it.covers(&to, after) && !it.covers(&from, before))
+        {
+            Some((rule, _)) => Err(format!(
+                "it would come under an exception of {rule}: ask an operator whose role is not limited to a team"
+            )),
+            None => Ok(()),
+        }
     }
 
     /// What the agent is due to be offered after the change and was not before.

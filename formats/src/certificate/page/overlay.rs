@@ -82,7 +82,7 @@ fn findings(statement: &Statement, overlay: &Overlay) -> Vec<String> {
     ];
     if let Some(counts) = &overlay.counts {
         let Records { not_verified, .. } = counts.total;
-        let mut traffic = format!("Live traffic: {}.", counts.summary());
+        let mut traffic = format!("Live traffic: {}.", counts.headline(&statement.caveats));
         if !overlay.changes_data() {
             traffic += " This version only counts, and masks nothing.";
         }

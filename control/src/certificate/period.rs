@@ -1,0 +1,305 @@
+//! The statement about a period: the report of `muster leaks`, with the overlay's versions and the failures of that time.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::overlay::{Overlay, qualified};
+use fleet::sensitive::status::Status;
+use fleet::wording::percent;
+use formats::certificate::document::Caveat;
+use formats::certificate::overlay::SKIPPED;
+use formats::certificate::period::{Agent, Gap, Interval, METHOD, Records, Statement, Version};
+use partition::control::{Documents, rollout_state};
+use partition::ledger::now_ms;
+use proto::api;
+use proto::store::{Rollout, RolloutState};
+use state::control::overlays::{exceptions, version_in};
+
+use super::caveats::OVERRIDDEN;
+use super::second;
+use super::survey::ACCEPTED;
+use crate::leaks::{self, Counts, Request};
+use crate::overlays::preview::redacted_manifest;
+use crate::{Context, failures};
+
+/// Agents, and gaps by family.
+const LISTED_MAX: usize = 200_000;
+
+/// `None` if the overlay has never counted. Blocks like any read of the partitions.
+pub fn of_period(
+    cx: &Context,
+    documents: &Documents,
+    name: &str,
+    mut request: Request,
+    actor: &str,
+) -> Option<Statement> {
+    let issued_ms = now_ms();
+    if request.until_ms == 0 {
+        request.until_ms = issued_ms;
+    }
+    (request.limit, request.history) = (LISTED_MAX, true);
+    let leaks = leaks::of(cx, documents, name, &request)?;
+    let (period, report, total) = (leaks.period.as_ref()?, &leaks.report, leaks.report.total());
+    let mut rollouts = in_force(documents, period);
+    let own = rollouts.remove(&*qualified(name)).unwrap_or_default();
+    rollouts.retain(|family, _| request.family.is_empty() || request.family == *family);
+    let mut caveats = decisions(documents, &own, period, &request.family);
+    caveats.extend(failed(documents, name, rollouts));
+    Some(Statement {
+        agents: report.agents.iter().map(agent).collect(),
+        agents_unlisted: total.agents(|_| true) - report.agents.len() as u64,
+        causes: period.causes.iter().map(gap).collect(),
+        caveats,
+        cluster: documents
+            .identity
+            .values()
+            .map(|it| hex::encode(&it.value.id))
+            .collect(),
+        complete_to: second(period.complete_ms),
+        examined_since: period.examined_since,
+        families: report
+            .families
+            .iter()
+            .map(|(name, it)| (name.clone(), records(it)))
+            .collect(),
+        family: request.family,
+        from: second(period.from_ms),
+        gaps: period.gaps.iter().map(gap).collect(),
+        headline: format!(
+            "{}. {} of agent time was watched",
+            period.headline,
+            percent(period.watched)
+        ),
+        intervals: leaks.history().iter().map(interval).collect(),
+        issued_at: second(issued_ms),
+        issued_to: actor.to_owned(),
+        masked: percent(period.masked),
+        method: METHOD.to_owned(),
+        overlay: name.to_owned(),
+        sample_percent: total.sample_percent.unwrap_or(100),
+        to: second(period.to_ms),
+        total: records(&total),
+        versions: versions(documents, &own),
+        watched: percent(period.watched),
+    })
+}
+
+/// For each family and overlay, the last rollout that completed before the period, and then those that ran in it.
+fn in_force<'d>(
+    documents: &'d Documents,
+    period: &api::LeakPeriod,
+) -> BTreeMap<&'d str, Vec<&'d Rollout>> {
+    let mut by_family: BTreeMap<&str, Vec<&Rollout>> = BTreeMap::new();
+    let all = documents.rollouts.values().map(|it| &*it.value);
+    for rollout in all.filter(|it| (1..period.to_ms).contains(&it.started_ms)) {
+        let own = by_family.entry(&rollout.family).or_default();
+        if !(1..period.from_ms).contains(&rollout.ended_ms) {
+            own.push(rollout);
+        } else if rollout.state() == RolloutState::Completed {
+            *own = vec![rollout];
+        }
+    }
+    by_family
+}
+
+fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {
+    let mut shown = BTreeSet::new();
+    let version = |rollout: &&Rollout| {
+        let overlay = documents
+            .overlay(&rollout.family, rollout.to)
+            .unwrap_or_default();
+        let (sensitive, is_new) = (overlay.sensitive.as_ref(), shown.insert(rollout.to));
+        Version {
+            action: sensitive.map_or("", |it| it.action()).to_owned(),
+            ended_at: optional(rollout.ended_ms),
+            limits: overlay.limits().unwrap_or_default(),
+            manifest: if is_new && sensitive.is_some() {
+                redacted_manifest(documents, &rollout.family, rollout.to)
+            } else {
+                String::new()
+            },
+            patterns: sensitive
+                .iter()
+                .flat_map(|it| it.names())
+                .map(str::to_owned)
+                .collect(),
+            rollout: rollout.id.clone(),
+            scope: scope(&overlay),
+            started_at: second(rollout.started_ms),
+            started_by: rollout.actor.clone(),
+            state: rollout_state(rollout.state()).name().to_owned(),
+            version: rollout.to,
+        }
+    };
+    rollouts.iter().map(version).collect()
+}
+
+/// `all families except lab`.
+fn scope(overlay: &Overlay) -> String {
+    let mut text = match &overlay.families[..] {
+        [] => "no family".to_owned(),
+        globs if globs.iter().any(|it| it == "*") => "all families".to_owned(),
+        globs => format!("families {}", globs.join(", ")),
+    };
+    for (words, names) in [
+        (" of ", &overlay.owners),
+        (" except ", &overlay.exclude),
+        (", only roles ", &overlay.roles),
+    ] {
+        if !names.is_empty() {
+            text += &(words.to_owned() + &names.join(", "));
+        }
+    }
+    text
+}
+
+/// The exceptions and the skipped families of the overlay's rollouts. `only` is a family, or empty.
+fn decisions(
+    documents: &Documents,
+    rollouts: &[&Rollout],
+    period: &api::LeakPeriod,
+    only: &str,
+) -> Vec<Caveat> {
+    let concerns = |family: &str| only.is_empty() || family.is_empty() || family == only;
+    let (mut caveats, mut listed) = (vec![], BTreeSet::new());
+    for rollout in rollouts {
+        // An exception takes effect when its version becomes stable.
+        let is_stable =
+            rollout.state() == RolloutState::Completed && rollout.ended_ms < period.to_ms;
+        let spec = documents
+            .overlay_spec(&rollout.family, rollout.to)
+            .filter(|_| is_stable);
+        for it in spec.iter().flat_map(|it| exceptions(&it.exceptions)) {
+            if it.is_live(period.from_ms.max(rollout.ended_ms))
+                && concerns(&it.family)
+                && listed.insert((it.subject(), it.terms()))
+            {
+                let detail = format!(
+                    "{}; in version {}, stable from {}",
+                    it.terms(),
+                    rollout.to,
+                    second(rollout.ended_ms)
+                );
+                caveats.push(Caveat {
+                    by: rollout.actor.clone(),
+                    detail,
+                    kind: ACCEPTED.to_owned(),
+                    subject: it.subject(),
+                });
+            }
+        }
+        let planned = rollout.overlay.iter().flat_map(|it| &it.families);
+        let skipped = planned.filter(|it| !it.skipped_by.is_empty() && concerns(&it.family));
+        caveats.extend(skipped.map(|it| Caveat {
+            by: it.skipped_by.clone(),
+            detail: it.skip_reason.clone(),
+            kind: SKIPPED.to_owned(),
+            subject: format!("family {} in version {}", it.family, rollout.to),
+        }));
+    }
+    caveats
+}
+
+/// The accepted failures of the configs that had this overlay.
+fn failed(
+    documents: &Documents,
+    overlay: &str,
+    rollouts: BTreeMap<&str, Vec<&Rollout>>,
+) -> BTreeSet<Caveat> {
+    // Finding a rollout's failures reads all rollouts, so it is done only where there can be any.
+    let (mut suspects, mut has_failed) = (BTreeSet::new(), BTreeMap::new());
+    for rollout in documents.rollouts.values().map(|it| &*it.value) {
+        if !rollout.overrides.is_empty() {
+            has_failed.insert(&rollout.family, None);
+        }
+        let Some(stable) = has_failed.get_mut(&rollout.family) else {
+            continue;
+        };
+        suspects.insert(&rollout.id);
+        if rollout.state() == RolloutState::Completed
+            && rollout.parent.is_empty()
+            && !failures::has_same_original(documents, stable.get_or_insert(rollout), rollout)
+        {
+            has_failed.remove(&rollout.family);
+        }
+    }
+    let has_overlay = |it: &&Rollout| {
+        documents
+            .revision(&it.family, it.to)
+            .is_some_and(|it| version_in(&it.value, overlay) != 0)
+    };
+    let mut caveats = BTreeSet::new();
+    for rollout in rollouts
+        .into_values()
+        .flatten()
+        .filter(|it| suspects.contains(&it.id))
+        .filter(has_overlay)
+    {
+        let accepted = failures::of(documents, rollout)
+            .into_iter()
+            .filter(|it| !it.accepted_by.is_empty());
+        caveats.extend(accepted.map(|it| Caveat {
+            by: it.accepted_by,
+            detail: it.reason,
+            kind: OVERRIDDEN.to_owned(),
+            subject: format!(
+                "{} in family {} (rollout {})",
+                it.cause, rollout.family, it.rollout
+            ),
+        }));
+    }
+    caveats
+}
+
+fn optional(at_ms: u64) -> String {
+    if at_ms == 0 {
+        String::new()
+    } else {
+        second(at_ms)
+    }
+}
+
+fn records(counts: &Counts) -> Records {
+    Records {
+        examined: counts.examined(),
+        last_match: optional(counts.last_match_s * 1000),
+        leaked: counts.leaked,
+        masked: counts.masked(),
+        matched: counts.matched(),
+        patterns: counts.patterns(),
+    }
+}
+
+fn agent(agent: &leaks::Agent) -> Agent {
+    let (from_s, to_s) = agent.matched_s.unwrap_or_default();
+    Agent {
+        detail: agent.detail.clone(),
+        excepted: agent.status == Status::Excepted,
+        family: agent.family.clone(),
+        from: second(from_s * 1000),
+        matched: agent.matched,
+        name: agent.name.clone(),
+        to: second(to_s * 1000),
+        uid: agent.uid.to_string(),
+    }
+}
+
+fn gap(gap: &api::LeakGap) -> Gap {
+    Gap {
+        agent_seconds: gap.agent_ms.div_ceil(1000),
+        cause: gap.name.clone(),
+        detail: gap.detail.clone(),
+        family: gap.family.clone(),
+        from: second(gap.from_ms),
+        region: gap.region.clone(),
+        to: second(gap.to_ms),
+    }
+}
+
+fn interval(interval: &api::LeakInterval) -> Interval {
+    Interval {
+        from: second(interval.from_ms),
+        matched: interval.matched.ceil() as u64,
+        seconds: (interval.to_ms - interval.from_ms) / 1000,
+        unwatched_percent: (interval.unwatched * 100.0).ceil() as u32,
+    }
+}

@@ -1,0 +1,114 @@
+//! The buckets and matches of one entry.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use partition::ledger::{Fatal, Log, put_any, table};
+use prost::Message;
+use proto::store::{AgentMatches, LeakCheckpoint, LeakCount, LeakRow, MatchSpan, Write};
+use proto::uid::Uid;
+use state::leaks::buckets::{self, Bucket};
+use state::leaks::{DAY_S, matches};
+
+/// Leaves most of an entry to the buckets, and keeps agents' reports from waiting long behind it.
+const MATCH_BYTES_MAX: usize = 512 << 10;
+
+pub(super) struct Batch<'a> {
+    log: &'a dyn Log,
+    through_s: u64,
+    kept_from_s: u64,
+    /// The second that it is recorded in. It never goes back, even if this leader's clock is behind its predecessor's.
+    pub at_s: u64,
+    agents: BTreeMap<Uid, AgentMatches>,
+    bytes: usize,
+    buckets: Vec<Write>,
+}
+
+impl<'a> Batch<'a> {
+    pub fn new(log: &'a dyn Log, checkpoint: &LeakCheckpoint, now_s: u64) -> Self {
+        let first_s = checkpoint.overlays.values().map(|it| it.first_s).min();
+        Batch {
+            log,
+            through_s: checkpoint.through_s,
+            kept_from_s: checkpoint.kept_from_s.max(first_s.unwrap_or(now_s)),
+            at_s: now_s.max(checkpoint.through_s),
+            agents: BTreeMap::new(),
+            bytes: 0,
+            buckets: vec![],
+        }
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.bytes >= MATCH_BYTES_MAX
+    }
+
+    pub fn has_matches(&self) -> bool {
+        !self.agents.is_empty()
+    }
+
+    fn stored(&self, uid: Uid, at_s: u64) -> Result<AgentMatches, Fatal> {
+        let stored = self
+            .log
+            .get(table::AGENT_MATCHES, &matches::key(at_s, uid))?;
+        Ok(stored.unwrap_or_default().1)
+    }
+
+    /// The totals that were last recorded for this span's process and counter.
+    pub fn totals(&self, uid: Uid, span: &MatchSpan) -> Result<Vec<LeakCount>, Fatal> {
+        let newest = |agent: &AgentMatches| {
+            let found = agent
+                .spans
+                .iter()
+                .rfind(|it| (it.process, it.counter) == (span.process, span.counter));
+            found.map(|it| it.totals.clone())
+        };
+        let mut found = self.agents.get(&uid).and_then(newest);
+        let started_s = (span.started_ms.min(span.process) / 1000).max(self.kept_from_s);
+        let mut days = ((started_s / DAY_S).saturating_sub(1)..=self.at_s / DAY_S).rev();
+        while found.is_none()
+            && let Some(day) = days.next()
+        {
+            found = newest(&self.stored(uid, day * DAY_S)?);
+        }
+        Ok(found.unwrap_or_default())
+    }
+
+    pub fn add_match(
+        &mut self,
+        uid: Uid,
+        span: MatchSpan,
+        name: impl FnOnce() -> String,
+    ) -> Result<(), Fatal> {
+        let pending = self.agents.remove(&uid);
+        let mut agent = pending.map_or_else(|| self.stored(uid, self.at_s), Ok)?;
+        if agent.name.is_empty() {
+            agent.name = name();
+        }
+        matches::push(&mut agent.spans, span);
+        self.bytes += agent.encoded_len();
+        self.agents.insert(uid, agent);
+        Ok(())
+    }
+
+    /// Call it for every overlay of the checkpoint, also without rows, so that its buckets are summed when they end.
+    pub fn append(&mut self, overlay: &str, rows: Vec<LeakRow>) -> Result<(), Fatal> {
+        let read = |bucket: Bucket| {
+            let stored = self.log.get(table::LEAK_BUCKET, &bucket.key(overlay));
+            Ok(stored.map_err(io::Error::other)?.map(|it| it.1))
+        };
+        let written = buckets::append(rows, [self.through_s, self.at_s], read);
+        let written = written.map_err(|error| Fatal::because("sum stored counts", error))?;
+        self.buckets.extend(
+            written
+                .iter()
+                .map(|(bucket, it)| put_any(table::LEAK_BUCKET, bucket.key(overlay), it)),
+        );
+        Ok(())
+    }
+
+    pub fn into_writes(self) -> impl Iterator<Item = Write> {
+        let write =
+            move |(uid, agent)| put_any(table::AGENT_MATCHES, matches::key(self.at_s, uid), &agent);
+        self.agents.into_iter().map(write).chain(self.buckets)
+    }
+}

@@ -1,0 +1,180 @@
+//! Turns one export into rows, and into a match that is stored with its agent.
+
+use fleet::sensitive::watch::{Setup, Shown};
+use fleet::usage::counts::{Interval, Queued, Step, Subject};
+use partition::Partition;
+use partition::ledger::{Fatal, table};
+use proto::store::{self, LeakCount, LeakRow, LeakRowKind, MatchSpan};
+use proto::uid::Uid;
+use state::leaks::counts;
+
+use super::{Tracked, Tracker};
+use crate::leaks::recorder::batch::Batch;
+use crate::leaks::recorder::rules::{Group, Rules};
+use crate::leaks::{matches, versions};
+
+impl Tracked {
+    /// The rows for its time up to an export. `step` is this overlay's.
+    fn divide_time(
+        &mut self,
+        rules: &Rules,
+        export: &Interval,
+        step: Option<&Step>,
+        queues: impl FnOnce() -> Result<(bool, bool), Fatal>,
+    ) -> Result<[Option<LeakRow>; 2], Fatal> {
+        let counter = match (step, self.watch.setup()) {
+            (Some(it), _) => it.counter,
+            (None, Setup::Counter(counter)) => counter,
+            _ => 0,
+        };
+        let mut shown = Shown {
+            gap: rules.gap(export, step, counter),
+            has_matches: step.is_some_and(|it| !it.is_clean()),
+            ..Shown::default()
+        };
+        if counter != 0
+            && self.watch.may_hold_unmasked()
+            && (export.is_first || export.queued == Queued::Flowing && !shown.has_matches)
+        {
+            (shown.has_persistent_queue, shown.is_backed_up) = queues()?;
+        }
+        let stretches = self.watch.record(export, shown, self.group.overdue_ms);
+        Ok(stretches.map(|it| Some(self.row(it?, counter))))
+    }
+}
+
+impl Tracker {
+    pub fn record(
+        &mut self,
+        partition: &Partition,
+        uid: Uid,
+        export: &Interval,
+        batch: &mut Batch<'_>,
+    ) -> Result<(), Fatal> {
+        let Some(agent) = self.agents.get_mut(&uid) else {
+            return Ok(());
+        };
+        let is_own = |it: &&Step| self.rules.counters.contains_key(&it.counter);
+        let step = export.steps.iter().find(is_own);
+        let totals = export
+            .totals
+            .iter()
+            .find(is_own)
+            .filter(|it| !it.is_clean());
+        let (is_new, group) = (agent.watch.is_new(export), agent.group.clone());
+        // Totals that a new leader found in its memory have no interval.
+        if export.to_ms != 0 {
+            let rows = agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
+            self.rows.extend(rows.into_iter().flatten());
+        }
+        let Some(latest) = step.or(totals) else {
+            return Ok(());
+        };
+        let (mut row, counter) = (self.counted(&group, latest, is_new), latest.counter);
+        if row.kind() == LeakRowKind::Matched
+            && versions::should_mask(&self.rules.counters, &self.rules.expected, counter)
+        {
+            // The totals of a version that only counts include matches from before they were violations.
+            let totals = totals.filter(|_| self.rules.counters[&counter].masks);
+            let mut span = span(&group, &row, export.process, latest);
+            if let Some(totals) = totals {
+                span.totals = batch.totals(uid, &span)?;
+                span.counts = counts::advance(&mut span.totals, select(totals, is_match));
+            } else if is_new || export.totals.is_empty() {
+                span.counts = select(latest, is_match).collect();
+            }
+            if !span.counts.is_empty() {
+                attribute(&mut row, &mut span, latest);
+                batch.add_match(uid, span, || matches::name(partition, uid))?;
+            }
+        } else if is_new {
+            row.counts.extend(select(latest, is_match));
+        }
+        self.rows.extend(
+            (row.spans + row.points + row.logs > 0 || !row.counts.is_empty()).then_some(row),
+        );
+        Ok(())
+    }
+
+    /// A step without its matches. Unless it `is_new`, its records may have been counted before, and are left out.
+    fn counted(&self, group: &Group, step: &Step, is_new: bool) -> LeakRow {
+        let [from_ms, to_ms] = [step.from_s, step.to_s].map(|it| u64::from(it) * 1000);
+        let kind = if step.is_clean() {
+            LeakRowKind::Clean
+        } else {
+            LeakRowKind::Matched
+        };
+        // Earlier time was either watched, with its matches stored, or is a gap.
+        let from_ms = from_ms.max(self.from_ms).min(to_ms.saturating_sub(1));
+        let mut row = group.row(kind, step.counter, [from_ms, to_ms]);
+        if is_new {
+            [row.spans, row.points, row.logs] = step.examined.map(u64::from);
+            row.counts = select(step, |it| {
+                matches!(it, Subject::Masked | Subject::Unreadable)
+            })
+            .collect();
+        }
+        row
+    }
+}
+
+fn span(group: &Group, row: &LeakRow, process: u64, step: &Step) -> MatchSpan {
+    MatchSpan {
+        family: group.family.clone(),
+        team: group.team.clone(),
+        counter: step.counter,
+        excepted: group.is_excepted,
+        process,
+        started_ms: step.started_ms,
+        from_s: row.from_s,
+        to_s: row.to_s,
+        ..MatchSpan::default()
+    }
+}
+
+/// Gives the row the span's matches, and the span its examined records and its sources.
+fn attribute(row: &mut LeakRow, span: &mut MatchSpan, step: &Step) {
+    let [spans, points, logs] = counts::matched_by_signal(&span.counts);
+    (row.spans, row.points, row.logs) = (
+        row.spans.max(spans),
+        row.points.max(points),
+        row.logs.max(logs),
+    );
+    row.counts.extend(span.counts.iter().cloned());
+    if !span.excepted {
+        row.set_kind(LeakRowKind::Leaked);
+    }
+    span.examined = row.spans + row.points + row.logs;
+    // Sources have no stored totals, so a step that repeats stored matches would repeat them too.
+    if step.matched() <= spans + points + logs {
+        counts::add(
+            &mut span.counts,
+            select(step, |it| it.is_exported_match() && !is_match(it)),
+        );
+    }
+}
+
+fn is_match(subject: &Subject) -> bool {
+    matches!(subject, Subject::Any | Subject::Pattern(_))
+}
+
+fn select(step: &Step, is_wanted: fn(&Subject) -> bool) -> impl Iterator<Item = LeakCount> {
+    step.matches
+        .iter()
+        .filter(move |it| is_wanted(&it.subject))
+        .map(counts::to_store)
+}
+
+/// Whether the agent has a persistent queue, and whether any of its queues has a backlog.
+fn queues(partition: &Partition, uid: Uid) -> Result<(bool, bool), Fatal> {
+    let Some((_, agent)) = partition
+        .ledger
+        .get::<store::Agent>(table::AGENT, uid.as_bytes())?
+    else {
+        return Ok((true, true));
+    };
+    let configs = partition.exporters_of(&agent);
+    let is_backed_up = partition.has_backlog_on_disk(uid, &configs)
+        || !partition.backlogs(uid, &configs).is_empty();
+    Ok((configs.running.persistent().next().is_some(), is_backed_up))
+}

@@ -1,0 +1,110 @@
+//! The versions of one overlay that count, and which of them an agent runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::gaps::{Demand, Verdict};
+use fleet::overlay::{Overlay, qualified};
+use fleet::sensitive::Sensitive;
+use partition::control::Documents;
+use proto::store::{self, Match, RolloutState};
+use state::control::overlays::sensitive;
+use state::inventory::Row;
+
+/// Versions of one overlay with different counters or engines whose agents are told apart. Agents of others are uncounted.
+const FORMS_MAX: usize = 8;
+
+/// The settings behind each counter that an overlay has ever had.
+pub(super) type Counters = BTreeMap<u32, Sensitive>;
+
+pub(super) fn counters(documents: &Documents, name: &str) -> Counters {
+    let name = qualified(name);
+    let versions = documents
+        .revisions
+        .range((name.clone(), 0)..=(name, u64::MAX));
+    let stored = versions.filter_map(|(_, it)| it.value.overlay.as_ref()?.sensitive.as_ref());
+    stored
+        .map(|it| (it.counter, sensitive(it.clone())))
+        .collect()
+}
+
+pub(super) fn counter(documents: &Documents, name: &str, version: u64) -> Option<u32> {
+    let sensitive = documents.overlay_spec(name, version)?.sensitive.as_ref();
+    sensitive.map(|it| it.counter)
+}
+
+/// The started rollouts of `overlay/NAME` to a version that counts, newest first.
+pub(super) fn rollouts<'d>(
+    documents: &'d Documents,
+    name: &'d str,
+) -> impl Iterator<Item = &'d store::Rollout> {
+    let all = documents.of_family(name).map(|it| &*it.value);
+    all.filter(move |it| it.started_ms != 0 && counter(documents, name, it.to).is_some())
+}
+
+/// The version that was stable at a time, or else the first that was rolled out.
+pub(super) fn stable_at(documents: &Documents, name: &str, at_ms: u64) -> Option<u64> {
+    let stable = rollouts(documents, name)
+        .find(|it| it.state() == RolloutState::Completed && it.ended_ms < at_ms);
+    Some(stable.or_else(|| rollouts(documents, name).last())?.to)
+}
+
+/// The versions that were stable, or being rolled out, at some time in a period.
+pub(super) fn during(
+    documents: &Documents,
+    name: &str,
+    [from_ms, to_ms]: [u64; 2],
+) -> BTreeSet<u64> {
+    let running = rollouts(documents, name)
+        .filter(|it| it.started_ms < to_ms && !(1..from_ms).contains(&it.ended_ms));
+    running
+        .map(|it| it.to)
+        .chain(stable_at(documents, name, from_ms))
+        .collect()
+}
+
+/// One form for each pair of a counter and an engine: those of these versions, then those that families still have.
+pub(super) fn forms(documents: &Documents, name: &str, numbers: &[u64]) -> Vec<Overlay> {
+    let (mut read, mut seen) = (BTreeSet::new(), BTreeSet::new());
+    let adopted = documents
+        .families
+        .keys()
+        .map(|it| documents.adopted(it, name));
+    let numbers = numbers
+        .iter()
+        .copied()
+        .chain(adopted)
+        .filter(|it| read.insert(*it));
+    let forms = numbers
+        .filter_map(|it| documents.overlay(name, it))
+        .flat_map(|it| it.forms());
+    let is_new = |form: &Overlay| {
+        form.sensitive
+            .as_ref()
+            .is_some_and(|it| seen.insert((it.counter, it.is_native())))
+    };
+    forms.filter(is_new).take(FORMS_MAX).collect()
+}
+
+/// That a config has each form's counter, and last, that it sends own metrics.
+pub(super) fn demands(forms: &[Overlay]) -> Vec<Demand> {
+    let counters = forms.iter().map(|it| Demand::Counter(Box::new(it.clone())));
+    counters.chain([Demand::OwnMetrics]).collect()
+}
+
+/// Whether a match of this counter should have been masked. Agents should run one of `expected`, whose first sets the rules.
+pub(super) fn should_mask(counters: &Counters, expected: &[u32], counter: u32) -> bool {
+    let masks = |counter: &u32| counters.get(counter).is_some_and(|it| it.masks);
+    masks(&counter) || expected.first().is_some_and(masks) && !expected.contains(&counter)
+}
+
+/// The stored config is redacted, so a pattern can look altered. Its agreement with the delivery was judged before that.
+pub(super) fn is_counted(row: &Row, verdict: &Verdict) -> bool {
+    match verdict {
+        Verdict::Met => true,
+        Verdict::Altered(_) => row
+            .delivery
+            .as_ref()
+            .is_some_and(|it| matches!(it.effective, Match::Yes | Match::More)),
+        _ => false,
+    }
+}

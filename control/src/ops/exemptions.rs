@@ -1,0 +1,84 @@
+//! Keeps a team's role from bringing further agents under an exception, or into a family that is excluded from masking.
+
+use fleet::exception::Exception;
+use fleet::selector::Selector;
+use partition::control::Documents;
+use partition::control::overlays::exceptions;
+use partition::ledger::now_ms;
+use proto::store;
+
+use super::error::Denied;
+use crate::preview::Preview;
+use crate::survey::accepted_versions;
+
+/// The versions of each overlay that agents can run, and its latest, so that a team cannot get ahead of that rollout.
+fn overlays(documents: &Documents) -> impl Iterator<Item = (&String, &store::OverlaySpec)> {
+    documents.overlays.iter().flat_map(move |(name, head)| {
+        let versions = accepted_versions(documents, name)
+            .into_iter()
+            .chain([head.value.latest]);
+        versions.filter_map(move |it| Some((name, documents.overlay_spec(name, it)?)))
+    })
+}
+
+/// Each with its overlay or policy.
+pub(super) fn live_exceptions(documents: &Documents) -> Vec<(String, Exception)> {
+    let mut all = vec![];
+    for (name, spec) in overlays(documents) {
+        all.extend(
+            exceptions(&spec.exceptions)
+                .into_iter()
+                .map(|it| (name.clone(), it)),
+        );
+    }
+    for policy in documents.fleet_policies() {
+        all.extend(
+            policy
+                .exceptions
+                .iter()
+                .map(|it| (policy.rule(), it.clone())),
+        );
+    }
+    all.retain(|(_, it)| it.is_live(now_ms()));
+    all
+}
+
+/// Refuses a team's rollout by which such a family would get agents that it does not select now.
+pub(super) fn check_start(
+    documents: &Documents,
+    preview: &Preview,
+    is_return: bool,
+) -> Result<(), Denied> {
+    let (next, family) = (&preview.revision, &preview.revision.family);
+    let is_within = |stable: &store::Revision| {
+        let is_selected = |role: &store::Role| {
+            let selector = Selector::from_stored(&role.selector);
+            stable.roles.iter().any(|it| {
+                it.selector == role.selector
+                    || selector.implies(&Selector::from_stored(&it.selector))
+            })
+        };
+        documents.precedence(next) <= documents.precedence(stable)
+            && next.roles.iter().all(is_selected)
+    };
+    if preview.takeovers.is_empty()
+        && (is_return || documents.stable_revision(family).is_some_and(is_within))
+    {
+        return Ok(());
+    }
+    let excepting = live_exceptions(documents)
+        .into_iter()
+        .filter(|(_, it)| it.family == *family);
+    let excluding =
+        overlays(documents).filter(|(_, it)| it.sensitive.is_some() && it.exclude.contains(family));
+    match excepting
+        .map(|it| it.0)
+        .chain(excluding.map(|it| it.0.clone()))
+        .next()
+    {
+        Some(rule) => Err(Denied::OutsideTeam(format!(
+            "family {family} is exempt from {rule}, and this rollout could give it further agents: ask an operator whose role is not limited to a team to start it"
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,44 @@
+//! Why records may have left an agent without being examined.
+
+/// The numbers are stored, and equal those of `muster.v1.LeakGapCause`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Gap {
+    NoOverlay = 1,
+    Starting = 2,
+    OlderVersion = 3,
+    NoCounts = 4,
+    Backlog = 5,
+    Unreadable = 6,
+    Excepted = 7,
+    Outage = 8,
+    NotRecorded = 9,
+    MissingRegion = 10,
+    Pending = 11,
+    /// Stated beside the gaps, but no part of the watched share.
+    NotSelected = 12,
+}
+
+/// Each cause with its name and its meaning. Certificates carry the names, so they must not change.
+#[rustfmt::skip]
+const WORDS: [(Gap, &str, &str); 12] = [
+    (Gap::NoOverlay, "no overlay", "agents ran without the overlay, or with a pipeline that is not counted"),
+    (Gap::Starting, "starting", "new agents ran before their first config or their first counts"),
+    (Gap::OlderVersion, "older version", "agents ran a version of the overlay that finds less"),
+    (Gap::NoCounts, "no counts", "collectors sent no counts, or stopped without sending their last"),
+    (Gap::Backlog, "backlog", "exporter queues held earlier records that may be unmasked"),
+    (Gap::Unreadable, "unreadable", "records had bytes that the engine cannot search"),
+    (Gap::Excepted, "excepted", "agents with an accepted exception were not counted"),
+    (Gap::Outage, "outage", "Muster was down, or changed its leader"),
+    (Gap::NotRecorded, "not recorded", "the overlay did not exist, Muster stored no evidence yet, or it is older than --keep-evidence"),
+    (Gap::MissingRegion, "missing region", "a partition cannot be read, or its region was abandoned"),
+    (Gap::Pending, "pending", "the counts had not all arrived yet"),
+    (Gap::NotSelected, "not selected", "agents ran in a family or a role that the overlay does not select"),
+];
+
+impl Gap {
+    /// The name and the meaning of a stored number, which may be from a newer release.
+    pub fn words(number: u32) -> (&'static str, &'static str) {
+        let found = WORDS.iter().find(|it| it.0 as u32 == number);
+        found.map_or(("other", "a newer release recorded it"), |it| (it.1, it.2))
+    }
+}

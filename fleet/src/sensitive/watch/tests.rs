@@ -1,0 +1,135 @@
+use super::*;
+
+const OVERDUE_MS: u64 = 125_000;
+
+/// An agent that has had the counter since second 100, and its time as `100-160 watched`.
+struct Agent(Watch, Vec<String>, Shown);
+
+impl Agent {
+    fn new() -> Self {
+        Agent(
+            Watch::new(Setup::Counter(7), Gap::Starting, 100_000, 100_000),
+            vec![],
+            Shown::default(),
+        )
+    }
+
+    fn note(&mut self, stretch: Option<Stretch>) {
+        self.1.extend(stretch.map(|it| {
+            let name = it.gap.map_or("watched", |it| Gap::words(it as u32).0);
+            format!("{}-{} {name}", it.from_ms / 1000, it.to_ms / 1000)
+        }));
+    }
+
+    fn export(&mut self, [from_s, to_s]: [u64; 2], is_first: bool, queued: Queued) {
+        let export = Interval {
+            from_ms: from_s * 1000,
+            to_ms: to_s * 1000,
+            is_first,
+            queued,
+            ..Interval::default()
+        };
+        for stretch in self.0.record(&export, self.2, OVERDUE_MS) {
+            self.note(stretch);
+        }
+    }
+
+    fn advance(&mut self, now_s: u64) {
+        let stretch = self.0.advance(now_s * 1000, OVERDUE_MS);
+        self.note(stretch);
+    }
+}
+
+#[test]
+fn a_clean_restart_leaves_no_gap_and_a_kill_does() {
+    let mut agent = Agent::new();
+    agent.export([100, 160], true, Queued::Flowing);
+    agent.export([160, 170], false, Queued::Stopped);
+    agent.export([172, 232], true, Queued::Flowing);
+    agent.export([250, 310], true, Queued::Flowing);
+    assert_eq!(
+        agent.1,
+        [
+            "100-160 watched",
+            "160-170 watched",
+            "172-232 watched",
+            "232-250 no counts",
+            "250-310 watched"
+        ]
+    );
+}
+
+#[test]
+fn a_departure_is_a_gap_unless_the_collector_sent_its_last_counts() {
+    for (queued, expected) in [
+        (Queued::Stopped, None),
+        (Queued::Nothing, Some("160-203 no counts")),
+    ] {
+        let mut agent = Agent::new();
+        agent.export([100, 160], true, queued);
+        agent.0.disconnect(200_000);
+        agent.advance(900);
+        assert_eq!(
+            (agent.1.get(1).map(String::as_str), agent.0.open_since_ms()),
+            (expected, None)
+        );
+    }
+}
+
+#[test]
+fn silence_becomes_a_gap_once_an_export_is_overdue() {
+    let mut agent = Agent::new();
+    agent.export([100, 160], true, Queued::Nothing);
+    agent.advance(285);
+    assert_eq!(agent.0.open_since_ms(), Some(160_000));
+    agent.advance(286);
+    assert_eq!(agent.1[1], "160-286 no counts");
+}
+
+#[test]
+fn a_config_without_the_counter_is_a_gap_since_the_last_export() {
+    let mut agent = Agent::new();
+    agent.export([100, 160], true, Queued::Nothing);
+    assert_eq!(
+        agent
+            .0
+            .set(Setup::Lacking(Gap::NoOverlay), 179_000, 180_000),
+        None
+    );
+    let stretch = agent.0.set(Setup::Counter(7), 199_000, 200_000);
+    agent.note(stretch);
+    agent.export([198, 258], true, Queued::Nothing);
+    assert_eq!(agent.1[1..], ["160-200 no overlay", "200-258 watched"]);
+}
+
+#[test]
+fn totals_that_reach_back_before_the_recording_are_a_gap() {
+    let mut agent = Agent::new();
+    agent.export([10, 130], true, Queued::Nothing);
+    agent.export([130, 190], false, Queued::Nothing);
+    assert_eq!(agent.1, ["100-130 starting", "130-190 watched"]);
+}
+
+#[test]
+fn a_persistent_backlog_is_a_gap_until_it_has_left() {
+    let mut agent = Agent::new();
+    agent.2.has_persistent_queue = true;
+    agent.export([100, 110], true, Queued::Stalled);
+    agent.export([110, 120], false, Queued::Flowing);
+    assert!(
+        agent.0.has_backlog(),
+        "a request can still wait for its retry"
+    );
+    agent.export([120, 130], false, Queued::Nothing);
+    agent.export([130, 140], false, Queued::Stalled);
+    assert!(!agent.0.has_backlog());
+    assert_eq!(
+        agent.1,
+        [
+            "100-110 backlog",
+            "110-120 backlog",
+            "120-130 backlog",
+            "130-140 watched"
+        ]
+    );
+}

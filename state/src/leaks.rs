@@ -1,0 +1,13 @@
+//! How a partition stores its evidence about sensitive data.
+//!
+//! Totals and gaps are [`rows`] in [`buckets`] of time. Matches that should have been masked are also stored by agent, in
+//! [`matches`]. None of it is kept in memory.
+
+pub mod buckets;
+mod columns;
+pub mod counts;
+pub mod matches;
+pub mod rows;
+
+pub const CHECKPOINT_KEY: &[u8] = b"leaks";
+pub const DAY_S: u64 = 86_400;

@@ -1,0 +1,114 @@
+"""What stored evidence about sensitive data costs the server."""
+
+import contextlib
+import json
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from . import authoring, load, manifests, readings, servers
+from .figures import ROUNDS, Figure, never, scaled
+from .programs import PROFILE, ROOT, Programs, run, wait_for
+from .sensitive import agents_with, overlay
+
+# The last release that kept counts only in memory.
+BASELINE = "4b617ce7"
+MANIFESTS = manifests.CANARY_FIRST + overlay("action: mask, patterns: [email]")
+START = ("rollout", "start", "overlay/pii", "--plan=canary-first", "--yes", "--wait")
+EXPORT_S = scaled(60, least=3)
+# Each agent reports a large config when it joins.
+FLEET = load.Fleet(authoring.FLEET.agents, connections=1024, pods="minimal", registrations_per_s=600)
+# How long the Raft log keeps large entries.
+LOG_MINUTES = 35
+
+
+def mib(directory: Path) -> float:
+    return sum(file.stat().st_size for file in directory.rglob("*") if file.is_file()) / 2**20
+
+
+def restored(server: servers.Muster) -> Path:
+    backup, data = server.programs.path("backup"), server.programs.path("data")
+    server.cli("backup", backup)
+    server.cli("restore", backup, "--data-dir", data)
+    backup.unlink()
+    return data
+
+
+def seconds(server: servers.Muster, code: int, *words: object) -> float:
+    began = time.monotonic()
+    done = subprocess.run(server.command(*words), capture_output=True, text=True)
+    if done.returncode != code:
+        raise SystemExit(f"muster {words[0]} exited with {done.returncode}:\n{done.stderr}")
+    return time.monotonic() - began
+
+
+def evidence_year(programs: Programs) -> Iterator[Figure]:
+    """The disk, memory, report and certificate of a generated year of 1,000 families"""
+    file = programs.path("year.json")
+    with servers.serve(programs, "30s", tokens=False) as server:
+        server.apply(MANIFESTS)
+        empty, generated = restored(server), restored(server)
+    year = json.loads(run(programs.fleet, "year", scaled(1000, least=10), generated))
+    leaked, log_mib = year["leaked"], year["bytes_per_minute"] * LOG_MINUTES / 2**20
+    # The generator's Raft log holds the whole year, which a running server's never does.
+    with servers.serve(programs, "30s", data=generated, tokens=False) as server:
+        full = restored(server)
+    with servers.serve(programs, "30s", data=empty, tokens=False) as server:
+        server.cli(*START)
+        seconds(server, 0, "leaks", "--since=365d", "--certificate", file)
+        empty_kib = readings.settled_kib(server.process.pid)
+    with servers.serve(programs, "30s", data=full, tokens=False) as server:
+        server.cli(*START)
+        reports = [seconds(server, 9, "leaks", "--since=365d") for _ in range(ROUNDS)]
+        certificates = [seconds(server, 0, "leaks", "--since=365d", "--certificate", file) for _ in range(ROUNDS)]
+        yield Figure("report, s", reports, at_most=2)
+        yield Figure("certificate, signed, downloaded and verified, s", certificates, at_most=2)
+        added_kib = readings.settled_kib(server.process.pid) - empty_kib
+        yield Figure("MiB of memory after these reads, beyond an empty server's", [added_kib / 1024], at_most=20)
+        yield Figure("MiB of snapshots", [sum(map(mib, full.rglob("snapshots")))])
+        yield Figure("MiB of Raft log, calculated", [log_mib])
+        yield Figure("MiB of disk, with both", [mib(full) + log_mib], at_most=500)
+    statement = json.loads(file.read_text())["statement"]
+    missing = [abs(leaked - found) for found in (statement["total"]["leaked"], len(statement["agents"]))]
+    yield never(f"of {leaked:,} leaks, missing from the certificate", missing)
+
+
+@contextlib.contextmanager
+def masked_fleet(programs: Programs, binary: Path, status: str, *options: str) -> Iterator[servers.Muster]:
+    """A server whose agents all have this status."""
+    family = manifests.family("all", manifests.SMALL_CONFIG, telemetry={"interval": f"{EXPORT_S}s"})
+    with servers.serve(programs, FLEET.interval, binary) as server:
+        server.apply(MANIFESTS)
+        server.cli(*START)
+        with authoring.converged(server, family, ["agent"], *options, fleet=FLEET):
+            wait_for("every agent's counts", lambda: agents_with(server, status) >= FLEET.agents, every_s=10)
+            yield server
+
+
+def cores(server: servers.Muster) -> float:
+    cpu = readings.cpu(server.process.pid)
+    before = cpu()
+    time.sleep(2 * EXPORT_S)
+    return (cpu() - before) / (2 * EXPORT_S)
+
+
+def evidence_cpu(programs: Programs) -> Iterator[Figure]:
+    """Steady CPU with 100,000 masked agents, against the last release that stored no evidence"""
+    used = []
+    for binary in (Path(run(ROOT / "scripts/older", BASELINE, PROFILE).strip()), programs.muster):
+        with masked_fleet(programs, binary, "CLEAN") as server:
+            used.append(cores(server))
+    yield Figure("cores", used[1:])
+    yield Figure(f"against {BASELINE}", [used[1] / used[0]], at_most=1.1)
+
+
+def evidence_flood(programs: Programs) -> Iterator[Figure]:
+    """100,000 agents that all leak in every export"""
+    script = programs.write("script.yaml", "agents: [{role: agent, does: [unmaskable_data]}]")
+    with masked_fleet(programs, programs.muster, "LEAKING", f"--script={script}") as server:
+        yield Figure("cores", [cores(server)])
+        yield never("agents that are lost", [int(server.json("agents", "list", "--state=lost", "--limit=1")["total"])])
+        server.cli("leaks", "--certificate", file := programs.path("flood.json"))
+    named = {agent["uid"] for agent in json.loads(file.read_text())["statement"]["agents"]}
+    yield never("agents that the certificate does not name", [FLEET.agents - len(named)])

@@ -1,0 +1,357 @@
+//! Whenever the backend got personal data, Muster's statement for that second has a match or a gap.
+//!
+//! Each world has one pod, so that the gap of another cannot cover for it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::thread::sleep;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use serde_json::{Value, json};
+use system_tests::wait::{eventually_blocking, holds};
+
+use super::backend::Fault;
+use super::configs::{OVERLAY, Shape};
+use super::ledger::Time;
+use super::operator;
+use super::schedule::{Action, Step};
+use super::world::World;
+use crate::counts::number;
+use crate::fleet::ARRIVAL;
+
+/// The most that a record takes from its counter to a healthy backend.
+const TRANSIT: Duration = Duration::from_millis(250);
+/// A local file that takes masking out of the pipeline, and leaves the counter.
+const UNMASKED: &str = "service: {pipelines: {logs: {processors: [resource]}}}";
+
+#[derive(Clone, Copy, Debug)]
+enum Event {
+    KillLeakingCollector,
+    KillMusterDuringLeak,
+    ForgetLeakingPod,
+    AddPattern,
+    /// Unmasked records wait in a queue while masking returns.
+    Backlog,
+    /// A new pod runs its local config, and cannot reach Muster at first.
+    StartBeforeOffer,
+}
+
+use Event::*;
+const EVENTS: [Event; 6] = [
+    KillLeakingCollector,
+    KillMusterDuringLeak,
+    ForgetLeakingPod,
+    AddPattern,
+    Backlog,
+    StartBeforeOffer,
+];
+
+struct Run {
+    world: World,
+    shape: Shape,
+    /// When the overlay had no pattern for the personal data.
+    unwanted: Range<Time>,
+}
+
+fn now_ms() -> u64 {
+    SystemTime::now()
+        .duration_since(UNIX_EPOCH)
+        .unwrap()
+        .as_millis() as u64
+}
+
+fn causes(leaks: &Value) -> Vec<&str> {
+    let causes = leaks["period"]["causes"].as_array().into_iter().flatten();
+    causes.map(|it| it["name"].as_str().unwrap()).collect()
+}
+
+fn count(value: &Value) -> usize {
+    if value.is_null() { 0 } else { number(value) }
+}
+
+impl Run {
+    /// Records flow, and are not masked yet.
+    fn start(durable: bool, native: bool) -> Run {
+        let shape = Shape {
+            local: true,
+            sensitive: true,
+            durable,
+            native,
+            apply_timeout: if native { 6 } else { 20 },
+            ..Shape::ONE_POD
+        };
+        let mut world = World::start(shape);
+        world.take(Step {
+            lead: 0,
+            ..Step::new(Action::RollOut)
+        });
+        Run {
+            world,
+            shape,
+            unwanted: Time::ZERO..Time::ZERO,
+        }
+    }
+
+    /// Returns when the rollout started.
+    fn roll_out(&self, overlay: &Value) -> Time {
+        let site = &self.world.site;
+        operator::apply(site, overlay);
+        let (id, started) = (operator::start(site, OVERLAY).0, self.world.ledger.now());
+        eventually_blocking(2 * ARRIVAL, "the overlay's rollout", || {
+            sleep(Duration::from_millis(400));
+            let rollout = operator::rollout(site, &id);
+            holds(rollout["state"] == "completed", rollout)
+        });
+        started
+    }
+
+    fn statement(&self, request: Value) -> Value {
+        operator::call(&self.world.site, "OverlayService/GetLeaks", &request)["overlays"][0].take()
+    }
+
+    fn exposures(&self) -> Vec<Time> {
+        let streams = self.world.ledger.streams();
+        let exposed = streams
+            .iter()
+            .flat_map(|it| &it.records)
+            .filter(|it| it.exposed);
+        exposed.flat_map(|it| it.arrivals.clone()).collect()
+    }
+
+    fn until_exposed(&self) {
+        let since = self.world.ledger.now();
+        eventually_blocking(ARRIVAL, "personal data", || {
+            holds(
+                self.exposures().iter().any(|it| *it > since),
+                "none arrives",
+            )
+        });
+    }
+
+    /// Waits for five seconds with records, and with neither a match nor a gap.
+    fn until_quiet(&self) {
+        let since_ms = now_ms();
+        eventually_blocking(3 * ARRIVAL, "a watched time", || {
+            sleep(Duration::from_secs(1));
+            let leaks = self.statement(json!({"periodMs": 5_000}));
+            let is_clean =
+                count(&leaks["total"]["examined"]) > 0 && count(&leaks["total"]["matched"]) == 0;
+            let is_new =
+                count(&leaks["period"]["completeMs"]) as u64 > since_ms.max(now_ms() - 5_000);
+            holds(is_clean && is_new && causes(&leaks).is_empty(), leaks)
+        });
+    }
+
+    fn restart_masked(&mut self) {
+        let supervisor = &mut self.world.pods[0].supervisor;
+        supervisor.stop();
+        supervisor.allow_own_metrics();
+        supervisor.again();
+    }
+
+    fn forget_pod(&mut self) {
+        self.world.pods[0].supervisor.kill();
+        let cli = &self.world.site.cli;
+        for agent in cli.json(&["agents", "list"])["agents"].as_array().unwrap() {
+            cli.ok(&["agents", "forget", agent["uid"].as_str().unwrap(), "--yes"]);
+        }
+    }
+
+    fn play(&mut self, event: Event, pause: Duration) {
+        println!(
+            "{:6.1} s  {event:?} after {pause:?}",
+            self.world.ledger.now().as_secs_f64()
+        );
+        if !matches!(event, AddPattern | StartBeforeOffer) {
+            self.world.pods[0].supervisor.override_config(UNMASKED);
+            self.world
+                .site
+                .cli
+                .ok(&["agents", "restart", "direct-0", "--yes"]);
+            self.until_exposed();
+            sleep(pause);
+        }
+        match event {
+            KillLeakingCollector => {
+                self.world.pods[0].supervisor.allow_own_metrics();
+                self.world.pods[0].supervisor.kill_collector();
+            }
+            KillMusterDuringLeak => {
+                self.world.site.server.kill();
+                sleep(pause);
+                self.restart_masked();
+                self.world.site.server.again();
+            }
+            ForgetLeakingPod => {
+                self.forget_pod();
+                self.world.pods[0].start_successor();
+            }
+            AddPattern => {
+                let (from, mut overlay) = (self.world.ledger.now(), self.shape.overlay(1));
+                let patterns = &mut overlay["spec"]["sensitive"]["patterns"];
+                let personal = std::mem::replace(
+                    &mut patterns[0],
+                    json!({"name": "badge", "regex": "EMP-[0-9]+", "examples": ["EMP-1"]}),
+                );
+                self.roll_out(&overlay);
+                overlay["spec"]["sensitive"]["patterns"]
+                    .as_array_mut()
+                    .unwrap()
+                    .push(personal);
+                self.unwanted = from..self.roll_out(&overlay);
+            }
+            Backlog => {
+                self.world.backend.set(Some(Fault::Unavailable));
+                sleep(pause);
+                self.restart_masked();
+                sleep(Duration::from_secs(10));
+                self.world.backend.set(None);
+            }
+            StartBeforeOffer => {
+                self.world.pods[0].supervisor.stop();
+                self.world.site.server.kill();
+                self.world.pods[0].start_successor();
+                self.until_exposed();
+                sleep(pause);
+                self.world.site.server.again();
+            }
+        }
+        self.until_quiet();
+    }
+
+    fn check(&mut self) {
+        let shown = count(&self.statement(json!({}))["total"]["matched"]);
+        self.world.site.server.kill_and_restart();
+        let origin_ms = now_ms() - self.world.ledger.now().as_millis() as u64;
+        let wanted = self
+            .exposures()
+            .into_iter()
+            .filter(|it| !self.unwanted.contains(it));
+        let second = |time: Time| (origin_ms + time.as_millis() as u64) / 1000;
+        let periods = BTreeSet::from_iter(
+            wanted.map(|it| (second(it.saturating_sub(TRANSIT)), second(it) + 1)),
+        );
+        let mut covered = BTreeMap::<String, usize>::new();
+        for (from_s, to_s) in periods {
+            let leaks = self.statement(json!({"sinceMs": from_s * 1000, "untilMs": to_s * 1000}));
+            let by = if count(&leaks["total"]["matched"]) > 0 {
+                "match".to_owned()
+            } else {
+                causes(&leaks).join("+")
+            };
+            assert!(
+                !by.is_empty(),
+                "personal data arrived after {} s, but Muster says {leaks:#}",
+                from_s - origin_ms / 1000
+            );
+            *covered.entry(by).or_default() += 1;
+        }
+        let total = self.statement(json!({}))["total"].take();
+        let issued: usize = self
+            .world
+            .ledger
+            .streams()
+            .iter()
+            .map(|it| it.records.len())
+            .sum();
+        assert!(
+            count(&total["matched"]) == shown && count(&total["examined"]) <= issued,
+            "{shown} of {issued}: {total:#}"
+        );
+        println!("periods with personal data, by what covers them: {covered:?}");
+    }
+}
+
+fn run(seed: u64) {
+    let mut random = StdRng::seed_from_u64(seed);
+    let first = seed as usize % EVENTS.len();
+    let others = [&EVENTS[..first], &EVENTS[first + 1..]].concat();
+    let events = [EVENTS[first], *others.choose(&mut random).unwrap()];
+    let durable = events.iter().any(|it| matches!(it, Backlog)) || random.random_bool(0.3);
+    let mut run = Run::start(durable, !seed.is_multiple_of(7));
+    run.roll_out(&run.shape.overlay(1));
+    run.until_quiet();
+    for event in events {
+        run.play(
+            event,
+            Duration::from_millis(random.random_range(500..6_000)),
+        );
+    }
+    run.check();
+}
+
+super::seeds::twenty_seeds!(run);
+
+#[test]
+fn short_a_backlog_from_before_masking_is_not_verified_until_it_has_left() {
+    let mut run = Run::start(true, true);
+    run.world.backend.set(Some(Fault::Unavailable));
+    sleep(Duration::from_secs(12));
+    run.roll_out(&run.shape.overlay(1));
+    let cli = &run.world.site.cli;
+    let (leaks, certificate) = (
+        cli.run(&["leaks"]),
+        cli.ok(&["rollout", "certificate", OVERLAY, "-o", "wide"]),
+    );
+    assert!(
+        leaks.code == 10
+            && leaks
+                .stdout
+                .contains("its queue still holds earlier records"),
+        "{leaks:#?}"
+    );
+    assert!(
+        certificate.contains("queues held earlier records that may be unmasked"),
+        "{certificate}"
+    );
+    let before = run.exposures().len();
+    run.world.backend.set(None);
+    run.until_quiet();
+    assert!(run.exposures().len() > before);
+    run.world.site.cli.ok(&["leaks"]);
+    run.check();
+}
+
+#[test]
+fn short_a_quiet_run_with_a_rollout_has_no_gap_and_exact_counts() {
+    let mut run = Run::start(false, true);
+    run.roll_out(&run.shape.overlay(1));
+    let rest = |run: &mut Run| {
+        run.world.sources.clear();
+        sleep(Duration::from_secs(6));
+        run.world
+            .ledger
+            .streams()
+            .iter()
+            .flat_map(|it| &it.records)
+            .map(|it| it.arrivals.len())
+            .sum::<usize>()
+    };
+    let (before, since_ms) = (rest(&mut run), now_ms());
+    run.world.ledger.streams().clear();
+    run.world.sources = run.world.sources_of(&run.world.pods[0]);
+    run.world.take(Step::new(Action::RollOut));
+    let arrived = rest(&mut run);
+    let leaks = run.statement(json!({"sinceMs": since_ms}));
+    println!(
+        "{arrived} records arrived after the first {before}: {}",
+        leaks["period"]
+    );
+    assert_eq!(
+        (
+            count(&leaks["total"]["examined"]),
+            count(&leaks["total"]["matched"])
+        ),
+        (arrived, 0)
+    );
+    assert!(
+        arrived > 0
+            && run.exposures().is_empty()
+            && causes(&leaks).is_empty()
+            && leaks["period"]["watched"] == 1.0,
+        "{leaks:#}"
+    );
+}
