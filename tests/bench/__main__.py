@@ -47,6 +47,7 @@ environment:
   BENCH_ROUNDS           rounds whose median is reported (3)
   BENCH_SCALE            factor for fleet sizes and durations (1); 0.01 gives a quick trial
   BENCH_LOGS             a directory of *.log files that `masking` and `recall` also use
+  BENCH_EXPORT_S         seconds between exports in `evidence-cpu` and `-flood` (60); polls take half of it
   MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
   MUSTER_BIN             a server to measure instead of building one, with muster-loadtest beside it
   MUSTER_OLD_BIN         likewise for the baseline release

@@ -43,14 +43,12 @@ def converged_agents(server: servers.Muster) -> int:
 
 
 @contextlib.contextmanager
-def converged(
-    server: servers.Muster, families: str, roles: list[str], *options: str, fleet: load.Fleet = FLEET
-) -> Iterator[None]:
+def converged(server: servers.Muster, families: str, roles: list[str]) -> Iterator[None]:
     """Applies the families, and runs the fleet with their configs. `roles` get equal shares of the agents."""
     stabilise(server, families, roles)
-    with load.agents(server, f"--roles={','.join(f'{role}=1' for role in roles)}", *fleet.options(), *options):
-        time.sleep(fleet.ramp_s)
-        wait_for("the fleet", lambda: converged_agents(server) >= fleet.agents, every_s=2)
+    with load.agents(server, f"--roles={','.join(f'{role}=1' for role in roles)}", *FLEET.options()):
+        time.sleep(FLEET.ramp_s)
+        wait_for("the fleet", lambda: converged_agents(server) >= FLEET.agents, every_s=2)
         yield
 
 

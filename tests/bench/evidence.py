@@ -2,9 +2,11 @@
 
 import contextlib
 import json
+import os
 import subprocess
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import authoring, load, manifests, readings, servers
@@ -16,9 +18,10 @@ from .sensitive import agents_with, overlay
 BASELINE = "4b617ce7"
 MANIFESTS = manifests.CANARY_FIRST + overlay("action: mask, patterns: [email]")
 START = ("rollout", "start", "overlay/pii", "--plan=canary-first", "--yes", "--wait")
-EXPORT_S = scaled(60, least=3)
+EXPORT_S = int(os.environ.get("BENCH_EXPORT_S", scaled(60, least=4)))
+MEASURED_S = max(EXPORT_S, scaled(120, least=4))
 # Each agent reports a large config when it joins.
-FLEET = load.Fleet(authoring.FLEET.agents, connections=1024, pods="minimal", registrations_per_s=600)
+FLEET = load.Fleet(authoring.FLEET.agents, EXPORT_S // 2, connections=1024, pods="minimal", registrations_per_s=600)
 # How long the Raft log keeps large entries.
 LOG_MINUTES = 35
 
@@ -74,41 +77,52 @@ def evidence_year(programs: Programs) -> Iterator[Figure]:
     yield never(f"of {leaked:,} leaks, missing from the certificate", missing)
 
 
-@contextlib.contextmanager
-def masked_fleet(programs: Programs, binary: Path, status: str, *options: str) -> Iterator[servers.Muster]:
-    """A server whose agents all have this status."""
+def prepare(server: servers.Muster) -> None:
+    """Makes the overlay and a family stable, which takes three export intervals."""
+    server.apply(MANIFESTS)
+    server.cli(*START)
     family = manifests.family("all", manifests.SMALL_CONFIG, telemetry={"interval": f"{EXPORT_S}s"})
-    with servers.serve(programs, FLEET.interval, binary) as server:
-        server.apply(MANIFESTS)
-        server.cli(*START)
-        with authoring.converged(server, family, ["agent"], *options, fleet=FLEET):
-            wait_for("every agent's counts", lambda: agents_with(server, status) >= FLEET.agents, every_s=10)
-            yield server
+    authoring.stabilise(server, family, ["agent"])
+
+
+@contextlib.contextmanager
+def fleet(server: servers.Muster, status: str, *options: str) -> Iterator[None]:
+    """Agents that all have this status."""
+    with load.agents(server, "--roles=agent=1", *FLEET.options(), *options):
+        time.sleep(FLEET.ramp_s)
+        wait_for("every agent's counts", lambda: agents_with(server, status) >= FLEET.agents, every_s=10)
+        yield
 
 
 def cores(server: servers.Muster) -> float:
     cpu = readings.cpu(server.process.pid)
     before = cpu()
-    time.sleep(2 * EXPORT_S)
-    return (cpu() - before) / (2 * EXPORT_S)
+    time.sleep(MEASURED_S)
+    return (cpu() - before) / MEASURED_S
 
 
 def evidence_cpu(programs: Programs) -> Iterator[Figure]:
     """Steady CPU with 100,000 masked agents, against the last release that stored no evidence"""
-    used = []
-    for binary in (Path(run(ROOT / "scripts/older", BASELINE, PROFILE).strip()), programs.muster):
-        with masked_fleet(programs, binary, "CLEAN") as server:
-            used.append(cores(server))
-    yield Figure("cores", used[1:])
-    yield Figure(f"against {BASELINE}", [used[1] / used[0]], at_most=1.1)
+    older = Path(run(ROOT / "scripts/older", BASELINE, PROFILE).strip())
+    with servers.serve(programs, FLEET.interval) as server:
+        with servers.serve(programs, FLEET.interval, older) as baseline, ThreadPoolExecutor() as pool:
+            list(pool.map(prepare, (server, baseline)))
+            with fleet(baseline, "CLEAN"):
+                before = cores(baseline)
+        yield Figure(f"cores of {BASELINE}", [before])
+        with fleet(server, "CLEAN"):
+            yield Figure("against that", [cores(server) / before], at_most=1.1)
 
 
 def evidence_flood(programs: Programs) -> Iterator[Figure]:
     """100,000 agents that all leak in every export"""
     script = programs.write("script.yaml", "agents: [{role: agent, does: [unmaskable_data]}]")
-    with masked_fleet(programs, programs.muster, "LEAKING", f"--script={script}") as server:
-        yield Figure("cores", [cores(server)])
-        yield never("agents that are lost", [int(server.json("agents", "list", "--state=lost", "--limit=1")["total"])])
-        server.cli("leaks", "--certificate", file := programs.path("flood.json"))
+    with servers.serve(programs, FLEET.interval) as server:
+        prepare(server)
+        with fleet(server, "LEAKING", f"--script={script}"):
+            yield Figure("cores", [cores(server)])
+            lost = server.json("agents", "list", "--state=lost", "--limit=1")["total"]
+            yield never("agents that are lost", [int(lost)])
+            server.cli("leaks", "--certificate", file := programs.path("flood.json"))
     named = {agent["uid"] for agent in json.loads(file.read_text())["statement"]["agents"]}
     yield never("agents that the certificate does not name", [FLEET.agents - len(named)])

@@ -136,12 +136,15 @@ impl Run {
         let since_ms = now_ms();
         eventually_blocking(3 * ARRIVAL, "a watched time", || {
             sleep(Duration::from_secs(1));
-            let leaks = self.statement(json!({"periodMs": 5_000}));
+            // A partition without agents confirms its time only every ten seconds.
+            let until_ms = count(&self.statement(json!({}))["period"]["completeMs"]) as u64;
+            let leaks = self.statement(json!({"periodMs": 5_000, "untilMs": until_ms}));
             let is_clean =
                 count(&leaks["total"]["examined"]) > 0 && count(&leaks["total"]["matched"]) == 0;
-            let is_new =
-                count(&leaks["period"]["completeMs"]) as u64 > since_ms.max(now_ms() - 5_000);
-            holds(is_clean && is_new && causes(&leaks).is_empty(), leaks)
+            holds(
+                is_clean && until_ms > since_ms + 5_000 && causes(&leaks).is_empty(),
+                leaks,
+            )
         });
     }
 
