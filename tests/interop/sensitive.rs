@@ -86,7 +86,8 @@ fn every_spelling(is_native: bool) {
 
     roll_out(&overlay);
     let exported = host.exports(rows.iter().map(|(sent, _)| record(sent)).collect());
-    until_counted(&site, rows.len(), 0);
+    // Totals include the version that only counted, so masking must add no match to them.
+    until_counted(&site, 2 * rows.len(), changed.len());
     assert_eq!(exported.len(), rows.len());
     for ((sent, expected), found) in rows.iter().zip(exported) {
         let found = json!({"body": found["body"], "attributes": found["attributes"]});
@@ -108,7 +109,7 @@ fn every_spelling(is_native: bool) {
         "kim@example.org",
     ))]);
     assert_eq!(exported, [record(attributes(text("****"), "****"))]);
-    until_counted(&site, rows.len() + 1, 0);
+    until_counted(&site, 2 * rows.len() + 1, changed.len());
 
     site.cli.ok(&["compliance"]);
     let statement = site.cli.json(&["rollout", "certificate", OVERLAY])["statement"].take();
@@ -179,7 +180,7 @@ fn hashing_needs_the_native_engine_and_masks_without_its_key() {
     );
 
     // The path of the export file is random, so it serves as a key.
-    for (variable, start) in [("EXPORT_FILE", "hmac_"), ("UNSET", "****")] {
+    for (sent, variable, start) in [(1, "EXPORT_FILE", "hmac_"), (2, "UNSET", "****")] {
         assert_eq!(apply("web", variable).code, 0);
         ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
         let exported = host.exports(vec![
@@ -195,7 +196,7 @@ fn hashing_needs_the_native_engine_and_masks_without_its_key() {
             words[0].starts_with(start) && words[1..] == [words[0], "****"],
             "{words:?}"
         );
-        until_counted(&site, 1, 0);
+        until_counted(&site, sent, 0);
         site.cli.ok(&["compliance"]);
     }
 
