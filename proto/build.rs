@@ -49,6 +49,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".muster.edge.v1")
         .bytes(".muster.cluster.v1")
         .bytes(".opamp.proto.v1.AgentToServer.instance_uid")
+        // Configs are large, so messages share them instead of copying them.
+        .bytes(".opamp.proto.v1.AgentConfigObject.body")
+        .bytes(".muster.store.v1.FilePart.text")
+        .bytes(".muster.store.v1.OverlayFamily.tests")
         // Rarely set or large, in messages that are moved often.
         .boxed(".muster.edge.v1.Report.message")
         .boxed(".muster.store.v1.Agent.bridge")

@@ -33,7 +33,10 @@ fn adoptions(
     let all = visible.map(|family| api::Adoption {
         family: family.name.clone(),
         owner: family.owner.clone(),
-        version: documents.adopted(&family.name, &head.name),
+        version: match documents.adopted(&family.name, &head.name) {
+            adopted if documents.is_equivalent(&head.name, adopted, head.stable) => head.stable,
+            adopted => adopted,
+        },
     });
     all.filter(|it| it.version != 0 || latest.selects(&it.family, &it.owner))
         .collect()

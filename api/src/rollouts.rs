@@ -215,36 +215,37 @@ impl Api {
         request: &api::ListRolloutsRequest,
         own: Option<&Teams>,
     ) -> Result<api::ListRolloutsResponse, Status> {
-        let stored: Vec<_> = {
-            let documents = self.node.control.read();
-            let family = &request.family;
-            let is_known =
-                documents.head(family).is_some() || documents.of_family(family).next().is_some();
-            if !family.is_empty() && !is_known {
-                return Err(status(NotFound::Family(family.clone())));
-            }
-            let is_unreviewed =
-                |it: &store::Rollout| it.debt.as_ref().is_some_and(|it| it.reviewed_ms == 0);
-            let newest_first = documents.rollouts.values().rev().map(|doc| &doc.value);
-            let wanted = newest_first.filter(|rollout| {
-                // A team's role cannot see the rollout of an overlay, so it gets the children instead.
-                (family.is_empty() && (own.is_some() || rollout.parent.is_empty())
-                    || rollout.family == *family)
-                    && (!request.open_only || lookup::is_open(rollout))
-                    && (!request.unreviewed || is_unreviewed(rollout))
-                    && teams::owns_rollout(&documents, own, rollout)
-            });
-            wanted.cloned().collect()
-        };
+        let (documents, family) = (self.node.control.read().clone(), &request.family);
+        let is_known = documents.head(family).is_some()
+            || documents.rollouts.summaries_of(family).next().is_some();
+        if !family.is_empty() && !is_known {
+            return Err(status(NotFound::Family(family.clone())));
+        }
+        let stored = Vec::from_iter(documents.rollouts.summaries().rev().filter(|rollout| {
+            let is_own = || {
+                teams::owns_family(&documents, own, &rollout.family)
+                    && documents
+                        .rollouts
+                        .get(&rollout.id)
+                        .is_some_and(|it| teams::owns_rollout(&documents, own, &it.value))
+            };
+            // A team's role cannot see the rollout of an overlay, so it gets the children instead.
+            (family.is_empty() && (own.is_some() || !rollout.is_child)
+                || *rollout.family == **family)
+                && (!request.open_only || rollout.is_open())
+                && (!request.unreviewed || rollout.awaits_review)
+                && (own.is_none() || is_own())
+        }));
         let filters = format!("{} {}", request.open_only, request.unreviewed);
         let (stored, next_page_token) = Cursor::new(&["rollouts", &request.family, &filters])
             .page(
                 stored,
-                |rollout| rollout.id.clone(),
+                |rollout| rollout.id.to_string(),
                 true,
                 (request.page_size, &request.page_token),
             )?;
-        let rollouts = heavy::scan(|| stored.iter().map(|r| self.rollout_view(r)).collect()).await;
+        let view = |id| Some(self.rollout_view(&documents.rollouts.get(id)?.value));
+        let rollouts = heavy::scan(|| stored.iter().filter_map(|it| view(&it.id)).collect()).await;
         Ok(api::ListRolloutsResponse {
             rollouts,
             next_page_token,

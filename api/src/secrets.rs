@@ -6,6 +6,7 @@ use fleet::redact::{literal_secrets, redact, redact_text};
 use fleet::rollout::Check;
 use fleet::variables::Mask;
 use manifest::{FamilySpec, Manifest};
+use partition::control::files;
 use partition::control::{Documents, masks};
 use partition::merged_config;
 use proto::{api, store, yaml};
@@ -182,9 +183,9 @@ pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>
     };
     let files = roles.flat_map(|role| &mut role.config);
     let files: Vec<_> = files.filter(|it| is_hidden(it.0)).map(|it| it.1).collect();
-    if files.iter().any(|file| has_secrets(&file.body)) {
+    if files.iter().any(|file| has_secrets(&files::text(file))) {
         for file in files {
-            file.body = without_secrets(&file.body);
+            *file = files::of(&without_secrets(&files::text(file)), &file.content_type);
         }
     }
 }

@@ -12,11 +12,9 @@ mod restarts;
 mod retention;
 mod survey;
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use formats::certificate::document;
-use partition::control::Documents;
 use partition::ledger::Fatal;
 use proto::store;
 
@@ -30,14 +28,6 @@ use partition::ledger::{View, table};
 pub const KEPT: usize = 1_000;
 /// Agent lines that are kept over all certificates. The newest certificate is kept whatever its size.
 pub const LINES_KEPT: u64 = 2_000_000;
-
-/// The newest completed rollout of each family and overlay.
-fn last_completed(documents: &Documents) -> BTreeMap<&str, &store::Rollout> {
-    let all = documents.rollouts.values().map(|it| &*it.value);
-    all.filter(|it| it.state() == store::RolloutState::Completed)
-        .map(|it| (&*it.family, it))
-        .collect()
-}
 
 fn lines_key(rollout: &str, chunk: u32) -> Vec<u8> {
     [rollout.as_bytes(), &[0], &chunk.to_be_bytes()].concat()

@@ -168,11 +168,10 @@ impl Precedences {
         let replaced: BTreeSet<&str> = sent.clone().map(|(name, _)| name).chain(pruned).collect();
         let stored = documents.families.values().flat_map(|found| {
             let name = found.value.name.as_str();
-            let all = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
-            let newest_first = documents.revisions.range(all).rev().map(|(_, r)| &r.value);
-            let latest = newest_first
-                .into_iter()
-                .find(|r| !is_draft(r) && r.rejected.is_empty());
+            let latest = documents
+                .revisions
+                .summaries(name)
+                .rfind(|it| it.has_passed());
             // Without any that has passed, what is in force is a draft's, too.
             let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
             both.into_iter().flatten().map(move |number| (name, number))

@@ -1,14 +1,12 @@
 //! A failure belongs to the config that caused it, so later rollouts of that config show it too.
 
-use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
-
 use fleet::bucket::Counts;
 use fleet::digest::Digest;
-use fleet::family::delivery_hash;
+use fleet::memo::Memo;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{AcceptedFailures, Observed};
 use fleet::value::Value;
+use partition::control::files;
 use partition::control::{Documents, config_map, snapshot_roles};
 use partition::merged_config;
 use proto::api;
@@ -166,8 +164,10 @@ fn since_stable<'d>(
     documents: &'d Documents,
     rollout: &store::Rollout,
 ) -> impl Iterator<Item = &'d store::Rollout> {
-    let all = documents.of_family(&rollout.family).map(|it| &*it.value);
-    let earlier = all.filter(|it| it.id < rollout.id && it.prepared);
+    let earlier = documents
+        .rollouts
+        .matching(&rollout.family, |it| *it.id < *rollout.id && it.prepared);
+    let earlier = earlier.rev().map(|it| &*it.value);
     // An overlay's rollout makes a revision stable, but not one that the team has changed.
     let since = earlier.take_while(|it| {
         it.state() != RolloutState::Completed
@@ -233,19 +233,10 @@ pub(crate) fn same_roles(
 
 /// A hash of the parsed config. It is cached, since every view of a rollout needs it.
 fn content(role: &store::Role) -> Digest {
-    static CACHE: Mutex<BTreeMap<Digest, Digest>> = Mutex::new(BTreeMap::new());
-    let config = config_map(&role.config);
-    let written = delivery_hash(&config);
-    let lock = || CACHE.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = lock().get(&written) {
-        return *known;
-    }
-    let hash = |value: Value| Digest::of("muster.content.v1", &[value.to_string().as_bytes()]);
-    let content = merged_config(&config).map_or(written, hash);
-    let mut cache = lock();
-    if cache.len() >= CACHED_MAX {
-        cache.clear();
-    }
-    cache.insert(written, content);
-    content
+    static CACHE: Memo<Digest> = Memo::new(CACHED_MAX);
+    let written = files::delivery(&role.config);
+    let hash = |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes()]);
+    CACHE.get_or(written, 1, || {
+        merged_config(&config_map(&role.config)).map_or(written, hash)
+    })
 }

@@ -54,8 +54,14 @@ pub(crate) fn warning(documents: &Documents, revision: &store::Revision) -> Opti
         let target = documents.revision(&rollout.family, rollout.to);
         target.is_some_and(|it| it.value.hash == revision.hash)
     };
-    let last = rollouts(documents, &revision.family)
-        .into_iter()
+    // Few rollouts fail, so this usually saves reading the others.
+    let mut unfinished = documents
+        .rollouts
+        .matching(&revision.family, |it| !it.is_completed());
+    unfinished.find(|it| has_content(&&*it.value))?;
+    let last = documents
+        .of_family(&revision.family)
+        .map(|it| &*it.value)
         .find(has_content)?;
     let failure = failure_of(last)?;
     let subject = match last.to == revision.number {
@@ -102,15 +108,19 @@ fn lag(documents: &Documents, head: &store::Family) -> Option<SyncDetail> {
     let name = &head.name;
     // As the team applied it. Composing it with an overlay gives it a new number.
     let latest = documents.original_number(name, head.latest);
-    let rollouts = rollouts(documents, name);
     let is_stable = head.stable != 0 && documents.original_number(name, head.stable) == latest;
-    let returning = rollouts.iter().find(|it| it.back && lookup::is_open(it));
+    let returning = lookup::open_rollouts(documents, name).find(|it| it.back);
     let returning = returning.filter(|it| !delivers(documents, it, latest));
     if is_stable && returning.is_none() {
         return None;
     }
-    let last = rollouts.iter().find(|it| delivers(documents, it, latest));
-    let (state, detail) = match (last, last.and_then(|it| failure_of(it))) {
+    let candidates = documents
+        .rollouts
+        .matching(name, |it| documents.original_number(name, it.to) == latest);
+    let last = candidates
+        .map(|it| &*it.value)
+        .rfind(|it| delivers(documents, it, latest));
+    let (state, detail) = match (last, last.and_then(failure_of)) {
         (None, _) => (SyncState::OutOfSync, "was never rolled out".to_owned()),
         (_, Some(failure)) => (SyncState::OutOfSync, ending(&failure)),
         (Some(rollout), None) => progress(head, rollout),

@@ -131,6 +131,7 @@ fn read(
     // A first rollout that was removed by retention leaves one that has a predecessor.
     let first = versions::rollouts(documents, name)
         .last()
+        .and_then(|it| Some(&documents.rollouts.get(&it.id)?.value))
         .filter(|it| counter(documents, name, it.from).is_none());
     let period =
         is_stored(documents).then(|| request.period(now_ms, first.map_or(0, |it| it.started_ms)));

@@ -243,7 +243,7 @@ impl<'a> Inputs<'a> {
 
     fn compare_configs(&self, shown: &mut api::PreviewResponse) -> Result<(), Error> {
         let (revision, candidates) = (&self.revision, &self.candidates);
-        let mut comparer = Comparer::new(self.cx);
+        let mut comparer = Comparer::new(self.cx, &revision.family);
         (shown.groups, shown.effects) = comparer.groups(revision, candidates)?;
         shown.restart_risks = comparer.restart_risks(revision, candidates)?.into_api();
         Ok(())
@@ -302,8 +302,10 @@ impl<'a> Inputs<'a> {
 /// The uids of agents whose failure stopped an earlier rollout of this revision, so that they are not chosen as canaries.
 /// A rollout records only a few agents for each error.
 fn failed_before(documents: &Documents, revision: &store::Revision) -> BTreeSet<Vec<u8>> {
-    let rollouts = documents.of_family(&revision.family);
-    let rollouts = rollouts.filter(|rollout| rollout.value.to == revision.number);
+    let rollouts = documents
+        .rollouts
+        .matching(&revision.family, |it| it.to == revision.number)
+        .rev();
     let errors = rollouts.flat_map(|rollout| rollout.value.stopped_errors.clone());
     errors.flat_map(|group| group.examples).collect()
 }
@@ -358,7 +360,9 @@ mod tests {
             (format!("ro-{at}"), doc)
         });
         let mut documents = Documents::default();
-        documents.rollouts.extend(ran);
+        for (id, doc) in ran {
+            documents.rollouts.insert(&id, doc);
+        }
         let revision = store::Revision {
             family: "web".into(),
             number: 2,

@@ -166,8 +166,7 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRi
         risks.add_stored("", &earlier.value, true);
     }
     if rollout.overlay.is_some() {
-        let all = documents.rollouts.values().map(|doc| &doc.value);
-        for child in all.filter(|it| it.parent == rollout.id) {
+        for child in documents.rollouts.children(rollout).map(|it| &it.value) {
             risks.add_stored(&child.family, child, child.roll_back.is_some());
         }
     }

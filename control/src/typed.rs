@@ -187,6 +187,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         | Waiting::LacksOverlay { .. }
         | Waiting::Decision
         | Waiting::RollbackHalted
+        | Waiting::TooLarge
         | Waiting::NotStarted => Kind::Operator,
         _ => Kind::Evidence,
     }

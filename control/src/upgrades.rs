@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use fleet::components::Kind;
 use fleet::desired_state::Snapshot;
 use fleet::digest::Digest;
-use fleet::family::{ConfigMap, delivery_hash};
+use fleet::family::ConfigMap;
 use fleet::gaps::{Demand, Verdict};
 use fleet::selector::{Facts, Selector};
 use fleet::validate::{Policy, Rule};
 use fleet::versions::Spread;
 use partition::Partition;
 use partition::client::Query;
+use partition::control::files;
 use partition::control::{Documents, config_map, variables};
 use proto::store::Link;
 use proto::{api, store};
@@ -124,7 +125,7 @@ impl Inventory {
         for (revision, role, agents) in self.stored() {
             let mut rows: BTreeMap<Digest, Vec<String>> = BTreeMap::new();
             match variables::rendered(revision, role) {
-                None => _ = rows.insert(delivery_hash(&config_map(&role.config)), vec![]),
+                None => _ = rows.insert(files::delivery(&role.config), vec![]),
                 Some(rendered) => {
                     for (key, hash) in rendered.rows.all() {
                         rows.entry(*hash).or_default().push(key.clone());

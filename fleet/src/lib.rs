@@ -21,6 +21,7 @@ pub mod family;
 pub mod host;
 pub mod import;
 pub mod leak_test;
+pub mod memo;
 pub mod merge;
 pub mod overlay;
 pub mod policy;

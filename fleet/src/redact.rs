@@ -20,6 +20,8 @@
 //! Invariants: never panics; `redact` of something redacted changes nothing; only strings, numbers and keys change, the
 //! shape of the tree stays.
 
+use crate::digest::Digest;
+use crate::memo::Memo;
 use crate::value::{Map, Path, Value};
 use keys::Class;
 use place::Place;
@@ -129,7 +131,7 @@ fn walk(node: &Value, place: &Place) -> Value {
         Value::Map(map) => walk_map(map, place),
         Value::List(list) => walk_list(list, &place.item()),
         Value::String(text) => Value::String(match place.rule_key() {
-            Some(key) => rules::redact(text, key, place.class()),
+            Some(key) => redact_rule(text, key, place.class()),
             None => redact_string(text, place.class()),
         }),
         Value::Int(_) | Value::Float(_) if place.hides_numbers() => {
@@ -198,6 +200,21 @@ fn name_of(map: &Map) -> Option<&str> {
         .iter()
         .find_map(|key| map.get(*key)?.as_str())
         .filter(|_| named)
+}
+
+/// Cached, because parsing a statement is slow, and masking puts the same hundreds in every config.
+fn redact_rule(text: &str, key: &str, class: Class) -> String {
+    const ENTRY_BYTES: usize = 100;
+    /// `None` for a rule without secrets.
+    static RULES: Memo<Option<String>> = Memo::new(4 << 20);
+    let rule = Digest::of(
+        "muster.rule.v1",
+        &[text.as_bytes(), key.as_bytes(), &[class as u8]],
+    );
+    let redact = || Some(rules::redact(text, key, class)).filter(|it| it != text);
+    RULES
+        .get_or(rule, ENTRY_BYTES + text.len(), redact)
+        .unwrap_or_else(|| text.to_owned())
 }
 
 fn is_value_key(key: &str) -> bool {

@@ -69,6 +69,7 @@ impl Gateway {
             path: config.path,
             ingest: Ingest::new(&limits),
             compressor: Default::default(),
+            polling_connections: Arc::new(tokio::sync::Semaphore::new(limits.polling_connections)),
             ready: Default::default(),
             budget: Budget::new(limits.in_flight_bytes, metrics.in_flight_bytes.clone()),
         };

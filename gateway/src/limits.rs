@@ -79,6 +79,8 @@ limits! {
     in_flight_reports: usize as Count = 8192,
     /// Maximum connections served at once. Additional connections get a 503 response.
     connections: usize as Count = 120_000,
+    /// Maximum HTTP connections kept open between polls. Further ones are closed after the response.
+    polling_connections: usize as Count[0, MAX_COUNT] = 120_000,
     /// Maximum excess connections accepted to send a 503 response. Further connections wait.
     refused_connections: usize as Count[0, MAX_COUNT] = 1024,
     /// Maximum sessions kept in memory, at about 150 bytes each.
@@ -95,7 +97,7 @@ limits! {
     messages_per_connection: usize as Count = 64,
     /// Consecutive malformed messages after which a WebSocket connection is closed with code 1008.
     malformed_in_a_row: u32 as Count = 64,
-    /// Read buffer size per WebSocket connection.
+    /// Size of each read while a WebSocket message arrives. An idle connection has no buffer.
     ws_read_buffer_bytes: usize as Bytes = 8 * KIB,
     /// Maximum size of a request's headers.
     header_bytes: usize as Bytes = 16 * KIB,
@@ -127,8 +129,8 @@ limits! {
     write_timeout: Duration as Time = Duration::from_secs(20),
     /// Idle timeout for HTTP connections. Keep it above the poll interval (30 s) and Go's client idle timeout (90 s).
     keep_alive: Duration as Time = Duration::from_secs(120),
-    /// Idle time after which a WebSocket peer is pinged.
-    ws_ping: Duration as Time = Duration::from_secs(30),
+    /// Idle time after which a WebSocket peer is pinged. Keep it above the heartbeat interval (30 s).
+    ws_ping: Duration as Time = Duration::from_secs(35),
     /// Time after which a WebSocket peer that sends nothing, including pongs, is disconnected.
     ws_read_timeout: Duration as Time = Duration::from_secs(75),
     /// Timeout for a leader's response. Keep it above the 8 s that a report can wait for a leader.

@@ -36,6 +36,8 @@ const BACKLOG: u32 = 4096;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// HTTP/2 peers are pinged so often; HTTP/2 has no other way to notice a dead one.
 const H2_PING: Duration = Duration::from_secs(30);
+/// What a connection holds for a peer that reads slowly: one TLS record.
+const TLS_UNSENT_BYTES_MAX: usize = 16 * 1024;
 
 /// A bound address that does not accept yet.
 pub struct Socket {
@@ -259,6 +261,18 @@ impl Connection {
         self.kept.get().is_some()
     }
 
+    /// Ends the connection once the response with these headers has been sent.
+    pub fn close_after(&self, version: http::Version, headers: &mut http::HeaderMap) {
+        if version < http::Version::HTTP_2 {
+            headers.insert(
+                http::header::CONNECTION,
+                http::HeaderValue::from_static("close"),
+            );
+        } else {
+            self.watch.close();
+        }
+    }
+
     /// What it shares with others.
     pub fn shared(&self) -> &Shared {
         &self.shared
@@ -303,8 +317,10 @@ async fn run<H, F, B>(
     let transport = match tls {
         None => Transport::Plain(stream),
         Some(tls) => {
-            let handshake =
-                tokio::time::timeout(limits.handshake_timeout, tls.acceptor().accept(stream));
+            let accept = tls.acceptor().accept_with(stream, |session| {
+                session.set_buffer_limit(Some(TLS_UNSENT_BYTES_MAX));
+            });
+            let handshake = tokio::time::timeout(limits.handshake_timeout, accept);
             match kill.run_until_cancelled(handshake).await {
                 Some(Ok(Ok(stream))) => Transport::Tls(Box::new(stream)),
                 _ => return,

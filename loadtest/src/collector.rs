@@ -82,7 +82,7 @@ impl Composed {
         self.source
             .config_map
             .values()
-            .map(|object| object.body.as_slice())
+            .map(|object| &object.body[..])
     }
 
     /// The effective config as this agent reports it. Empty while the collector is stopped.
@@ -220,7 +220,7 @@ fn key(map: &AgentConfigMap) -> [u8; 32] {
 /// A config map with one body under the name "".
 pub fn config_map(body: &str) -> AgentConfigMap {
     let object = proto::opamp::AgentConfigObject {
-        body: body.as_bytes().to_vec(),
+        body: body.to_owned().into(),
         content_type: "text/yaml".to_owned(),
         role: String::new(),
     };

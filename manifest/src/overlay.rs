@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use fleet::components::Kind;
-use fleet::family::{ConfigFile, ConfigMap, Role, check_name};
+use fleet::digest::Digest;
+use fleet::family::{ConfigFile, ConfigMap, Role, check_name, delivery_hash};
 use fleet::leak_test::Signal;
+use fleet::memo::Memo;
 use fleet::overlay::{self, FILE, Insertion, Overlay};
 use fleet::search::SIGNALS;
 use fleet::selector::Version;
@@ -12,7 +14,7 @@ use fleet::sensitive::branch;
 use fleet::telemetry::{self, Telemetry};
 use fleet::value::{Map, Value};
 use fleet::variables::references;
-use state::control::Documents;
+use state::control::{Documents, files};
 use state::partition::merged_config;
 
 use super::family::{CONFIG_NAME, CONTENT_TYPE, approvals, body};
@@ -50,7 +52,19 @@ pub fn compose(
 ) -> Result<Vec<Role>, ComposeError> {
     let forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
         let form = overlay.for_family(family);
-        form.map(|it| (components(&it.config).unwrap_or_default(), it))
+        form.map(|it| {
+            (
+                Digest::of(
+                    "muster.form.v1",
+                    &[
+                        it.hash().as_bytes(),
+                        it.name.as_bytes(),
+                        it.config.as_bytes(),
+                    ],
+                ),
+                it,
+            )
+        })
     }));
     let mut roles = roles.to_vec();
     for role in &mut roles {
@@ -65,7 +79,7 @@ pub fn compose(
         for ((overlay, exempt), form) in overlays.iter().zip(&forms) {
             match form {
                 _ if exempt.contains(&role.name) => {}
-                Ok((parsed, form)) => applying.push((&**form, parsed)),
+                Ok((hash, form)) => applying.push((&**form, *hash)),
                 Err(what) => {
                     return Err(error(
                         overlay,
@@ -81,7 +95,8 @@ pub fn compose(
             ("baseline", &mut role.baseline),
         ] {
             config.remove(FILE);
-            add_file(config, &applying).map_err(|(overlay, cause)| error(overlay, field, cause))?;
+            add_cached_file(config, &applying)
+                .map_err(|(overlay, cause)| error(overlay, field, cause))?;
         }
     }
     Ok(roles)
@@ -93,11 +108,41 @@ pub fn exempt_roles(overlay: &Overlay, roles: &[Role]) -> Vec<String> {
     names.filter(|name| !overlay.selects_role(name)).collect()
 }
 
+/// An apply, a preview and a start each compose the same config several times. Each overlay comes with its hash.
+fn add_cached_file<'o>(
+    config: &mut ConfigMap,
+    overlays: &[(&'o Overlay, Digest)],
+) -> Result<(), (&'o Overlay, overlay::Error)> {
+    /// The files share their large parts, so each is weighted by the team's config.
+    static COMPOSED: Memo<proto::store::ConfigFile> = Memo::new(32 << 20);
+    let hashes = overlays.iter().flat_map(|(_, hash)| *hash.as_bytes());
+    let key = Digest::of(
+        "muster.composition.v1",
+        &[delivery_hash(config).as_bytes(), &Vec::from_iter(hashes)],
+    );
+    if let Some(file) = COMPOSED.get(&key) {
+        let (body, content_type) = (files::text(&file).into_owned(), file.content_type);
+        config.insert(FILE.to_owned(), ConfigFile { body, content_type });
+        return Ok(());
+    }
+    let weight = config
+        .values()
+        .map(|it| it.body.len())
+        .sum::<usize>()
+        .max(4 << 10);
+    let forms = Vec::from_iter(overlays.iter().map(|(form, _)| *form));
+    add_file(config, &forms)?;
+    if let Some(file) = config.get(FILE) {
+        COMPOSED.get_or(key, weight, || files::of(&file.body, &file.content_type));
+    }
+    Ok(())
+}
+
 fn add_file<'o>(
     config: &mut ConfigMap,
-    overlays: &[(&'o Overlay, &Value)],
+    overlays: &[&'o Overlay],
 ) -> Result<(), (&'o Overlay, overlay::Error)> {
-    let Some((first, _)) = overlays.first().filter(|_| !config.is_empty()) else {
+    let Some(first) = overlays.first().filter(|_| !config.is_empty()) else {
         return Ok(());
     };
     if state::bridge::resource_keys(config).is_some() {
@@ -108,7 +153,8 @@ fn add_file<'o>(
     };
     let (mut generated, mut names, mut min_version) = (Map::new(), Vec::new(), None);
     let base = durability::with_authored_components(config, authored.clone());
-    for (overlay, components) in overlays {
+    for overlay in overlays {
+        let components = &components(&overlay.config).unwrap_or_default();
         let next = overlay::compose(&base, generated.clone(), overlay, components);
         let next = next.map_err(|cause| (*overlay, cause))?;
         if next != generated {

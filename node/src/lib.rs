@@ -31,6 +31,7 @@ pub mod otelcol;
 pub mod peers;
 mod replicas;
 mod retention;
+mod storage;
 mod store;
 mod trace;
 pub mod usage;

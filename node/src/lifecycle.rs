@@ -28,6 +28,7 @@ use crate::local::{Compared, Node};
 use crate::otelcol::{self, Otelcol};
 use crate::peers::{Cluster, RaftTransport};
 use crate::replicas::{Replicas, lock};
+use crate::storage::Switch;
 use crate::store::{GroupSettings, StartError, open, start_group};
 
 /// How many batches of notices a gateway may lag. One that lags further is sent all pending work again.
@@ -46,6 +47,8 @@ pub struct Config {
     pub partition: partition::Config,
     /// How long the records of disconnected agents are kept. `None` keeps them forever.
     pub keep_absent: Option<Duration>,
+    /// As the control leader, do not switch to a newer storage format.
+    pub keep_storage_format: bool,
     pub group: GroupConfig,
     /// The Prometheus servers and webhooks that gates may call.
     pub external_checks: external_checks::Config,
@@ -74,6 +77,7 @@ impl Node {
             otelcol_candidates: vec![],
             package_hosts: vec![],
             keep_absent: None,
+            keep_storage_format: false,
             commit: "",
         };
         Node::start(config).await
@@ -90,6 +94,11 @@ impl Node {
         let store = config.store.clone();
         let settings = GroupSettings::of(&config);
         let control = Control::default();
+        let switch = match store.has_state(GroupId(0)) {
+            _ if config.keep_storage_format => Switch::Never,
+            Ok(false) => Switch::NewNode,
+            _ => Switch::Upgrade,
+        };
         let control_ledger = start_group(&store, 0, "control", control.mirror(), &settings).await?;
         if let Some(cluster) = &config.cluster {
             cluster.learn(&control.read());
@@ -148,7 +157,7 @@ impl Node {
         });
         node.start_replicas(&store).await?;
         node.renew_leases().await;
-        node.clone().spawn_tasks(store);
+        node.clone().spawn_tasks(store, switch);
         Ok(node)
     }
 

@@ -131,8 +131,8 @@ impl Metrics {
             }
         }
         let mut rollouts = BTreeMap::new();
-        for rollout in node.control.read().rollouts.values() {
-            let state = partition::control::rollout_state(rollout.value.state());
+        for rollout in node.control.read().rollouts.summaries() {
+            let state = partition::control::rollout_state(rollout.state);
             *rollouts.entry(state.name()).or_default() += 1;
         }
         let governance = Governance::of(&node.control.read(), partition::ledger::now_ms());

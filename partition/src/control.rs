@@ -1,10 +1,11 @@
 //! The control group's documents in memory, shared: the state machine writes, everybody else reads.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
 
 use fleet::desired_state::Snapshot;
 use state::control;
-use state::ledger::Mirror;
+use state::ledger::{Archive, Mirror};
 use tokio::sync::watch;
 
 pub use state::control::*;
@@ -14,14 +15,24 @@ pub use state::control::*;
 pub struct Control {
     documents: Arc<RwLock<Documents>>,
     /// Built from `documents` on first use, and only touched while their lock is held.
-    snapshot: Arc<Mutex<Option<Arc<Snapshot>>>>,
+    snapshot: Arc<Mutex<Built>>,
     changed: watch::Sender<u64>,
+}
+
+#[derive(Default)]
+struct Built {
+    snapshot: Option<Arc<Snapshot>>,
+    /// The families whose documents have changed since.
+    outdated: BTreeSet<String>,
 }
 
 /// The writing side.
 pub struct ControlMirror {
     control: Control,
     staged: Vec<Staged>,
+    /// After a reset, the documents that will replace the published ones.
+    restored: Option<Documents>,
+    archive: Option<Arc<dyn Archive>>,
 }
 
 /// Table, key, and version with value; none: removed.
@@ -57,19 +68,29 @@ impl Control {
 
     /// The desired state for the documents that the caller has locked. A node's partitions share it.
     pub fn snapshot(&self, documents: &RwLockReadGuard<'_, Documents>) -> Arc<Snapshot> {
-        let build = || Arc::new(build_snapshot(documents));
-        self.built().get_or_insert_with(build).clone()
+        let mut built = self.built();
+        let outdated = std::mem::take(&mut built.outdated);
+        let snapshot = match built.snapshot.take() {
+            Some(last) if outdated.is_empty() && last.epoch == documents.epoch() => last,
+            Some(last) => Arc::new(update_snapshot(&last, documents, &outdated)),
+            None => Arc::new(build_snapshot(documents)),
+        };
+        built.snapshot.insert(snapshot).clone()
     }
 
-    fn built(&self) -> MutexGuard<'_, Option<Arc<Snapshot>>> {
+    /// See [`Documents::evict`].
+    pub fn evict(&self) {
+        self.change(|documents, _| documents.evict());
+    }
+
+    fn built(&self) -> MutexGuard<'_, Built> {
         self.snapshot.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut Documents)) {
+    fn change(&self, change: impl FnOnce(&mut Documents, &mut Built)) {
         let documents = self.documents.write();
         let mut documents = documents.unwrap_or_else(PoisonError::into_inner);
-        *self.built() = None;
-        change(&mut documents);
+        change(&mut documents, &mut self.built());
     }
 
     /// Wakes on every change.
@@ -82,22 +103,34 @@ impl Control {
         ControlMirror {
             control: self.clone(),
             staged: Vec::new(),
+            restored: None,
+            archive: None,
         }
     }
 }
 
 impl Mirror for ControlMirror {
     const TABLES: &'static [u8] = control::TABLES;
+    const READS_ARCHIVE: bool = true;
+
+    fn set_archive(&mut self, archive: Arc<dyn Archive>) {
+        self.archive = Some(archive);
+    }
 
     fn reset(&mut self) {
         self.staged.clear();
-        self.control
-            .change(|documents| *documents = Documents::default());
+        self.restored = Some(Documents::default());
     }
 
     fn put(&mut self, table: u8, key: &[u8], version: u64, value: &[u8]) {
-        self.staged
-            .push((table, key.to_vec(), Some((version, value.to_vec()))));
+        match &mut self.restored {
+            Some(documents) => {
+                documents.take_from(table, key, Some((version, value)), self.archive.is_some())
+            }
+            None => self
+                .staged
+                .push((table, key.to_vec(), Some((version, value.to_vec())))),
+        }
     }
 
     fn delete(&mut self, table: u8, key: &[u8]) {
@@ -105,14 +138,28 @@ impl Mirror for ControlMirror {
     }
 
     fn publish(&mut self) {
-        if self.staged.is_empty() {
-            return;
-        }
-        self.control.change(|documents| {
+        let has_changed = self.restored.is_some() || !self.staged.is_empty();
+        self.control.change(|documents, built| {
+            if let Some(restored) = self.restored.take() {
+                (*documents, *built) = (restored, Built::default());
+            }
             for (table, key, document) in self.staged.drain(..) {
-                documents.take(table, &key, document);
+                let document = document.as_ref().map(|(version, it)| (*version, &it[..]));
+                // Both before and after, since the document may be new or removed.
+                built
+                    .outdated
+                    .extend(documents.family_of(table, &key).map(str::to_owned));
+                documents.take_from(table, &key, document, self.archive.is_some());
+                built
+                    .outdated
+                    .extend(documents.family_of(table, &key).map(str::to_owned));
+            }
+            if let Some(archive) = self.archive.take() {
+                documents.set_archive(archive);
             }
         });
-        self.control.changed.send_modify(|n| *n += 1);
+        if has_changed {
+            self.control.changed.send_modify(|n| *n += 1);
+        }
     }
 }

@@ -9,6 +9,7 @@
 //! once per map; no message quotes a value, which may be a secret; `parse(to_yaml(v)) == v` for every value
 //! whose floats are finite.
 
+mod blocks;
 mod rows;
 
 use fleet::value::{Float, Map, Value};
@@ -61,6 +62,10 @@ pub enum Error {
 ///
 /// [`Error`], also for a text with more than one document, a repeated key, or beyond the limits.
 pub fn parse(text: &str) -> Result<Value, Error> {
+    blocks::parse(text).map_or_else(|| parse_whole(text), Ok)
+}
+
+fn parse_whole(text: &str) -> Result<Value, Error> {
     let mut documents = parse_all(text)?;
     match documents.len() {
         0 | 1 => Ok(documents.pop().unwrap_or_default()),

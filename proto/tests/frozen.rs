@@ -102,6 +102,7 @@ fn entries_of_format_1_are_frozen() {
         ..store::Write::default()
     };
     let entry = store::Entry {
+        zstd: vec![],
         format: 1,
         idempotency_key: text("apply k1"),
         epoch: 1_000,
@@ -569,6 +570,7 @@ fn families_are_frozen() {
 
 fn role() -> store::Role {
     let file = |body: &str| store::ConfigFile {
+        parts: vec![],
         body: text(body),
         content_type: text("text/yaml"),
     };

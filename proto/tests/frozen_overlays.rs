@@ -63,7 +63,7 @@ fn the_families_of_a_rollout_are_frozen() {
         child: "c".into(),
         skipped_by: "d".into(),
         skip_reason: "e".into(),
-        tests: vec![vec![4]],
+        tests: vec![vec![4].into()],
         error: "f".into(),
         retry: true,
     };

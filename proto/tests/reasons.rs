@@ -95,6 +95,7 @@ fn waiting() -> Vec<Reason> {
         Decision;
         RollbackHalted;
         NotStarted;
+        TooLarge;
     }
 }
 

@@ -46,7 +46,7 @@ pub use ids::{GroupId, NodeId, StoreId};
 pub use machine::StateMachine;
 pub use peers::{Incoming, NoPeers, PeerError, Peers, SnapshotFile};
 pub use store::{DiskUse, Holding, ScratchFile, Store};
-pub use view::{Row, Rows, View};
+pub use view::{Row, Rows, View, ViewSource};
 
 /// The longest entry that can be proposed, in bytes. A longer one is [`ProposeError::TooLarge`].
 pub const ENTRY_BYTES_MAX: usize = 4 << 20;

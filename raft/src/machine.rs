@@ -8,9 +8,13 @@ use crate::{Batch, Fatal, View};
 
 /// A deterministic machine over replicated entries, with its state in the store.
 pub trait StateMachine: Send + 'static {
-    /// Version of the stored state. Written with every applied chunk and into snapshots; state
-    /// and snapshots of a newer version are refused.
+    /// The newest version of the stored state that it reads. State and snapshots of a newer version are refused.
     const FORMAT: u32;
+
+    /// The version of the state as it is now, which is written with every applied chunk and into snapshots.
+    fn format(&self) -> u32 {
+        Self::FORMAT
+    }
 
     /// Applies one entry and returns the answer for its proposer.
     ///

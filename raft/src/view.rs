@@ -30,20 +30,41 @@ pub type Row = (Vec<u8>, Vec<u8>);
 /// A consistent view of one group's state. Threads may share it; their reads take turns, so a
 /// thread that scans much takes a view of its own. A view keeps the database open.
 pub struct View {
+    source: ViewSource,
     reader: Mutex<Reader>,
     applied: Applied,
     /// Group and generation.
     space: [u8; keys::SPACE_BYTES],
 }
 
+/// Opens further views of a group. Unlike a view, it keeps no overwritten data from being compacted.
+#[derive(Clone)]
+pub struct ViewSource {
+    db: Arc<Db>,
+    group: GroupId,
+}
+
+impl ViewSource {
+    /// # Errors
+    /// The database failed.
+    pub fn view(&self) -> Result<View, Fatal> {
+        View::new(self.db.clone(), self.group)
+    }
+}
+
 impl View {
+    pub fn source(&self) -> &ViewSource {
+        &self.source
+    }
+
     pub(crate) fn new(db: Arc<Db>, group: GroupId) -> Result<Self, Fatal> {
-        let mut reader = Reader::new(db);
+        let mut reader = Reader::new(db.clone());
         let applied = match reader.ask(Request::Applied(group))? {
             Reply::Applied(applied) => *applied,
             _ => return Err(out_of_step()),
         };
         Ok(Self {
+            source: ViewSource { db, group },
             reader: Mutex::new(reader),
             space: applied.space(group),
             applied,

@@ -7,7 +7,7 @@ use fleet::desired_state::Epoch;
 use proto::store::{Rollout, RolloutState};
 
 use crate::control::overlays::uses;
-use crate::control::{Doc, Documents, rollout_state};
+use crate::control::{Doc, Documents};
 
 /// How long records are kept; `None` is forever.
 #[derive(Clone, Copy, Debug)]
@@ -50,12 +50,11 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
     let mut expired = Vec::new();
     let mut completed = BTreeSet::new();
     let mut targets = BTreeSet::new();
-    for doc in documents.rollouts.values().rev() {
-        let rollout = &*doc.value;
-        let family = rollout.family.as_str();
+    for rollout in documents.rollouts.summaries().rev() {
+        let family = &*rollout.family;
         // The desired state and the rollback target come from the newest completed rollout and those after it.
         let is_current = !completed.contains(family);
-        if rollout.state() == RolloutState::Completed {
+        if rollout.is_completed() {
             completed.insert(family);
         }
         // Without this record a Git source would roll out again a revision that the family went back from.
@@ -65,10 +64,11 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
             .next()
             .is_none();
         targets.insert((family, to));
-        let is_old = rollout_state(rollout.state()).is_final()
-            && rollout.ended_ms.max(rollout.created_ms) < cutoff_ms;
-        if is_old && !is_current && !is_highest && !is_referenced(documents, doc) {
-            expired.push(doc);
+        if !rollout.is_open() && rollout.ended_ms < cutoff_ms && !is_current && !is_highest {
+            let doc = documents.rollouts.get(&rollout.id);
+            expired.extend(
+                doc.filter(|it| it.value.created_ms < cutoff_ms && !is_referenced(documents, it)),
+            );
         }
     }
     expired.reverse();
@@ -78,7 +78,7 @@ pub fn expired_rollouts(documents: &Documents, cutoff_ms: u64) -> Vec<&Doc<Rollo
 fn is_referenced(documents: &Documents, doc: &Doc<Rollout>) -> bool {
     let rollout = &doc.value;
     // An overlay's rollout shows its children for as long as it is kept.
-    if documents.rollouts.contains_key(&rollout.parent) {
+    if documents.rollouts.summary(&rollout.parent).is_some() {
         return true;
     }
     let family = documents.families.get(&rollout.family);

@@ -16,9 +16,11 @@ from . import (
     authoring,
     changes,
     console,
+    deployed,
     durability,
     evidence,
     fleet,
+    growth,
     idle,
     masking,
     million,
@@ -31,14 +33,18 @@ from . import (
 from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
-HEADLINE = [fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, changes.scale_out, million.million]
+HEADLINE = [
+    *(deployed.deployed, deployed.large_config, deployed.small_gateway, growth.family_change, growth.growth),
+    *(recovery.failover, changes.scale_out),
+]
 OTHERS = [
+    *(fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, million.million),
     *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
     *(masking.masking, patterns.recall, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, durability.durability),
     *(evidence.evidence_year, evidence.evidence_cpu, evidence.evidence_flood),
-    *(recovery.failover, recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
+    *(recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

@@ -1,4 +1,4 @@
-"""A realistic fleet with a delivered config and telemetry, which is what the sizing model rests on."""
+"""A fleet beyond the file limit, which polls over shared connections, with a delivered config and telemetry."""
 
 import statistics
 import time

@@ -70,6 +70,7 @@ def window(outcome: dict[str, Any]) -> tuple[float, float]:
 def agents(server: Listener, *options: object) -> Iterator[None]:
     """Agents that run until the end of the block."""
     command = [server.programs.loadtest, "run", f"--server={server.opamp_urls[0]}", "--duration=1h", *options]
+    command += [f"--ca={server.ca}"] if server.ca else []
     with running(command, server.programs.path("agents.log"), token_variable(server.agent_token)):
         yield
 

@@ -4,6 +4,11 @@ import json
 import random
 import textwrap
 
+from .programs import ROOT
+
+STOCK_NAME = "overlay/personal-data"
+STOCK_OVERLAY = (ROOT / "deploy/overlays/personal-data.yaml").read_text()
+
 HEAD = "---\napiVersion: muster/v1\n"
 
 SMALL_CONFIG = """\
@@ -30,13 +35,13 @@ def family(name: str, config: str, selector: str = "role = agent", precedence: i
     return f"{HEAD}kind: Family\nmetadata: {{name: {name}}}\nspec: {json.dumps(spec)}\n"
 
 
-def large_config(seed: int = 0) -> str:
+def large_config(seed: int = 0, rule_bytes: int = 7500) -> str:
     """At least 8 KiB, with a pod's address, node and name as the usual charts have them.
 
     The rules differ from each other, so that it compresses about as well as a written config.
     """
     choose, rules = random.Random(seed), ""
-    while len(rules) < 7500:
+    while len(rules) < rule_bytes:
         old, new = (".".join(choose.sample(WORDS.split(), 3)) for _ in range(2))
         rules += f'- set(attributes["{new}"], attributes["{old}"]) where severity_number > {choose.randrange(24)}\n'
     return f"""\

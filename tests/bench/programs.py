@@ -107,6 +107,15 @@ class Programs:
         built = cargo("bench", "--no-run", "-p", "api", *PACKAGES, "--bench", "fleet")
         return Path(shutil.copy2(built["fleet"], self.work))
 
+    @functools.cached_property
+    def tls(self) -> tuple[Path, Path]:
+        """A self-signed certificate for the loopback address, and its key."""
+        certificate, key = self.path("tls.pem"), self.path("tls.key")
+        kind = ("-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=bench")
+        extensions = ("-addext", "subjectAltName=IP:127.0.0.1", "-addext", "basicConstraints=CA:FALSE")
+        run("openssl", "req", *kind, *extensions, "-out", certificate, "-keyout", key, quiet=True)
+        return certificate, key
+
     def go(self, module: str, *packages: str) -> Path | None:
         """Builds a module of tests/ into a directory. None without Go."""
         if not shutil.which("go"):

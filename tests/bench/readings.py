@@ -24,6 +24,10 @@ def resident_kib(pid: int) -> int:
     return int(re.findall(r"VmRSS:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0])
 
 
+def peak_kib(pid: int) -> int:
+    return int(re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())[0])
+
+
 def settled_kib(pid: int) -> int:
     """Resident memory once the allocator has stopped returning pages, or after 20 s."""
     seen = [resident_kib(pid)]

@@ -65,7 +65,7 @@ def herd(programs: Programs) -> Iterator[Figure]:
 def outage(
     programs: Programs, fleet: load.Fleet, kinds: list[str], down_s: int, full_state_percent: int
 ) -> Iterator[Figure]:
-    with servers.cluster(programs, fleet.interval, gateways=2) as cluster:
+    with servers.cluster(programs, fleet.interval, edge=servers.Edge(gateways=2)) as cluster:
         restarter, victims = cluster.process.pid, " ".join(map(str, cluster.pids(*kinds)))
         options = ["--lose=all", f"--lose-command=kill -STOP {restarter} && kill -KILL {victims}"]
         options += [f"--repair-command=kill -CONT {restarter}", f"--outage={down_s}s"]
@@ -98,7 +98,7 @@ def ever_lost(cluster: servers.Cluster) -> int:
 
 def rolling(programs: Programs) -> Iterator[Figure]:
     """Three nodes and two gateways restart one at a time during a wave to 10,000 agents"""
-    with servers.cluster(programs, FLEET.interval, gateways=2) as cluster:
+    with servers.cluster(programs, FLEET.interval, edge=servers.Edge(gateways=2)) as cluster:
         plan = manifests.plan("rolling", "1%", "80%, soak: 20s", "100%")
         cluster.apply(plan + manifests.family("logs", manifests.SMALL_CONFIG))
         start = cluster.command("rollout", "start", "logs", "--plan=rolling", "--yes", f"--reach={FLEET.agents}")

@@ -8,6 +8,7 @@ import os
 import re
 import secrets
 import shutil
+import ssl
 import subprocess
 import time
 from collections.abc import Iterator
@@ -31,6 +32,30 @@ class Listener:
     def agent_token(self) -> str:
         return ""
 
+    @property
+    def ca(self) -> Path | None:
+        return self.programs.tls[0] if self.opamp_urls[0].startswith("https:") else None
+
+
+@dataclass
+class OpampGo(Listener):
+    log: Path
+
+    def converged(self) -> int:
+        return int(["0", *re.findall(r"applied (\d+)", self.log.read_text())][-1])
+
+
+@dataclass(frozen=True)
+class Edge:
+    """A cluster's gateways. With TLS, its processes also use mutual TLS among themselves."""
+
+    gateways: int = 1
+    has_tls: bool = False
+    options: tuple[str, ...] = ()
+
+
+ONE_GATEWAY = Edge()
+
 
 @dataclass
 class Muster(Listener):
@@ -45,7 +70,8 @@ class Muster(Listener):
 
     def command(self, *words: object) -> list[str]:
         token = ["--token-file", self.admin_token_file] if self.admin_token_file.exists() else []
-        return [str(word) for word in (self.binary, "--server", f"http://{self.api_address}", *token, *words)]
+        server = [f"https://{self.api_address}", "--ca-file", self.ca] if self.ca else [f"http://{self.api_address}"]
+        return [str(word) for word in (self.binary, "--server", *server, *token, *words)]
 
     def cli(self, *words: object) -> str:
         done = subprocess.run(self.command(*words), capture_output=True, text=True)
@@ -63,7 +89,11 @@ class Muster(Listener):
         headers = {"Content-Type": "application/json"}
         if self.admin_token_file.exists():
             headers["Authorization"] = f"Bearer {self.admin_token_file.read_text().strip()}"
-        with contextlib.closing(http.client.HTTPConnection(address or self.api_address, timeout=120)) as connection:
+        connection = http.client.HTTPConnection(address or self.api_address, timeout=120)
+        if self.ca:
+            trusting = ssl.create_default_context(cafile=self.ca)
+            connection = http.client.HTTPSConnection(address or self.api_address, timeout=120, context=trusting)
+        with contextlib.closing(connection):
             if body is None:
                 connection.request("GET", path, headers=headers)
             else:
@@ -130,17 +160,29 @@ def serve(
 
 
 @contextlib.contextmanager
-def cluster(programs: Programs, interval: str, *options: str, nodes: int = 3, gateways: int = 1) -> Iterator[Cluster]:
+def cluster(
+    programs: Programs, interval: str, *options: str, nodes: int = 3, edge: Edge = ONE_GATEWAY
+) -> Iterator[Cluster]:
     """A cluster with tokens, and with replicas and leaders spread evenly. `options` go to each node."""
     data = programs.path("cluster")
     token_file = programs.write("admin.token", secrets.token_hex(32))
     options = ("--require-tokens", f"--admin-token-file={token_file}", f"--agent-interval={interval}", *options)
-    command = [programs.muster, "local-cluster", f"--nodes={nodes}", f"--gateways={gateways}", f"--data-dir={data}"]
+    command = [
+        programs.muster,
+        "local-cluster",
+        f"--nodes={nodes}",
+        f"--gateways={edge.gateways}",
+        f"--data-dir={data}",
+    ]
     command += [f"--node-arg={option}" for option in options]
-    with running([*command, "--gateway-arg=--require-tokens"], programs.path("cluster.log")) as process:
+    command += [f"--gateway-arg={option}" for option in ("--require-tokens", *edge.options)]
+    if edge.has_tls:
+        certificate, key = programs.tls
+        command += ["--certificates", f"--gateway-arg=--tls-cert={certificate}", f"--gateway-arg=--tls-key={key}"]
+    with running(command, programs.path("cluster.log")) as process:
         wait_for("the cluster", lambda: is_alive(process) and (data / "cluster.json").exists())
         edges = json.loads((data / "cluster.json").read_text())["gateways"]
-        urls = [f"http://{edge['opamp']}" for edge in edges]
+        urls = [f"{'https' if edge.has_tls else 'http'}://{it['opamp']}" for it in edges]
         started = Cluster(programs, urls, process, programs.muster, data, edges[0]["api"], token_file)
         started.balance()
         yield started
@@ -154,6 +196,21 @@ def bare(programs: Programs, *options: object) -> Iterator[Listener]:
     with running(command, programs.path("bare.log")) as process:
         wait_until_listening(address)
         yield Listener(programs, [f"http://{address}"], process)
+
+
+@contextlib.contextmanager
+def opamp_go(programs: Programs, config: Path) -> Iterator[OpampGo | None]:
+    """The minimal server with TLS and a token. It offers the files of `config`, a JSON object. None without Go."""
+    if not (built := programs.go("opamp-go", ".")):
+        yield None
+        return
+    address, log, token = free_address(), programs.path("opamp-go.log"), secrets.token_hex(32)
+    options = ["-listen", address, "-config", config, "-cert", programs.tls[0], "-key", programs.tls[1]]
+    with running([next(built.iterdir()), *options], log, {"OPAMP_TOKEN": token}) as process:
+        wait_until_listening(address)
+        server = OpampGo(programs, [f"https://{address}"], process, log)
+        server.agent_token = token
+        yield server
 
 
 def is_alive(process: subprocess.Popen[bytes]) -> bool:

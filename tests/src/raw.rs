@@ -166,7 +166,7 @@ pub fn config_status(hash: &[u8], status: RemoteConfigStatuses, error: &str) -> 
 /// An effective config of one file without a name.
 pub fn effective(yaml: &str) -> EffectiveConfig {
     let object = AgentConfigObject {
-        body: yaml.as_bytes().to_vec(),
+        body: yaml.as_bytes().to_vec().into(),
         ..AgentConfigObject::default()
     };
     EffectiveConfig {
@@ -202,7 +202,7 @@ pub fn offer(reply: &ServerToAgent) -> Option<(Vec<u8>, BTreeMap<String, String>
         .into_iter()
         .flatten();
     let files =
-        files.map(|(name, file)| (name.clone(), String::from_utf8(file.body.clone()).unwrap()));
+        files.map(|(name, file)| (name.clone(), String::from_utf8(file.body.to_vec()).unwrap()));
     Some((offer.config_hash.clone(), files.collect()))
 }
 

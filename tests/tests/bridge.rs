@@ -31,7 +31,7 @@ async fn a_bridge_lists_its_collectors_without_their_secrets() {
         ("a/deleted", &edge),
     ] {
         let file = files.entry(key.to_owned()).or_insert(blank.clone());
-        file.body = resource.to_string().into_bytes();
+        file.body = resource.to_string().into_bytes().into();
     }
     let pods = [
         ("a/edge-1", healthy()),

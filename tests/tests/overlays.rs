@@ -3,6 +3,7 @@
 mod control;
 mod exceptions;
 mod fit;
+mod growth;
 mod keeping;
 mod leaks;
 mod policies;

@@ -4,6 +4,7 @@
 mod evidence;
 mod fixtures;
 mod retention;
+mod storage;
 
 use std::path::{Path, PathBuf};
 
@@ -16,6 +17,8 @@ use system_tests::wait::{eventually, holds};
 
 /// The older program.
 const OLDER: &str = "MUSTER_OLD_BIN";
+
+const KEEP_FORMAT: &str = "MUSTER_KEEP_STORAGE_FORMAT";
 
 const NODES: u64 = 3;
 const GATEWAYS: usize = 2;

@@ -1,11 +1,12 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
 //! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search.
-//! `year` generates stored evidence. Each prints one JSON object; `scripts/bench` runs them.
+//! `year` generates stored evidence, and `revisions` a history. Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year FAMILIES DATA_DIR
+//! Usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR
 
 mod preview;
 mod query;
+mod revisions;
 mod search;
 mod tick;
 mod world;
@@ -40,6 +41,9 @@ fn main() {
         Some("year") if words.len() == 3 => {
             runtime.block_on(year::run(words[2].as_ref(), number(1, 0)))
         }
+        Some("revisions") if words.len() == 3 => {
+            runtime.block_on(revisions::run(words[2].as_ref(), number(1, 0)))
+        }
         // `cargo test --benches` runs it without a word: nothing is measured there.
         None => return,
         Some(_) => usage(),
@@ -49,7 +53,7 @@ fn main() {
 
 fn usage() -> ! {
     eprintln!(
-        "usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year FAMILIES DATA_DIR"
+        "usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR"
     );
     std::process::exit(2);
 }

@@ -40,6 +40,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         otelcol_candidates: vec![],
         package_hosts: vec![],
         keep_absent: None,
+        keep_storage_format: false,
     };
     Node::start(config).await.expect("a node")
 }

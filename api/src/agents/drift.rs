@@ -135,11 +135,12 @@ impl Api {
 
     fn newest_revisions(&self, family: &str, revisions: usize) -> Vec<Arc<store::Revision>> {
         let documents = self.node.control.read();
-        let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
-        let newest_revisions = documents.revisions.range(all).rev().take(revisions);
-        newest_revisions
-            .map(|(_, revision)| revision.value.clone())
-            .collect()
+        let newest = documents
+            .revisions
+            .matching(family, |_| true)
+            .rev()
+            .take(revisions);
+        newest.map(|it| it.value.clone()).collect()
     }
 
     /// Finds the revision whose config for the agent's role has the hash that the agent reports.

@@ -80,11 +80,14 @@ impl Api {
             return Filter::new(selector, text, state);
         }
         let mut validated = Validated::new();
-        for ((family, number), revision) in &self.node.control.read().revisions {
-            let versions = &revision.value.versions;
-            if !versions.is_empty() {
-                let of_family = validated.entry(family.clone()).or_default();
-                of_family.push((*number, versions.iter().cloned().collect()));
+        let revisions = self.node.control.read().revisions.clone();
+        for family in revisions.names() {
+            let all = revisions
+                .summaries(family)
+                .filter_map(|it| revisions.peek(family, it.number));
+            for revision in all.filter(|it| !it.versions.is_empty()) {
+                let of_family = validated.entry(family.to_owned()).or_default();
+                of_family.push((revision.number, revision.versions.iter().cloned().collect()));
             }
         }
         Ok(Filter {

@@ -6,10 +6,10 @@ use std::time::{Duration, Instant};
 use control::ops::{NotFound, lookup};
 use control::{checks, typed};
 use fleet::diff::{Change, EffectKind, Kind, masked_effects};
-use fleet::family::delivery_hash;
 use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
+use partition::control::files;
 use partition::control::masks;
 use partition::control::variables::{self, Merged};
 use partition::control::{Documents, config_map};
@@ -103,7 +103,10 @@ fn effects(before: Option<&store::Revision>, after: &store::Revision) -> Vec<api
 
 /// 0 if there is none. It need not be `number - 1`, since numbers continue after a family is deleted.
 fn previous(documents: &Documents, family: &str, number: u64) -> u64 {
-    let numbers = lookup::revisions(documents, family).map(|revision| revision.number);
+    let numbers = documents
+        .revisions
+        .summaries(family)
+        .map(|revision| revision.number);
     numbers.rev().find(|earlier| *earlier < number).unwrap_or(0)
 }
 
@@ -126,7 +129,7 @@ fn invisible_changes(
     let of_role = |diff: &RoleDiff| {
         let hash = |revision: &store::Revision| {
             let role = revision.roles.iter().find(|role| role.name == diff.role)?;
-            Some(delivery_hash(&config_map(&role.config)).to_hex())
+            Some(files::delivery(&role.config).to_hex())
         };
         let path = Path::of(["roles", &diff.role, "config"]);
         change(path, hash(before)?, hash(after)?)
@@ -158,8 +161,9 @@ fn role_text([role, baseline]: &Bodies) -> String {
     );
     for (label, files) in [("", &role.config), ("baseline ", &baseline.config)] {
         for (name, file) in files {
-            text.push_str(&format!("--- {label}{name}\n{}", file.body));
-            if !file.body.ends_with('\n') {
+            let body = files::text(file);
+            text.push_str(&format!("--- {label}{name}\n{body}"));
+            if !body.ends_with('\n') {
                 text.push('\n');
             }
         }

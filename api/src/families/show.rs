@@ -85,7 +85,7 @@ impl Api {
             });
             let file = |(name, f): (&String, &store::ConfigFile)| api::ConfigFile {
                 name: name.clone(),
-                body: f.body.clone(),
+                body: partition::control::files::text(f).into_owned(),
                 content_type: f.content_type.clone(),
                 note: String::new(),
             };

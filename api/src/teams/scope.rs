@@ -4,7 +4,6 @@
 //! in `metadata.owner`, as long as its stable revision and open rollouts select only that team's agents. A refusal does
 //! not reveal whether the object exists.
 
-use control::ops::lookup::is_open;
 use control::packages;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
@@ -66,8 +65,7 @@ fn is_confined_revision(documents: &Documents, family: &store::Family, number: u
 fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d store::Family> {
     let family = &*documents.families.get(name)?.value;
     let delivers_inside = || {
-        let rollouts = documents.of_family(name).map(|rollout| &rollout.value);
-        let open = rollouts.filter(|rollout| !rollout_state(rollout.state()).is_final());
+        let open = control::ops::lookup::open_rollouts(documents, name);
         let delivered = open.flat_map(|rollout| [rollout.from, rollout.to]);
         let mut delivered = delivered.chain([family.stable]);
         delivered.all(|number| is_confined_revision(documents, family, number))
@@ -157,8 +155,8 @@ pub(crate) fn covers_freeze(
     let owns = |family: &String| owns_family(documents, teams, family);
     // A takeover waits for the freezes of the families that lose agents to it.
     let blocks_takeover = |family: &String| {
-        let mut rollouts = documents.rollouts.values().map(|doc| &doc.value);
-        rollouts.any(|it| it.takes_from.contains(family) && is_open(it) && owns(&it.family))
+        let mut rollouts = documents.rollouts.open().map(|doc| &doc.value);
+        rollouts.any(|it| it.takes_from.contains(family) && owns(&it.family))
     };
     freeze.families.is_empty()
         || freeze

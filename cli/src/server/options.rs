@@ -32,6 +32,10 @@ pub struct State {
 
 /// Approximate memory of one gateway session.
 const SESSION_BYTES: usize = 150;
+/// Approximate memory of one idle WebSocket with TLS.
+const CONNECTION_BYTES: usize = 20 << 10;
+/// The same for HTTP, whose library keeps its buffers.
+const POLLING_CONNECTION_BYTES: usize = 48 << 10;
 
 /// With less everybody would be late.
 const LEAST: Duration = Duration::from_millis(100);
@@ -74,6 +78,9 @@ pub struct Fleet {
     /// Remove lost and left agents from the inventory after this time [default: keep them]
     #[arg(long, env = "MUSTER_KEEP_ABSENT", value_name = "DURATION", value_parser = some_time)]
     pub keep_absent: Option<Duration>,
+    /// Do not switch to a newer storage format, so that a downgrade stays possible. Set it on every node
+    #[arg(long, env = "MUSTER_KEEP_STORAGE_FORMAT")]
+    pub keep_storage_format: bool,
 
     /// Remove audit events after this time; export them first [default: keep them]
     #[arg(long, env = "MUSTER_KEEP_AUDIT", value_name = "DURATION", value_parser = some_time)]
@@ -182,6 +189,9 @@ pub struct Edge {
     /// Maximum size of an agent message in MiB, before and after decompression
     #[arg(long, default_value_t = 64, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub max_message_mib: u32,
+    /// Memory for which the limits on agents' connections and messages are sized [default: the cgroup's limit]
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(64..))]
+    pub gateway_memory_mib: Option<u32>,
 
     /// Override a gateway limit, e.g. body_timeout=30s (repeatable); `--limit help` lists all limits
     #[arg(long, value_name = "NAME=VALUE", value_parser = read_limit)]
@@ -287,6 +297,7 @@ impl State {
                 shed_registrations_at: fleet.shed_registrations_at,
             },
             keep_absent: fleet.keep_absent,
+            keep_storage_format: fleet.keep_storage_format,
             group: self.group(),
             external_checks: fleet.gates.config(),
             otelcol: fleet.otelcol.clone(),
@@ -333,7 +344,11 @@ impl Edge {
 
     /// The limits as they were set.
     pub fn limits(&self) -> anyhow::Result<Limits> {
-        let (limit, default) = (memory::limit(), Limits::default());
+        let limit = self
+            .gateway_memory_mib
+            .map(|mib| (mib as usize) << 20)
+            .or_else(memory::limit);
+        let default = Limits::default();
         let receive_bytes = self.max_message_mib as usize * 1024 * 1024;
         // The largest message has to fit, before and after decompression.
         let in_flight_bytes = memory::share(limit, 4, default.in_flight_bytes)
@@ -341,6 +356,12 @@ impl Edge {
         let mut limits = Limits {
             receive_bytes,
             in_flight_bytes,
+            connections: memory::share(limit, 2 * CONNECTION_BYTES, default.connections),
+            polling_connections: memory::share(
+                limit,
+                4 * POLLING_CONNECTION_BYTES,
+                default.polling_connections,
+            ),
             sessions: memory::share(limit, 8 * SESSION_BYTES, default.sessions),
             ..default
         };

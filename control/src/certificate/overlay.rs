@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::family::delivery_hash;
 use fleet::redact::redact_text;
 use fleet::wording::plural;
 use formats::certificate::document::{Caveat, Kind, Line, Role, Statement};
@@ -11,19 +10,20 @@ use formats::certificate::overlay::{
     Test, TestedConfig, UPDATED,
 };
 use partition::control::Documents;
+use partition::control::files;
 use partition::ledger::{Fatal, now_ms, table};
 use prost::Message;
 use proto::api::{LeakTestResult, TestOutcome};
 use proto::store;
-use state::control::config_map;
 use state::control::overlays::version_in;
 
 use super::caveats::{self, NOT_VERIFIED};
+use super::counts;
 use super::survey::ACCEPTED;
-use super::{counts, last_completed};
 use crate::Context;
 use crate::leaks::Leaks;
 use crate::overlays::preview::redacted_manifest;
+use crate::overlays::progress::listed;
 
 /// The statement must fit in one entry, however many families there are.
 const CAVEATS_MAX: usize = 2_000;
@@ -48,7 +48,7 @@ pub(super) fn complete(
         // Every role can export a certificate, so it shows what a viewer may see.
         manifest: redacted_manifest(documents, &rollout.family, rollout.to),
         removal: spec.is_removal(),
-        tests: tests(planned, &families),
+        tests: tests(&with_tests(documents, rollout), &families),
         families,
     };
     let mut found = Vec::from_iter(leaks.and_then(counts::last_match));
@@ -106,7 +106,7 @@ fn families(
         *exceptions += u64::from(line.kind == Kind::Exception);
     }
     let role = |role: &store::Role| Role {
-        delivery_hash: delivery_hash(&config_map(&role.config)).to_hex(),
+        delivery_hash: files::delivery(&role.config).to_hex(),
         name: role.name.clone(),
         rows: BTreeMap::new(),
         selector: role.selector.clone(),
@@ -122,10 +122,11 @@ fn families(
         } else {
             0
         };
+        let has_wanted = documents.is_equivalent(&spec.name, has, wanted);
         let status = match plan {
             None if spec.is_removal() && has == 0 => return None,
-            _ if has == wanted && (wanted != 0 || spec.is_removal()) => UPDATED,
-            _ if has == wanted => EXCLUDED,
+            _ if has_wanted && (wanted != 0 || spec.is_removal()) => UPDATED,
+            _ if has_wanted => EXCLUDED,
             Some(plan) if !plan.skipped_by.is_empty() => SKIPPED,
             _ => NOT_UPDATED,
         };
@@ -149,8 +150,32 @@ fn families(
         .collect()
 }
 
+/// Each family's entry in the rollout that last tested it. A change of the exceptions alone runs no tests.
+fn with_tests<'d>(
+    documents: &'d Documents,
+    rollout: &'d store::Rollout,
+) -> Vec<&'d store::OverlayFamily> {
+    let (mut tested, untested): (Vec<_>, Vec<_>) =
+        listed(rollout).iter().partition(|it| !it.tests.is_empty());
+    let mut untested = BTreeSet::from_iter(untested.iter().map(|it| &it.family));
+    let is_equivalent = |to| documents.is_equivalent(&rollout.family, to, rollout.to);
+    let mut earlier = documents
+        .rollouts
+        .matching(&rollout.family, |it| it.prepared && is_equivalent(it.to));
+    while !untested.is_empty()
+        && let Some(other) = earlier.next_back()
+    {
+        tested.extend(
+            listed(&other.value)
+                .iter()
+                .filter(|it| !it.tests.is_empty() && untested.remove(&it.family)),
+        );
+    }
+    tested
+}
+
 /// The results for the updated families. A result for a config that has been replaced since proves nothing.
-fn tests(planned: &[store::OverlayFamily], families: &[Family]) -> Vec<Test> {
+fn tests(planned: &[&store::OverlayFamily], families: &[Family]) -> Vec<Test> {
     let updated = families.iter().filter(|it| it.status == UPDATED);
     let updated: BTreeMap<&str, &Family> = updated.map(|it| (it.name.as_str(), it)).collect();
     let mut tests: BTreeMap<Test, Vec<TestedConfig>> = BTreeMap::new();
@@ -248,10 +273,9 @@ fn family_caveats(overlay: &Overlay, planned: &[store::OverlayFamily]) -> Vec<Ca
             .filter(move |it| it.status == status)
     };
     let mut found = Vec::new();
-    for plan in planned
-        .iter()
-        .filter(|plan| with(SKIPPED).any(|it| it.name == plan.family))
-    {
+    for plan in planned.iter().filter(|plan| {
+        !plan.skipped_by.is_empty() && with(SKIPPED).any(|it| it.name == plan.family)
+    }) {
         found.push(Caveat {
             by: plan.skipped_by.clone(),
             ..caveat(SKIPPED, named(vec![&plan.family]), &plan.skip_reason)
@@ -291,14 +315,12 @@ fn test_caveats(overlay: &Overlay) -> Vec<Caveat> {
             add(format!("it ran without {}", test.bypassed.join(", ")));
         }
     }
-    let is_tested = |name: &&str| {
-        let mut configs = overlay.tests.iter().flat_map(|it| &it.configs);
-        configs.any(|it| it.family == *name)
-    };
+    let configs = overlay.tests.iter().flat_map(|it| &it.configs);
+    let tested = BTreeSet::from_iter(configs.map(|it| it.family.as_str()));
     let updated = overlay.families.iter().filter(|it| it.status == UPDATED);
     let untested: Vec<&str> = updated
         .map(|it| it.name.as_str())
-        .filter(|it| !is_tested(it))
+        .filter(|it| !tested.contains(it))
         .collect();
     if overlay.changes_data() && !untested.is_empty() {
         let subject = format!("leak tests in {}", named(untested));
@@ -320,10 +342,9 @@ fn of_children(
 ) -> Result<Vec<Caveat>, Fatal> {
     let view = cx.control_ledger.view()?;
     let mut shared: BTreeMap<Caveat, Vec<&str>> = BTreeMap::new();
-    let completed = last_completed(documents);
     for family in families.iter().filter(|it| it.status != SKIPPED) {
         // A family that had this version already keeps the caveats of the rollout that last changed it.
-        let child = match completed.get(&*family.name) {
+        let child: &str = match documents.last_completed(&family.name) {
             _ if !family.rollout.is_empty() => &family.rollout,
             Some(earlier) if family.status == UPDATED => &earlier.id,
             _ => continue,
@@ -379,7 +400,7 @@ mod tests {
         };
         store::OverlayFamily {
             family: family.into(),
-            tests: vec![result.encode_to_vec()],
+            tests: vec![result.encode_to_vec().into()],
             ..store::OverlayFamily::default()
         }
     }
@@ -397,7 +418,7 @@ mod tests {
             passed("skipped", "now"),
         ];
         let overlay = Overlay {
-            tests: tests(&planned, &families),
+            tests: tests(&planned.each_ref(), &families),
             families,
             ..Overlay::default()
         };

@@ -12,6 +12,7 @@ use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
 use proto::api;
 use proto::store::{Rollout, RolloutState};
+use state::control::history::RolloutSummary;
 use state::control::overlays::{exceptions, version_in};
 
 use super::caveats::OVERRIDDEN;
@@ -41,6 +42,10 @@ pub fn of_period(
     let (period, report, total) = (leaks.period.as_ref()?, &leaks.report, leaks.report.total());
     let mut rollouts = in_force(documents, period);
     let own = rollouts.remove(&*qualified(name)).unwrap_or_default();
+    let own = Vec::from_iter(
+        own.iter()
+            .filter_map(|it| Some(&*documents.rollouts.get(&it.id)?.value)),
+    );
     rollouts.retain(|family, _| request.family.is_empty() || request.family == *family);
     let mut caveats = decisions(documents, &own, period, &request.family);
     caveats.extend(failed(documents, name, rollouts));
@@ -87,14 +92,14 @@ pub fn of_period(
 fn in_force<'d>(
     documents: &'d Documents,
     period: &api::LeakPeriod,
-) -> BTreeMap<&'d str, Vec<&'d Rollout>> {
-    let mut by_family: BTreeMap<&str, Vec<&Rollout>> = BTreeMap::new();
-    let all = documents.rollouts.values().map(|it| &*it.value);
+) -> BTreeMap<&'d str, Vec<&'d RolloutSummary>> {
+    let mut by_family: BTreeMap<&str, Vec<&RolloutSummary>> = BTreeMap::new();
+    let all = documents.rollouts.summaries();
     for rollout in all.filter(|it| (1..period.to_ms).contains(&it.started_ms)) {
         let own = by_family.entry(&rollout.family).or_default();
         if !(1..period.from_ms).contains(&rollout.ended_ms) {
             own.push(rollout);
-        } else if rollout.state() == RolloutState::Completed {
+        } else if rollout.is_completed() {
             *own = vec![rollout];
         }
     }
@@ -203,21 +208,22 @@ fn decisions(
 fn failed(
     documents: &Documents,
     overlay: &str,
-    rollouts: BTreeMap<&str, Vec<&Rollout>>,
+    rollouts: BTreeMap<&str, Vec<&RolloutSummary>>,
 ) -> BTreeSet<Caveat> {
     // Finding a rollout's failures reads all rollouts, so it is done only where there can be any.
     let (mut suspects, mut has_failed) = (BTreeSet::new(), BTreeMap::new());
-    for rollout in documents.rollouts.values().map(|it| &*it.value) {
-        if !rollout.overrides.is_empty() {
+    for rollout in documents.rollouts.summaries() {
+        if rollout.has_overrides {
             has_failed.insert(&rollout.family, None);
         }
         let Some(stable) = has_failed.get_mut(&rollout.family) else {
             continue;
         };
         suspects.insert(&rollout.id);
-        if rollout.state() == RolloutState::Completed
-            && rollout.parent.is_empty()
-            && !failures::has_same_original(documents, stable.get_or_insert(rollout), rollout)
+        let original = documents.original_number(&rollout.family, rollout.to);
+        if rollout.is_completed()
+            && !rollout.is_child
+            && *stable.get_or_insert(original) != original
         {
             has_failed.remove(&rollout.family);
         }
@@ -232,6 +238,7 @@ fn failed(
         .into_values()
         .flatten()
         .filter(|it| suspects.contains(&it.id))
+        .filter_map(|it| Some(&*documents.rollouts.get(&it.id)?.value))
         .filter(has_overlay)
     {
         let accepted = failures::of(documents, rollout)

@@ -42,13 +42,17 @@ pub async fn record(
         let (cx, rollout) = (cx.clone(), rollout.clone());
         move || {
             let (certificate, chunks) = cx.current(|| observe(&cx, &rollout))??;
-            let stable = of_stable(&cx.control.read());
-            let removals = removals(
-                &cx.control_ledger.view()?,
-                &rollout.id,
-                &certificate,
-                &stable,
-            )?;
+            let view = cx.control_ledger.view()?;
+            let is_retry = view
+                .get::<()>(table::CERTIFICATE, rollout.id.as_bytes())?
+                .is_some();
+            // This reads every certificate, so an overlay's rollout does it once for all its children.
+            let removals = if rollout.parent.is_empty() || is_retry {
+                let stable = of_stable(&cx.control.read());
+                removals(&view, &rollout.id, &certificate, &stable)?
+            } else {
+                vec![]
+            };
             Ok::<_, Fatal>((certificate, chunks, removals))
         }
     });

@@ -1,25 +1,25 @@
 //! Which certificates make room for a new one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use partition::control::Documents;
 use partition::ledger::{Fatal, View, delete_any, table};
-use proto::store::{self, RolloutState, Write};
+use proto::store::{self, Write};
 
 use super::{KEPT, LINES_KEPT, lines_key};
 
 /// For each stable revision, the IDs of the first and the last rollout that completed it.
 pub(super) fn of_stable(documents: &Documents) -> BTreeSet<String> {
-    let mut by_family = BTreeMap::new();
-    for (id, rollout) in documents.rollouts.iter().map(|(id, it)| (id, &it.value)) {
-        let is_stable = documents
-            .head(&rollout.family)
-            .is_some_and(|it| it.value.stable == rollout.to);
-        if is_stable && rollout.state() == RolloutState::Completed {
-            by_family.entry(&rollout.family).or_insert([id; 2])[1] = id;
-        }
-    }
-    by_family.into_values().flatten().cloned().collect()
+    let heads = documents
+        .families
+        .values()
+        .chain(documents.overlays.values());
+    let ends = heads.flat_map(|head| {
+        let all = documents.rollouts.summaries_of(&head.value.name);
+        let mut completed = all.filter(|it| it.to == head.value.stable && it.is_completed());
+        [completed.next(), completed.next_back()]
+    });
+    ends.flatten().map(|it| it.id.to_string()).collect()
 }
 
 /// Deletes an earlier attempt for this rollout, and the oldest certificates beyond the limits, except for those in `stable`.
@@ -82,7 +82,7 @@ mod tests {
                 stable: to,
                 ..Default::default()
             };
-            let state = RolloutState::Completed.into();
+            let state = store::RolloutState::Completed.into();
             let rollout = store::Rollout {
                 id: id.into(),
                 family: name.into(),

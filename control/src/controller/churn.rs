@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Entry, Findings, Outcome, Times, reconcile};
-use fleet::family::delivery_hash;
 use fleet::offer::Failure;
 use fleet::rollout::{Observed, Plan, Rollout, State, Step, WaveSpec, plan};
+use partition::control::files;
 use proto::store;
 use proto::uid::Uid;
 
@@ -15,7 +15,7 @@ use crate::Context;
 use partition::ChurnAgent;
 use partition::client::Info;
 use partition::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher};
-use partition::control::{config_map, revision_settings};
+use partition::control::revision_settings;
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::runtime::Instant;
 
@@ -227,7 +227,7 @@ fn gather(
         deliveries: revision
             .roles
             .iter()
-            .map(|role| delivery_hash(&config_map(&role.config)))
+            .map(|role| files::delivery(&role.config))
             .collect(),
     };
     let replies = cx.gather_each(&query).into_iter().enumerate();

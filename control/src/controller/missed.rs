@@ -1,7 +1,7 @@
 //! Gives an ownership override to agents that a completed rollout should have moved to another family or role, but
 //! missed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::family::Role;
@@ -200,15 +200,18 @@ fn write_override(
 /// Repeats both moves for each family's last rollout, in case the previous leader died before finishing them. Late
 /// joiners are moved only if the rollout has just ended, because later a mismatch may come from relabelling.
 pub async fn catch_up(cx: &Context) {
-    let mut last: BTreeMap<String, Arc<store::Rollout>> = BTreeMap::new();
-    for rollout in cx.control.read().rollouts.values() {
-        let found = last.entry(rollout.value.family.clone());
-        let found = found.or_insert_with(|| rollout.value.clone());
-        if found.opening_epoch < rollout.value.opening_epoch {
-            *found = rollout.value.clone();
-        }
-    }
-    for rollout in last.values() {
+    let last: Vec<Arc<store::Rollout>> = {
+        let documents = cx.control.read();
+        let newest = documents.families.keys().filter_map(|name| {
+            // IDs come from the leaders' clocks, which may disagree about the order of the last two.
+            documents
+                .of_family(name)
+                .take(2)
+                .max_by_key(|it| it.value.opening_epoch)
+        });
+        newest.map(|it| it.value.clone()).collect()
+    };
+    for rollout in &last {
         // The child of an overlay's rollout changes no agent's family or role.
         if rollout.state() != store::RolloutState::Completed || !rollout.parent.is_empty() {
             continue;

@@ -37,8 +37,8 @@ use crate::overlays::{progress, reconcile};
 use crate::{Context, authority, regions};
 use memory::Memory;
 use partition::client::track;
-use partition::control::{Doc, rollout_state};
-use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use partition::control::Doc;
+use partition::ledger::{LogError, ProposeError, act, entry, now_ms, put, table};
 use partition::quota::Limits;
 use partition::runtime::Instant;
 use partition::{chain, millis};
@@ -125,6 +125,13 @@ impl Controller {
         for id in self.open_rollouts() {
             if let Err(error) = self.step(&id, &unavailable).await {
                 self.cx.tally.record_error();
+                if let ProposeError::Group {
+                    source: LogError::TooLarge { .. },
+                    ..
+                } = error
+                {
+                    self.cx.waiting.write(&id, vec![Waiting::TooLarge.into()]);
+                }
                 tracing::warn!(rollout = id, error = %chain(&error), "could not advance the rollout; retrying");
             }
         }
@@ -134,14 +141,9 @@ impl Controller {
     /// Lists the open rollouts, and drops the in-memory state of all others.
     fn open_rollouts(&mut self) -> Vec<String> {
         let documents = self.cx.control.read();
-        let open: Vec<_> = documents
-            .rollouts
-            .iter()
-            .filter(|(_, rollout)| !rollout_state(rollout.value.state()).is_final())
-            .map(|(id, _)| id.clone())
-            .collect();
+        let open = Vec::from_iter(documents.rollouts.open().map(|it| it.value.id.clone()));
         drop(documents);
-        self.memory.retain(|id, _| open.contains(id));
+        self.memory.retain(|id, _| open.binary_search(id).is_ok());
         self.cx.waiting.keep(&open);
         self.cx.check_runner.keep(&open);
         self.cx.evidence.keep(&open);

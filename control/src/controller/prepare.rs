@@ -110,7 +110,7 @@ async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<
             replaced.as_ref(),
         );
         let validated = validated(&documents, &stored, lists.versions);
-        change.writes.push(validated.ok_or(NotOpened::Later)?);
+        change.writes.extend(validated.ok_or(NotOpened::Later)?);
         change
     };
     change.writes.extend(fences);
@@ -336,31 +336,39 @@ fn validated(
     documents: &Documents,
     stored: &store::Rollout,
     versions: BTreeSet<String>,
-) -> Option<store::Write> {
+) -> Option<Vec<store::Write>> {
     let found = documents.revision(&stored.family, stored.to)?;
     if !found.value.rejected.is_empty() {
         return None;
     }
     let known: BTreeSet<String> = found.value.versions.iter().cloned().collect();
     let all: BTreeSet<String> = known.union(&versions).cloned().collect();
+    if all == known {
+        let key = revision_key(&stored.family, stored.to);
+        return Some(vec![state::ledger::unchanged(
+            table::REVISION,
+            key,
+            found.version,
+        )]);
+    }
     let next = store::Revision {
-        versions: all.iter().cloned().collect(),
+        versions: all.into_iter().collect(),
         ..store::Revision::clone(&found.value)
     };
-    let key = revision_key(&stored.family, stored.to);
-    Some(store::Write {
-        only_compare: all == known,
-        ..put(table::REVISION, key, found.version, &next)
-    })
+    let mut writes = vec![];
+    documents.put_revision(next, &mut writes);
+    Some(writes)
 }
 
 /// Drops the lists of the family's earlier rollouts, which the new one replaces.
 async fn drop_old_lists(cx: &Context, stored: &store::Rollout) -> Result<(), ProposeError> {
     let old: Vec<String> = {
         let documents = cx.control.read();
-        let all = documents.rollouts.values().map(|r| &r.value);
-        let old = all.filter(|r| r.family == stored.family && r.id != stored.id);
-        old.map(|r| r.id.clone()).collect()
+        let all = documents
+            .rollouts
+            .summaries_of(&stored.family)
+            .map(|it| it.id.to_string());
+        all.filter(|id| *id != stored.id).collect()
     };
     let mut dropping = Vec::new();
     // The family's next rollout drops the lists of a region that is left out now.

@@ -138,8 +138,11 @@ pub fn view(cx: &Context, stored: &store::Rollout) -> Option<api::QueueLoss> {
     if stored.overlay.is_some() {
         let children: Vec<_> = {
             let documents = cx.control.read();
-            let all = documents.rollouts.values().map(|doc| &doc.value);
-            all.filter(|it| it.parent == stored.id).cloned().collect()
+            documents
+                .rollouts
+                .children(stored)
+                .map(|it| it.value.clone())
+                .collect()
         };
         let views = children.iter().filter_map(|child| view(cx, child));
         return views.reduce(|a, b| api::QueueLoss {

@@ -12,7 +12,6 @@ use state::partition::quota::QuotaKey;
 use super::status::QuotaStatus;
 use crate::Context;
 use partition::client::{Info, Query, Uncounted};
-use partition::control::rollout_state;
 use partition::runtime::Instant;
 use partition::{Counted, Partition};
 
@@ -212,10 +211,7 @@ fn blocked(
 
 fn rules(cx: &Context) -> Rules {
     let documents = cx.control.read();
-    let open = || {
-        let all = documents.rollouts.values().map(|r| &*r.value);
-        all.filter(|r| !rollout_state(r.state()).is_final())
-    };
+    let open = || documents.rollouts.open().map(|r| &*r.value);
     let limit = |stored: &store::Rollout| {
         let rollout = documents.domain(stored);
         let of_role = |role: &fleet::rollout::Role| {

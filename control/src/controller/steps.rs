@@ -14,8 +14,7 @@ use super::{evidence, window};
 use crate::{Context, failures};
 use partition::client::rollouts::Failed;
 use partition::control::{
-    Documents, revision_key, revision_settings, rollout_state, settings_to_store,
-    stored_rollout_state,
+    Documents, revision_settings, rollout_state, settings_to_store, stored_rollout_state,
 };
 use partition::ledger::{act, entry, now_ms, put, table};
 
@@ -79,15 +78,14 @@ pub(crate) fn promote(
     if documents.original_number(&rollout.family, family.latest) == original {
         family.latest = rollout.to;
     }
-    let write = |(number, state): (u64, RevisionState)| {
-        let revision = documents
-            .revision(&rollout.family, number)
-            .filter(|_| number != 0)?;
-        let mut next = store::Revision::clone(&revision.value);
-        next.set_state(state);
-        let key = revision_key(&rollout.family, number);
-        Some(put(table::REVISION, key, revision.version, &next))
-    };
+    let mut writes = vec![];
+    for (number, state) in states {
+        if let Some(revision) = documents.revisions.get(&(rollout.family.clone(), number)) {
+            let mut next = store::Revision::clone(&revision.value);
+            next.set_state(state);
+            documents.put_revision(next, &mut writes);
+        }
+    }
     family.stable = rollout.to;
     // Precedence and settings take effect with their revision, because that is what was approved.
     if let Some(revision) = documents.revision(&rollout.family, rollout.to) {
@@ -95,7 +93,7 @@ pub(crate) fn promote(
         family.settings = settings_to_store(&revision_settings(family, &revision.value));
     }
     family.rollout.clear();
-    states.into_iter().filter_map(write).collect()
+    writes
 }
 
 /// The counts that an ended rollout keeps, since its member lists are dropped.

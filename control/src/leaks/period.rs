@@ -257,13 +257,13 @@ fn rollouts(
 ) -> Vec<api::LeakRollout> {
     let overlay = qualified(overlay);
     let has_leaked = |family| report.families.get(family).is_some_and(|it| it.leaked > 0);
-    let all = documents.rollouts.values().rev().map(|it| &it.value);
+    let all = documents.rollouts.summaries().rev();
     let started = all.filter(|it| {
-        it.parent.is_empty()
-            && (period.from_s.max(1)..period.to_s).contains(&(it.started_ms / 1000))
+        !it.is_child && (period.from_s.max(1)..period.to_s).contains(&(it.started_ms / 1000))
     });
     let marked = started
-        .filter(|it| it.family == overlay || has_leaked(&it.family))
+        .filter(|it| *it.family == *overlay || has_leaked(&*it.family))
+        .filter_map(|it| Some(&documents.rollouts.get(&it.id)?.value))
         .take(ROLLOUTS_MAX);
     let mut marks = Vec::from_iter(marked.map(|it| api::LeakRollout {
         id: it.id.clone(),

@@ -6,7 +6,8 @@ use fleet::gaps::{Demand, Verdict};
 use fleet::overlay::{Overlay, qualified};
 use fleet::sensitive::Sensitive;
 use partition::control::Documents;
-use proto::store::{self, Match, RolloutState};
+use proto::store::Match;
+use state::control::history::RolloutSummary;
 use state::control::overlays::sensitive;
 use state::inventory::Row;
 
@@ -18,33 +19,33 @@ pub(super) type Counters = BTreeMap<u32, Sensitive>;
 
 pub(super) fn counters(documents: &Documents, name: &str) -> Counters {
     let name = qualified(name);
-    let versions = documents
-        .revisions
-        .range((name.clone(), 0)..=(name, u64::MAX));
-    let stored = versions.filter_map(|(_, it)| it.value.overlay.as_ref()?.sensitive.as_ref());
-    stored
-        .map(|it| (it.counter, sensitive(it.clone())))
-        .collect()
+    let versions = documents.revisions.summaries(&name);
+    let newest = BTreeMap::from_iter(versions.filter_map(|it| Some((it.counter?, it.number))));
+    let stored = newest
+        .into_values()
+        .filter_map(|it| documents.overlay_spec(&name, it)?.sensitive.clone());
+    stored.map(|it| (it.counter, sensitive(it))).collect()
 }
 
 pub(super) fn counter(documents: &Documents, name: &str, version: u64) -> Option<u32> {
-    let sensitive = documents.overlay_spec(name, version)?.sensitive.as_ref();
-    sensitive.map(|it| it.counter)
+    documents
+        .revisions
+        .summary(&qualified(name), version)?
+        .counter
 }
 
 /// The started rollouts of `overlay/NAME` to a version that counts, newest first.
 pub(super) fn rollouts<'d>(
     documents: &'d Documents,
     name: &'d str,
-) -> impl Iterator<Item = &'d store::Rollout> {
-    let all = documents.of_family(name).map(|it| &*it.value);
+) -> impl Iterator<Item = &'d RolloutSummary> {
+    let all = documents.rollouts.summaries_of(name).rev();
     all.filter(move |it| it.started_ms != 0 && counter(documents, name, it.to).is_some())
 }
 
 /// The version that was stable at a time, or else the first that was rolled out.
 pub(super) fn stable_at(documents: &Documents, name: &str, at_ms: u64) -> Option<u64> {
-    let stable = rollouts(documents, name)
-        .find(|it| it.state() == RolloutState::Completed && it.ended_ms < at_ms);
+    let stable = rollouts(documents, name).find(|it| it.is_completed() && it.ended_ms < at_ms);
     Some(stable.or_else(|| rollouts(documents, name).last())?.to)
 }
 

@@ -185,8 +185,9 @@ pub(super) fn is_due(documents: &Documents, name: &str, is_new: bool) -> Result<
     }
     // Retrying a failed revision would repeat the failure on every commit to the source.
     let tried = documents
-        .of_family(name)
-        .find(|doc| is_latest(doc.value.to));
+        .rollouts
+        .matching(name, |it| is_latest(it.to))
+        .next_back();
     let Some(tried) = tried.filter(|_| !must_start) else {
         return Ok(true);
     };

@@ -9,7 +9,6 @@ use manifest::{FamilySpec, Manifest, change_text, size_text, weakened_plan};
 use partition::control::{Documents, budget_to_store, is_draft, plan_to_store};
 use partition::ledger::{entry, now_ms, once};
 use partition::runtime::block_in_place;
-use prost::Message;
 use proto::api::{ApplyRequest, Finding};
 use proto::store;
 
@@ -84,7 +83,10 @@ async fn check<F: Future<Output = Findings>>(
         let families = objects::families(&manifests);
         let changed = families.filter(|family| validation::is_needed(&documents, family));
         let changed: Vec<FamilySpec> = changed.cloned().collect();
-        let trials = overlays::trials(&documents, &manifests);
+        let trials = match cx.tester {
+            Some(_) => overlays::trials(&documents, &manifests),
+            None => vec![],
+        };
         Ok((manifests, changed, trials))
     })?;
     let lint = |families| lint([families, trials].concat());
@@ -128,7 +130,11 @@ fn families_to_prune<'d>(
 fn check_size(tx: &Transaction<'_>) -> Result<()> {
     /// For the entry's timestamp and idempotency key.
     const ENVELOPE_BYTES: usize = 1 << 10;
-    match entry(tx.writes.clone(), tx.events.clone()).encoded_len() + ENVELOPE_BYTES {
+    match tx
+        .documents
+        .logged_bytes(&entry(tx.writes.clone(), tx.events.clone()))
+        + ENVELOPE_BYTES
+    {
         0..=ENTRY_BYTES_MAX => Ok(()),
         bytes => Err(Error::TooLarge { bytes }),
     }
@@ -395,7 +401,7 @@ fn last_revision_number(documents: &Documents, name: &str) -> u64 {
     if let Some(newest) = lookup::revisions(documents, name).next_back() {
         return newest.number;
     }
-    let rolled_out = documents.of_family(name).map(|doc| doc.value.to).max();
+    let rolled_out = documents.rollouts.summaries_of(name).map(|it| it.to).max();
     let deleted = documents.gone.get(name).map(|doc| doc.value.latest);
     rolled_out.max(deleted).unwrap_or(0)
 }

@@ -43,8 +43,10 @@ pub fn revisions<'d>(
     documents: &'d Documents,
     family: &str,
 ) -> impl DoubleEndedIterator<Item = &'d Revision> {
-    let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
-    documents.revisions.range(all).map(|(_, doc)| &*doc.value)
+    documents
+        .revisions
+        .matching(family, |_| true)
+        .map(|doc| &*doc.value)
 }
 
 /// `id` may also name a family: see [`Documents::find_rollout`].
@@ -58,8 +60,8 @@ pub fn open_rollouts<'d>(
     documents: &'d Documents,
     family: &str,
 ) -> impl Iterator<Item = &'d Rollout> {
-    let all = documents.of_family(family).map(|doc| &*doc.value);
-    all.filter(|rollout| is_open(rollout))
+    let open = documents.rollouts.matching(family, |it| it.is_open());
+    open.rev().map(|doc| &*doc.value)
 }
 
 pub fn is_open(rollout: &Rollout) -> bool {

@@ -202,11 +202,11 @@ fn in_use(
         Kind::Overlay => open_rollout(documents, &qualified(name)),
         Kind::Family => open_rollout(documents, name).or_else(|| usage.get(name)?.describe()),
         Kind::Plan => {
-            let mut rollouts = documents.rollouts.values().map(|doc| &*doc.value);
+            let mut rollouts = documents.rollouts.open().map(|doc| &*doc.value);
             let has_plan = |rollout: &store::Rollout| {
                 rollout.plan.as_ref().is_some_and(|plan| plan.name == *name)
             };
-            match rollouts.find(|rollout| lookup::is_open(rollout) && has_plan(rollout)) {
+            match rollouts.find(|rollout| has_plan(rollout)) {
                 Some(rollout) => Some(format!("rollout {} uses it", rollout.id)),
                 None => source_with_plan(documents, name)
                     .map(|source| format!("source {source} activates with it")),

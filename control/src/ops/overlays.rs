@@ -1,5 +1,7 @@
 //! Stores overlays and fleet-wide policies, and skips families in an overlay's rollout.
 
+use std::collections::BTreeMap;
+
 use fleet::exception::Exception;
 use fleet::family::Role;
 use fleet::leak_test::LeakTest;
@@ -9,7 +11,7 @@ use fleet::policy::FleetPolicy;
 use fleet::sensitive::Rules;
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
-use partition::control::overlays::{fleet_policy_to_store, overlay_to_store};
+use partition::control::overlays::{fleet_policy_to_store, overlay_to_store, version_in};
 use partition::ledger::{now_ms, once};
 use proto::api::{ApplyRequest, SkipFamiliesRequest, StartRolloutRequest};
 use proto::store::{self, OverlayFamily, RevisionState};
@@ -121,13 +123,32 @@ pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) 
     }
 }
 
-/// One line for each selected family into whose stable revision the overlay cannot be composed.
-pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
+/// The stable revisions of the selected families, except those for which only the exceptions would change.
+fn affected<'d>(
+    documents: &'d Documents,
+    overlay: &'d Overlay,
+) -> impl Iterator<Item = &'d store::Revision> {
     let selected = documents
         .families
         .keys()
         .filter(|name| documents.selects(overlay, name));
-    let stable = selected.filter_map(|name| documents.stable_revision(name));
+    let mut differs = BTreeMap::new();
+    selected
+        .filter_map(|name| documents.stable_revision(name))
+        .filter(move |stable| {
+            *differs
+                .entry(version_in(stable, &overlay.name))
+                .or_insert_with_key(|version| {
+                    let exceptions = overlay.exceptions.clone();
+                    documents
+                        .overlay(&overlay.name, *version)
+                        .is_none_or(|it| Overlay { exceptions, ..it } != *overlay)
+                })
+        })
+}
+
+/// One line for each selected family into whose stable revision the overlay cannot be composed.
+pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
     let compose = |it| with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).err();
     let line = |error: manifest::ComposeError| {
         format!(
@@ -135,7 +156,10 @@ pub(super) fn errors(documents: &Documents, overlay: &Overlay) -> Vec<String> {
             error.family
         )
     };
-    stable.filter_map(compose).map(line).collect()
+    affected(documents, overlay)
+        .filter_map(compose)
+        .map(line)
+        .collect()
 }
 
 /// Stand-in families with which the real collectors validate the components of each changed overlay. Otherwise a typing
@@ -150,12 +174,7 @@ pub(super) fn trials(documents: &Documents, manifests: &[Manifest]) -> Vec<Famil
         stored.is_none_or(|it| it.value.hash != overlay.hash().as_bytes())
     };
     let trial = |overlay: &Overlay| {
-        let selected = documents
-            .families
-            .keys()
-            .filter(|name| documents.selects(overlay, name));
-        let stable = selected.filter_map(|name| documents.stable_revision(name));
-        let composed = stable.filter_map(|it| {
+        let composed = affected(documents, overlay).filter_map(|it| {
             with_version(documents, it, &overlay.name, Some((u64::MAX, overlay))).ok()
         });
         let stand_ins = |revision: store::Revision| {

@@ -108,7 +108,9 @@ fn confine(selector: &Selector, team: Option<String>) -> String {
 
 fn check(documents: &Documents, stored: &Pin, stable: u64) -> Result<()> {
     let (pin, family) = (stored.name.clone(), stored.family.clone());
-    let known: Vec<_> = lookup::revisions(documents, &family)
+    let known: Vec<_> = documents
+        .revisions
+        .summaries(&family)
         .map(|it| RevisionNumber(it.number))
         .collect();
     match control::pin(stored).map(|parsed| parsed.check(now_ms(), &known)) {

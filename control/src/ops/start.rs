@@ -256,7 +256,10 @@ pub(super) fn check_preview(
 fn preview_refusals(request: &StartRolloutRequest, preview: &Preview) -> Vec<Refused> {
     let mut refusals = Vec::new();
     // The count that the operator saw, since a few agents may have joined or left.
-    let members = preview.kept.members.len() as u64;
+    let members = match preview.overlay {
+        Some(_) => preview.shown.members,
+        None => preview.kept.members.len() as u64,
+    };
     let confirmed = (request.reach != 0).then_some(request.reach);
     if let Err(error) = check_reach(&reach(preview, members), confirmed) {
         refusals.push(Refused::Reach {
@@ -490,7 +493,7 @@ impl Start<'_> {
         rollout: &mut store::Rollout,
     ) -> Result<(), Refused> {
         let (documents, family) = (tx.documents, &self.request.family);
-        for open in documents.of_family(family) {
+        for open in documents.rollouts.matching(family, |it| it.is_open()).rev() {
             let state = (rollout_state(open.value.state()), open.value.prepared);
             match supersede::check(family, &open.value.id, state, self.supersede)? {
                 None => {}

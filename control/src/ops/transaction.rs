@@ -32,8 +32,7 @@ impl<'a> Transaction<'a> {
     }
 
     pub fn put(&mut self, document: &impl Document) {
-        let (table, key, version) = document.locate(self.documents);
-        self.writes.push(ledger::put(table, key, version, document));
+        document.write(self.documents, &mut self.writes);
     }
 
     pub fn delete(&mut self, document: &impl Document) {
@@ -115,6 +114,11 @@ pub(super) trait Document: prost::Message + Sized {
     /// Its table, its key, and the version stored there. Version 0 means that it does not exist.
     fn locate(&self, documents: &Documents) -> (u8, Vec<u8>, u64);
 
+    fn write(&self, documents: &Documents, writes: &mut Vec<store::Write>) {
+        let (table, key, version) = self.locate(documents);
+        writes.push(ledger::put(table, key, version, self));
+    }
+
     /// Such as `family/web`.
     fn audit_object(&self) -> String;
 }
@@ -171,6 +175,10 @@ fn audit_object(family: &str) -> String {
 }
 
 impl Document for store::Revision {
+    fn write(&self, documents: &Documents, writes: &mut Vec<store::Write>) {
+        documents.put_revision(self.clone(), writes);
+    }
+
     fn locate(&self, documents: &Documents) -> (u8, Vec<u8>, u64) {
         let stored = documents.revision(&self.family, self.number);
         let key = revision_key(&self.family, self.number);

@@ -101,8 +101,12 @@ pub(super) struct Rollout {
 }
 
 pub(super) fn rollouts_with_members(documents: &Documents) -> Vec<Rollout> {
-    let rollouts = documents.rollouts.values().filter_map(|doc| {
-        let rollout = &*doc.value;
+    let candidates = documents
+        .rollouts
+        .summaries()
+        .filter(|it| it.is_open() || rollout_state(it.state) == State::RolledBack);
+    let rollouts = candidates.filter_map(|it| {
+        let rollout = &*documents.rollouts.get(&it.id)?.value;
         let is_current = lookup::family(documents, &rollout.family)
             .is_ok_and(|family| family.rollout == rollout.id);
         let open = lookup::is_open(rollout);

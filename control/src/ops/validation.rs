@@ -130,7 +130,10 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
         .flat_map(|role| role.config.iter().map(move |file| (role, file)));
     let warnings = files.filter_map(|(role, (name, new))| {
         let old_role = latest?.value.roles.iter().find(|it| it.name == role.name)?;
-        let (old, new) = (&old_role.config.get(name)?.body, &new.body);
+        let (old, new) = (
+            &*partition::control::files::text(old_role.config.get(name)?),
+            &new.body,
+        );
         let change = invisible_change(old, new).filter(|_| normalized(old) == normalized(new))?;
         let name = family.paths.of(&role.name, "config").unwrap_or(name);
         let message =

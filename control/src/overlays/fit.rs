@@ -10,11 +10,14 @@ use fleet::sensitive::Sensitive;
 use fleet::waves::Size;
 use fleet::wording::plural;
 use partition::control::{Documents, revision_settings};
+use partition::ledger::entry;
+use prost::Message;
 use proto::api::{Finding, LeakTestResult};
 use proto::store;
 
 use crate::Context;
 use crate::checks::warning;
+use crate::ops::ENTRY_BYTES_MAX;
 use crate::preview::{assign, candidates, impossible_checks, own_metrics_check};
 use crate::survey::{FamilyReach, Reach};
 
@@ -47,6 +50,39 @@ pub(super) fn obstacle(
     } else {
         None
     }
+}
+
+/// Why a family's rollout could not be stored. Its completion rewrites both revisions, and the original of each, in one entry.
+pub(super) fn too_large(
+    documents: &Documents,
+    stable: &store::Revision,
+    composed: &store::Revision,
+) -> Option<String> {
+    /// The rest of an entry is for the rollout and its certificate.
+    const BYTES_MAX: usize = ENTRY_BYTES_MAX / 8 * 7;
+    let all =
+        BTreeMap::from([stable, composed, documents.original(stable)].map(|it| (it.number, it)));
+    if stable.number == composed.number
+        || all.values().map(|it| it.encoded_len()).sum::<usize>() <= BYTES_MAX
+    {
+        return None;
+    }
+    let mut change = entry(vec![], vec![]);
+    all.into_values()
+        .for_each(|it| documents.put_revision(it.clone(), &mut change.writes));
+    let bytes = documents.logged_bytes(&change);
+    let fix = match documents.format() {
+        1 => "upgrade every node, so that each config file is stored once",
+        _ => "split the family",
+    };
+    (bytes > BYTES_MAX).then(|| {
+        format!(
+            "family {} is too large to store with the overlay ({} KiB, limit {} KiB): {fix}",
+            stable.family,
+            bytes >> 10,
+            BYTES_MAX >> 10
+        )
+    })
 }
 
 /// The family's rollout, or why its agents cannot fill the plan's waves. It reads them all, unless the plan fits any family.
@@ -186,6 +222,16 @@ pub(super) fn not_previewed(
         "the counts and changes leave out {families}, still in a first rollout: this version follows when that completes"
     );
     Some(warning("", message))
+}
+
+pub(super) fn only_exceptions(families: &[store::OverlayFamily]) -> Option<Finding> {
+    let families = named(families.iter().map(|it| &it.family))?;
+    Some(warning(
+        "",
+        format!(
+            "only the exceptions change for {families}: no config is sent, and the counts leave out those agents"
+        ),
+    ))
 }
 
 /// Warns if this version leaves data unmasked that the stable one masks.

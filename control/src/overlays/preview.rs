@@ -27,7 +27,7 @@ use crate::{Context, checks, leak_tests, survey, typed};
 
 /// What a start needs from the preview of an overlay.
 pub struct Planned {
-    /// In the order of [`api::OverlayPreview::families`].
+    /// Those of [`api::OverlayPreview::families`] in that order, then those for which only the exceptions change.
     pub families: Vec<OverlayFamily>,
     /// The composed revisions, by family.
     revisions: BTreeMap<String, store::Revision>,
@@ -50,7 +50,11 @@ pub(crate) fn compute(
         ..store::Rollout::default()
     };
     let progress = Progress::new(documents, &parent);
-    let mut families = candidates(documents, &progress, &overlay);
+    let (unchanged, others): (Vec<_>, _) = progress
+        .families()
+        .into_iter()
+        .partition(|it| progress.keeps_version(it));
+    let mut families = candidates(&progress, others, &overlay);
     let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
@@ -66,6 +70,9 @@ pub(crate) fn compute(
     }
     let first = Vec::from_iter(families.iter().flat_map(|it| it.before_canary.clone()));
     let (mut stored, previews) = in_stage_order(families);
+    findings.extend(fit::only_exceptions(&unchanged));
+    // They are listed, so that their approvals are still needed.
+    stored.extend(unchanged);
     inherit_rollback(documents, &request.family, &mut stored);
     findings.extend(backlog::of_families(cx, &previews, &plan, request.back));
     let mut shown = response(request, &version, &previews);
@@ -124,12 +131,16 @@ fn restart_risks(
 }
 
 /// Composes the next revision of each family that the rollout concerns.
-fn candidates(documents: &Documents, progress: &Progress<'_>, overlay: &Overlay) -> Vec<Candidate> {
+fn candidates(
+    progress: &Progress<'_>,
+    families: Vec<OverlayFamily>,
+    overlay: &Overlay,
+) -> Vec<Candidate> {
     let candidate = |family: OverlayFamily| {
         let wanted = progress.wanted(&family);
-        Candidate::new(documents, family, overlay, wanted)
+        Candidate::new(progress.documents, family, overlay, wanted)
     };
-    progress.families().into_iter().map(candidate).collect()
+    families.into_iter().map(candidate).collect()
 }
 
 fn in_stage_order(mut families: Vec<Candidate>) -> (Vec<OverlayFamily>, Vec<FamilyPreview>) {
@@ -296,6 +307,8 @@ impl Candidate {
                 (wanted != 0).then_some((wanted, overlay)),
             ) {
                 Ok(composed) => {
+                    shown.blocked =
+                        fit::too_large(documents, stable, &composed).unwrap_or_default();
                     shown.roles = role_changes(stable, &composed);
                     revision = Some(composed);
                 }
@@ -323,7 +336,7 @@ impl Candidate {
         self.stored.agents = counts.agents;
         self.stored.changes =
             counts.changed > 0 && counts.agents > counts.lacking && !self.shown.roles.is_empty();
-        if !back && !self.shown.roles.is_empty() {
+        if !back && !self.shown.roles.is_empty() && self.shown.blocked.is_empty() {
             self.shown.blocked = fit::obstacle(documents, revision, counts).unwrap_or_default();
         }
     }
@@ -447,7 +460,7 @@ pub(crate) async fn add_tests(
     for ((family, preview), (results, failure)) in
         planned.families.iter_mut().zip(previews).zip(results)
     {
-        family.tests = results.iter().map(Message::encode_to_vec).collect();
+        family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
         if let Some(failure) = failure.filter(|_| preview.blocked.is_empty() && !back) {
             preview.blocked = failure;
         }

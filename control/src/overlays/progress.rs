@@ -30,8 +30,7 @@ pub struct Progress<'d> {
 
 impl<'d> Progress<'d> {
     pub fn new(documents: &'d Documents, parent: &'d store::Rollout) -> Self {
-        let rollouts = documents.rollouts.values().map(|doc| &*doc.value);
-        let open = rollouts.filter(|it| !rollout_state(it.state()).is_final());
+        let open = documents.rollouts.open().map(|doc| &*doc.value);
         let mut authority = Change::by(documents, parent, "");
         // Until it opens, a rollout to a newer version waits for the approvals of all its families together.
         authority.exempt.approvals |= !parent.prepared && !parent.back;
@@ -76,13 +75,29 @@ impl<'d> Progress<'d> {
         families
     }
 
-    /// The version that the family must end with; 0: none.
+    /// The version that the family must end with; 0: none. It keeps one that differs only in its exceptions.
     pub fn wanted(&self, family: &OverlayFamily) -> u64 {
-        match &self.target {
+        let version = match &self.target {
             _ if self.parent.roll_back.is_some() => family.had,
             Some(target) if self.documents.selects(target, &family.family) => self.parent.to,
             _ => 0,
+        };
+        let adopted = self.documents.adopted(&family.family, &self.parent.family);
+        if self.is_equivalent(adopted, version) {
+            adopted
+        } else {
+            version
         }
+    }
+
+    /// Whether only the exceptions change for this family.
+    pub fn keeps_version(&self, family: &OverlayFamily) -> bool {
+        ![0, self.parent.to].contains(&self.wanted(family))
+    }
+
+    fn is_equivalent(&self, one: u64, other: u64) -> bool {
+        self.documents
+            .is_equivalent(&self.parent.family, one, other)
     }
 
     pub fn child(&self, family: &OverlayFamily) -> Option<&'d store::Rollout> {
@@ -113,7 +128,7 @@ impl<'d> Progress<'d> {
             return Status::Done;
         }
         // A family's first rollout, which has the right version, may wait for approvals for a long time.
-        if !is_active && open.is_none_or(|it| self.version_of(it) == wanted) {
+        if !is_active && open.is_none_or(|it| self.is_equivalent(self.version_of(it), wanted)) {
             return Status::Gone;
         }
         let has_failed = |it: &store::Rollout| {
@@ -176,7 +191,7 @@ impl<'d> Progress<'d> {
                 numbers.flat_map(|at| self.documents.revisions.get(&(name.clone(), at)));
             revisions.any(|it| {
                 lookup::was_active(&it.value)
-                    && version_in(&it.value, &self.parent.family) == wanted
+                    && self.is_equivalent(version_in(&it.value, &self.parent.family), wanted)
             })
         };
         self.parent.roll_back.is_some() || self.parent.back && has_run()
@@ -214,7 +229,7 @@ pub fn results(family: &OverlayFamily) -> impl Iterator<Item = LeakTestResult> {
     family
         .tests
         .iter()
-        .filter_map(|bytes| LeakTestResult::decode(bytes.as_slice()).ok())
+        .filter_map(|bytes| LeakTestResult::decode(&bytes[..]).ok())
 }
 
 pub fn is_urgent(parent: &store::Rollout) -> bool {

@@ -1,10 +1,10 @@
 //! Moves an overlay's rollout: starts a child for each family that lacks the version, stage by stage.
 
-use fleet::family::delivery_hash;
 use fleet::overlay::stages::{self, Status};
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{PlanSpec, State, rollback_plan};
-use partition::control::{Doc, Documents, config_map, plan_to_store, revision_key, rollout_state};
+use partition::control::files;
+use partition::control::{Doc, Documents, plan_to_store, revision_key, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use prost::Message;
 use proto::store::{self, Entry, OverlayFamily, RolloutState};
@@ -131,8 +131,16 @@ async fn advance(
     let stages::Next { stage, start } = stages::next(&statuses, is_urgent(parent));
     let mut change = entry(vec![], vec![]);
     for at in start {
+        let (before, mut own) = (families[at].clone(), entry(vec![], vec![]));
         let family = &mut families[at];
-        let has_tested = start_child(cx, &progress, (family, stage), &mut change).await;
+        let has_tested = start_child(cx, &progress, (family, stage), &mut own).await;
+        // A large child waits for an entry of its own.
+        if !change.writes.is_empty() && own.encoded_len() > BATCH_BYTES {
+            *family = before;
+            break;
+        }
+        change.writes.append(&mut own.writes);
+        change.acts.append(&mut own.acts);
         // Tests take seconds, during which no other rollout moves.
         if has_tested || !family.error.is_empty() || change.encoded_len() > BATCH_BYTES {
             break;
@@ -202,12 +210,16 @@ async fn start_child(
             return false;
         }
     };
+    if let Some(why) = super::fit::too_large(documents, stable, &revision) {
+        family.error = why;
+        return false;
+    }
     // The family's config has changed since the preview, or the family is new.
     let must_test = parent.roll_back.is_none() && !is_tested(family, &revision);
     if must_test {
         let (results, failure) =
             super::preview::test(cx, documents, &parent.family, &revision).await;
-        family.tests = results.iter().map(Message::encode_to_vec).collect();
+        family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
         family.error = failure.filter(|_| !back).unwrap_or_default();
     }
     if family.error.is_empty() {
@@ -227,7 +239,7 @@ async fn start_child(
 fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
     let results: Vec<_> = results(family).collect();
     let has_result = |role: &store::Role| {
-        let hash = delivery_hash(&config_map(&role.config)).to_hex();
+        let hash = files::delivery(&role.config).to_hex();
         results
             .iter()
             .any(|it| it.role == role.name && it.delivery_hash == hash)
@@ -297,12 +309,7 @@ fn add_child(
 ) {
     let name = &child.family;
     if documents.revision(name, revision.number).is_none() {
-        change.writes.push(put(
-            table::REVISION,
-            revision_key(name, revision.number),
-            0,
-            revision,
-        ));
+        documents.put_revision(revision.clone(), &mut change.writes);
     }
     let family = store::Family {
         target: child.to,

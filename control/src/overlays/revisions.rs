@@ -9,7 +9,7 @@ use fleet::overlay::{Overlay, PREFIX};
 use fleet::redact::literal_secrets;
 use fleet::telemetry::hides_counts;
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
-use partition::control::overlays::{authored_hash, original_number, uses};
+use partition::control::overlays::{authored_hash, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::ledger::now_ms;
 use partition::merged_config;
@@ -141,16 +141,11 @@ fn with_overlays(
     unstored: Option<&Overlay>,
 ) -> Result<store::Revision, ComposeError> {
     let (name, original) = (&revision.family, documents.original(revision));
-    let all = || {
-        documents
-            .revisions
-            .range((name.clone(), 0)..=(name.clone(), u64::MAX))
-    };
-    let mut stored = all().map(|(_, doc)| &*doc.value);
-    if let Some(same) =
-        stored.find(|it| original_number(it) == original.number && uses(it) == overlays)
-    {
-        return Ok(same.clone());
+    let mut stored = documents
+        .revisions
+        .matching(name, |it| it.original == original.number);
+    if let Some(same) = stored.find(|it| uses(&it.value) == overlays) {
+        return Ok(store::Revision::clone(&same.value));
     }
     let family = documents.families.get(name).map(|doc| doc.value.clone());
     let composed = composed(
@@ -164,7 +159,12 @@ fn with_overlays(
         false => RevisionState::Validated,
     };
     Ok(store::Revision {
-        number: all().next_back().map_or(0, |((_, number), _)| *number) + 1,
+        number: documents
+            .revisions
+            .summaries(name)
+            .next_back()
+            .map_or(0, |it| it.number)
+            + 1,
         hash: hash(&composed, &overlays).as_bytes().to_vec(),
         roles: composed.roles.iter().map(role_to_store).collect(),
         created_ms: now_ms(),

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use fleet::consistency::{Consistency, compare};
 use fleet::digest::Digest;
-use fleet::family::delivery_hash;
 use fleet::value::Value;
 use fleet::variables::Mask;
+use partition::control::files;
 use proto::api;
 use proto::store;
 use proto::uid::Uid;
@@ -50,19 +50,25 @@ enum Base {
 /// A partition, and the addresses there of what an agent reports to run: see [`Candidate::effective`].
 type Reported = (usize, Arc<str>);
 
-/// Each delivery that there is a revision of; the newest where several are the same. Rendering is slow, so rows are
-/// known only for the revisions that a family's agents normally run.
-fn delivered(documents: &Documents) -> BTreeMap<Digest, Delivered> {
+/// The deliveries of all revisions of family `own`, and of those that other families' agents normally run. The newest wins
+/// where several are the same. Rendering is slow, so rows are known only for the revisions that agents normally run.
+fn delivered(documents: &Documents, own: &str) -> BTreeMap<Digest, Delivered> {
+    let is_recent = |family: &str, number| {
+        let head = documents.families.get(family).map(|head| &head.value);
+        head.is_some_and(|head| [head.stable, head.target].contains(&number))
+            || documents
+                .superseded(family)
+                .is_some_and(|it| it.0 == number)
+    };
+    let revisions = documents.revisions.names().flat_map(|name| {
+        documents
+            .revisions
+            .matching(name, move |it| name == own || is_recent(name, it.number))
+    });
     let mut all = BTreeMap::new();
-    for ((family, number), revision) in &documents.revisions {
-        let is_recent = || {
-            let head = documents.families.get(family).map(|head| &head.value);
-            head.is_some_and(|head| [head.stable, head.target].contains(number))
-                || documents
-                    .superseded(family)
-                    .is_some_and(|it| it.0 == *number)
-        };
-        let has_rows = revision.value.variables.is_some() && is_recent();
+    for revision in revisions {
+        let store::Revision { family, number, .. } = &*revision.value;
+        let has_rows = revision.value.variables.is_some() && is_recent(family, *number);
         for role in &revision.value.roles {
             let rendered = has_rows
                 .then(|| variables::rendered(&revision.value, role))
@@ -71,7 +77,7 @@ fn delivered(documents: &Documents) -> BTreeMap<Digest, Delivered> {
                 .iter()
                 .flat_map(|it| it.rows.all())
                 .map(|(_, hash)| *hash);
-            for hash in rows.chain([delivery_hash(&config_map(&role.config))]) {
+            for hash in rows.chain([files::delivery(&role.config)]) {
                 let origin = (family.clone(), role.name.clone(), *number, String::new());
                 all.insert(hash, (Some(hash), origin));
             }
@@ -83,9 +89,10 @@ fn delivered(documents: &Documents) -> BTreeMap<Digest, Delivered> {
 /// Compares what members run with what they would get.
 pub(super) struct Comparer<'a> {
     cx: &'a Context,
+    family: &'a str,
     /// What agents run that report these bodies and have not applied the second, which came after the first.
     unapplied: BTreeMap<(Reported, [Option<Delivered>; 2]), Option<Delivered>>,
-    /// Every delivery that there is a revision of, once somebody asks.
+    /// See [`delivered`].
     deliveries: OnceCell<BTreeMap<Digest, Delivered>>,
     /// What members with an unapplied offer had applied before it.
     earlier: BTreeMap<Located, Digest>,
@@ -138,8 +145,9 @@ fn unread(error: StoreError) -> Error {
 }
 
 impl<'a> Comparer<'a> {
-    pub(super) fn new(cx: &'a Context) -> Self {
+    pub(super) fn new(cx: &'a Context, family: &'a str) -> Self {
         Comparer {
+            family,
             cx,
             unapplied: BTreeMap::new(),
             deliveries: OnceCell::new(),
@@ -346,7 +354,7 @@ impl<'a> Comparer<'a> {
         // Everybody waits for who holds the documents: they are hashed without.
         let all = || {
             let documents = self.cx.control.read().clone();
-            delivered(&documents)
+            delivered(&documents, self.family)
         };
         self.deliveries.get_or_init(all).get(before).cloned()
     }
@@ -461,17 +469,14 @@ mod tests {
     fn a_delivery_is_known_by_its_hash_and_a_group_by_its_role_and_its_diff() {
         let control = control::Control::default();
         let mut mirror = control.mirror();
-        let file = store::ConfigFile {
-            body: "a: 1".into(),
-            ..store::ConfigFile::default()
-        };
+        let file = files::of("a: 1", "");
         let role = store::Role {
             name: "agent".into(),
             selector: "*".into(),
             config: [(String::new(), file)].into(),
             ..store::Role::default()
         };
-        let delivery = delivery_hash(&config_map(&role.config));
+        let delivery = files::delivery(&role.config);
         for number in [1, 2] {
             let revision = store::Revision {
                 family: "edge".into(),
@@ -484,7 +489,7 @@ mod tests {
             partition::ledger::Mirror::put(&mut mirror, table::REVISION, &key, number, &value);
         }
         partition::ledger::Mirror::publish(&mut mirror);
-        let known = delivered(&control.read());
+        let known = delivered(&control.read(), "edge");
         let newest = ("edge".into(), "agent".into(), 2, String::new());
         assert_eq!(known[&delivery], (Some(delivery), newest));
         assert_eq!(group_digest("agent", "+ a"), group_digest("agent", "+ a"));

@@ -10,7 +10,7 @@ use proto::{api, store};
 use super::Error;
 use crate::Context;
 use crate::preview_quota::PreviewQuota;
-use partition::control::{Documents, rollout_state};
+use partition::control::Documents;
 use partition::ledger::{entry, now_ms, put, table};
 
 /// Members in one document: 2 MiB of 4.
@@ -40,6 +40,9 @@ pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
             group.diff.clear();
             group.changes.clear();
         }
+        for family in shown.overlay.iter_mut().flat_map(|it| &mut it.families) {
+            family.roles.iter_mut().for_each(|it| it.changes.clear());
+        }
     }
     for keep in [100, 10, 0] {
         if shown.encoded_len() > SHOWN_BYTES_MAX {
@@ -47,6 +50,7 @@ pub fn shown_bytes(shown: &api::PreviewResponse) -> Vec<u8> {
             shown.setting_changes.truncate(keep);
             shown.findings.truncate(keep);
             shown.tests.truncate(keep);
+            shown.restart_risks.truncate(keep);
         }
     }
     Some(shown.encode_to_vec())
@@ -71,9 +75,10 @@ pub fn is_shown(documents: &Documents, id: &str) -> bool {
 
 /// The previews of open rollouts. One that awaits approval is compared with its preview before it begins.
 fn bound(documents: &Documents) -> impl Iterator<Item = &str> {
-    let rollouts = documents.rollouts.values().map(|doc| &doc.value);
-    let open = rollouts.filter(|it| !rollout_state(it.state()).is_final());
-    open.map(|it| it.preview.as_str())
+    documents
+        .rollouts
+        .open()
+        .map(|it| it.value.preview.as_str())
 }
 
 /// What a preview counts towards [`KEPT_MEMBERS`].

@@ -5,13 +5,12 @@ use std::sync::Arc;
 
 use fleet::collector::Need;
 use fleet::components::{self, Used};
-use fleet::family::delivery_hash;
 use proto::store;
 
 use crate::Context;
 use partition::client::agents::GetRow;
 use partition::client::{Located, Query, StoreError};
-use partition::control::{config_map, needs};
+use partition::control::needs;
 use partition::{Candidate, Partition};
 use state::inventory::Build;
 
@@ -46,11 +45,7 @@ fn leave_out(
     candidates: &mut [Candidate],
     revision: &store::Revision,
 ) -> u64 {
-    let used = |stored: &store::Role| {
-        let config = config_map(&stored.config);
-        needs(delivery_hash(&config), &config)
-    };
-    let used: Vec<Arc<Used>> = revision.roles.iter().map(used).collect();
+    let used: Vec<Arc<Used>> = revision.roles.iter().map(needs).collect();
     let mut unknown = 0;
     let columns = partition.index().read();
 

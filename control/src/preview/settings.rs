@@ -22,11 +22,10 @@ pub(super) fn describe(
         shown.findings.extend(checks::blind_spots(&after));
     }
     let compared = match documents.last_stable(family) {
-        0 => {
-            let earlier = (name.clone(), 0)..(name.clone(), revision.number);
-            let previous = documents.revisions.range(earlier).next_back();
-            previous.map(|(_, previous)| previous)
-        }
+        0 => documents
+            .revisions
+            .matching(name, |it| it.number < revision.number)
+            .next_back(),
         stable => documents.revision(name, stable),
     };
     if let Some(compared) = compared.map(|compared| &compared.value) {

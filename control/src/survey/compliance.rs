@@ -12,7 +12,7 @@ use fleet::usage::series::Series;
 use fleet::wording::{plural, thousands};
 use partition::Partition;
 use partition::client::Query;
-use partition::control::{Documents, rollout_state};
+use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::api;
 use proto::store::{Link, MatchSpan, RolloutState};
@@ -138,10 +138,8 @@ fn accepted(rule: &str, exception: &Exception, covered: Group) -> api::AcceptedE
 /// The stable version of `overlay/NAME`, and the one that a rollout is moving agents on to. Either may be missing.
 pub(crate) fn accepted_versions(documents: &Documents, rule: &str) -> Vec<u64> {
     let stable = documents.head(rule).map(|it| it.value.stable);
-    let mut rollouts = documents.of_family(rule).map(|doc| &doc.value);
-    let open = rollouts.find(|it| {
-        !rollout_state(it.state()).is_final() && it.state() != RolloutState::AwaitingApproval
-    });
+    let open = crate::ops::lookup::open_rollouts(documents, rule)
+        .find(|it| it.state() != RolloutState::AwaitingApproval);
     let numbers = stable.into_iter().chain(open.map(|it| it.to));
     numbers.filter(|it| *it != 0).collect()
 }

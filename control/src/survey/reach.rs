@@ -245,7 +245,7 @@ impl Target {
         Target {
             rows: rows.map(|(_, hash)| *hash).collect(),
             role: role.name.clone(),
-            needs: Used::clone(&needs(delivery, &config)),
+            needs: Used::clone(&needs(role)),
             has_overlay: uses
                 .any(|it| it.name == overlay.name && !it.exempt_roles.contains(&role.name)),
             closes: forms.iter().flat_map(|it| it.gaps(&before)).collect(),

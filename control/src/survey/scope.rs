@@ -8,7 +8,7 @@ use fleet::components::unmet;
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::digest::Digest;
 use fleet::exception::{self, Exception};
-use fleet::family::{delivery_hash, stop_delivery};
+use fleet::family::stop_delivery;
 use fleet::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict};
 use fleet::governance::pin;
 use fleet::offer::Reported;
@@ -20,9 +20,9 @@ use partition::ledger::now_ms;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Match, RolloutState};
 use serde::{Deserialize, Serialize};
-use state::control::config_map;
 use state::control::overlays::uses;
 use state::control::variables::{self, Merged};
+use state::control::{config_map, files};
 use state::inventory::Row;
 
 use super::verdicts::Judge;
@@ -93,9 +93,9 @@ impl Scope {
             let mut configs = Vec::new();
             for (stage, revision) in revisions(documents, &head.value) {
                 let roles = revision.roles.iter();
-                configs.extend(
-                    roles.flat_map(|role| role_configs(stage, revision, role, &checks, &judge)),
-                );
+                configs.extend(roles.flat_map(|role| {
+                    role_configs(documents, stage, revision, role, &checks, &judge)
+                }));
             }
             let selects = |check: &Check| {
                 check
@@ -213,20 +213,20 @@ fn revisions<'d>(
 
 /// One for each set of checks that rows of the role fail, beginning with the rows that fail none.
 fn role_configs(
+    documents: &Documents,
     stage: Stage,
     revision: &store::Revision,
     role: &store::Role,
     checks: &[Check],
     judge: &Judge<'_>,
 ) -> Vec<RoleConfig> {
-    let config = config_map(&role.config);
-    let delivery = delivery_hash(&config);
+    let delivery = files::delivery(&role.config);
     let applying = uses(revision)
         .iter()
         .filter(|it| !it.exempt_roles.contains(&role.name));
     let overlays: BTreeMap<String, u64> =
         applying.map(|it| (it.name.clone(), it.version)).collect();
-    let merged = LazyCell::new(|| Merged::of(&config));
+    let merged = LazyCell::new(|| Merged::of(&config_map(&role.config)));
     let failed = |hash: Digest, values: Option<&Values>| -> Vec<usize> {
         let verdicts = LazyCell::new(|| {
             judge.config(&format!("delivery {}", hash.to_hex()).into(), || {
@@ -234,9 +234,11 @@ fn role_configs(
             })
         });
         let fails = |at: &usize| match &checks[*at].demand {
-            Demand::Overlay(versions) => !versions
-                .iter()
-                .any(|it| overlays.get(&it.overlay.name) == Some(&it.number)),
+            Demand::Overlay(versions) => !versions.iter().any(|it| {
+                overlays
+                    .get(&it.overlay.name)
+                    .is_some_and(|has| documents.is_equivalent(&it.overlay.name, *has, it.number))
+            }),
             _ => verdicts
                 .as_ref()
                 .is_some_and(|all| matches!(all[*at], Verdict::Broken(_))),
@@ -265,7 +267,7 @@ fn role_configs(
 
 fn awaiting_overlays(documents: &Documents) -> BTreeSet<&str> {
     let mut awaiting = BTreeSet::new();
-    let rollouts = documents.rollouts.values().map(|doc| &doc.value);
+    let rollouts = documents.rollouts.open().map(|doc| &doc.value);
     for parent in rollouts.filter(|it| it.state() == RolloutState::Running) {
         for it in parent
             .overlay
@@ -273,7 +275,11 @@ fn awaiting_overlays(documents: &Documents) -> BTreeSet<&str> {
             .flat_map(|progress| &progress.families)
         {
             if it.skipped_by.is_empty()
-                && documents.adopted(&it.family, &parent.family) != parent.to
+                && !documents.is_equivalent(
+                    &parent.family,
+                    documents.adopted(&it.family, &parent.family),
+                    parent.to,
+                )
             {
                 awaiting.insert(it.family.as_str());
             }

@@ -17,8 +17,11 @@ impl Difference {
             && before.pins == after.pins
             && before.lapsed == after.lapsed;
         let changed = || {
-            let changed = missing(before, after).chain(missing(after, before));
-            changed.cloned().collect::<Vec<_>>().into()
+            let (old, new) = (&before.families, &after.families);
+            old.missing_in(new)
+                .chain(new.missing_in(old))
+                .cloned()
+                .collect()
         };
         Difference {
             changed: is_local.then(changed),
@@ -52,10 +55,4 @@ impl Difference {
         let changed = self.changed.as_ref();
         changed.is_none_or(|it| it.candidates(facts).any(selects))
     }
-}
-
-/// The families of one snapshot that the other lacks, or has in another version.
-fn missing<'p>(one: &'p Snapshot, other: &'p Snapshot) -> impl Iterator<Item = &'p SnapshotFamily> {
-    let families = one.families.iter();
-    families.filter(|family| other.family(&family.name) != Some(family))
 }

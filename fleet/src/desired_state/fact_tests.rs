@@ -7,12 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PinTarget, Rows, Snapshot};
 use crate::collector::{ARCH_KEY, OS_KEY, platform_name};
-use crate::selector::Term;
+use crate::selector::{Term, Test};
 
 /// The selector terms, variable tables and packages that read one key.
 #[derive(Default)]
 pub struct FactTests<'p> {
     terms: BTreeSet<&'p Term>,
+    /// The values of equality terms, sorted. There can be one for each role, so they are searched and not tried in turn.
+    equal: Vec<&'p str>,
     tables: Vec<&'p Rows>,
     platforms: BTreeSet<&'p str>,
 }
@@ -27,7 +29,9 @@ impl FactTests<'_> {
         let rows = self.tables.iter().map(|rows| rows.position_of(value));
         let mut platforms = self.platforms.iter();
         let platform = platforms.position(|it| *it == platform_name(value));
-        terms.chain(rows).chain([platform])
+        terms
+            .chain(rows)
+            .chain([platform, self.equal.binary_search(&value).ok()])
     }
 }
 
@@ -45,7 +49,15 @@ impl Snapshot {
 
         let mut tests = BTreeMap::<_, FactTests<'_>>::new();
         for term in selectors.flat_map(|selector| selector.terms()) {
-            tests.entry(term.key()).or_default().terms.insert(term);
+            let tests = tests.entry(term.key()).or_default();
+            match term.test() {
+                Test::Equal(value) => tests.equal.push(value),
+                _ => _ = tests.terms.insert(term),
+            }
+        }
+        for tests in tests.values_mut() {
+            tests.equal.sort_unstable();
+            tests.equal.dedup();
         }
         for rows in roles.iter().filter_map(|role| role.rows()) {
             let key = rows.by().strip_prefix("label:").unwrap_or(rows.by());

@@ -2,23 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Deref, DerefMut};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use super::SnapshotFamily;
 use crate::selector::{Facts, Term, Test};
 
-/// Highest precedence first. The index is built on first use, and dropped by any change.
+/// Highest precedence first. The indexes are built on first use.
 #[derive(Clone, Debug, Default)]
 pub struct Families {
-    all: Vec<SnapshotFamily>,
-    index: OnceLock<Index>,
+    all: Vec<SharedFamily>,
+    index: OnceLock<Arc<Index>>,
+    by_rollout: OnceLock<Arc<BTreeMap<Arc<str>, usize>>>,
 }
+
+/// A family that consecutive snapshots share, so that it is neither copied nor compared until it changes.
+#[derive(Clone, Debug)]
+pub struct SharedFamily(Arc<SnapshotFamily>);
 
 /// Holds positions in [`Families::all`].
 #[derive(Clone, Debug, Default)]
 struct Index {
     by_name: BTreeMap<String, usize>,
-    by_rollout: BTreeMap<String, usize>,
     /// By a key, whether it must be a label, and a value that one of the family's roles requires.
     by_value: BTreeMap<(String, bool), BTreeMap<String, Vec<usize>>>,
     /// The families with a role that requires no particular value.
@@ -27,7 +31,7 @@ struct Index {
 
 impl Families {
     pub(super) fn named(&self, name: &str) -> Option<&SnapshotFamily> {
-        self.index().by_name.get(name).map(|at| &self.all[*at])
+        self.index().by_name.get(name).map(|at| &*self.all[*at])
     }
 
     /// The families of these rollouts, highest precedence first.
@@ -35,12 +39,12 @@ impl Families {
         &self,
         ids: impl Iterator<Item = &'i str>,
     ) -> impl Iterator<Item = &SnapshotFamily> + Clone {
-        let positions = ids.filter_map(|id| self.index().by_rollout.get(id).copied());
+        let positions = ids.filter_map(|id| self.by_rollout().get(id).copied());
         self.at(positions.collect())
     }
 
     pub(super) fn with_rollout(&self, id: &str) -> Option<&SnapshotFamily> {
-        self.index().by_rollout.get(id).map(|at| &self.all[*at])
+        self.by_rollout().get(id).map(|at| &*self.all[*at])
     }
 
     /// At least the families with a role that matches the agent, highest precedence first.
@@ -61,16 +65,92 @@ impl Families {
     fn at(&self, mut positions: Vec<usize>) -> impl Iterator<Item = &SnapshotFamily> + Clone {
         positions.sort_unstable();
         positions.dedup();
-        positions.into_iter().map(|at| &self.all[at])
+        positions.into_iter().map(|at| &*self.all[at])
     }
 
     fn index(&self) -> &Index {
-        self.index.get_or_init(|| Index::of(&self.all))
+        self.index.get_or_init(|| Arc::new(Index::of(&self.all)))
+    }
+
+    fn by_rollout(&self) -> &BTreeMap<Arc<str>, usize> {
+        self.by_rollout.get_or_init(|| {
+            let numbered = self.all.iter().enumerate().rev();
+            Arc::new(
+                numbered
+                    .filter_map(|(at, it)| Some((rollout_id(it)?.into(), at)))
+                    .collect(),
+            )
+        })
+    }
+
+    /// Replaces, adds or removes a family. It keeps the indexes that the change leaves valid.
+    pub fn set(&mut self, name: &str, family: Option<SnapshotFamily>) {
+        let at = self.all.iter().position(|it| it.name == name);
+        match (at, family) {
+            (Some(at), Some(new)) if new.precedence == self.all[at].precedence => {
+                let old = &self.all[at];
+                if !has_selectors_of(old, &new) || !has_selectors_of(&new, old) {
+                    self.index.take();
+                }
+                if rollout_id(old) != rollout_id(&new)
+                    && let Some(by_rollout) = self.by_rollout.get_mut()
+                {
+                    let by_rollout = Arc::make_mut(by_rollout);
+                    by_rollout.remove(rollout_id(old).unwrap_or_default());
+                    by_rollout.extend(rollout_id(&new).map(|id| (id.into(), at)));
+                }
+                self.all[at] = new.into();
+            }
+            (None, None) => {}
+            (_, new) => {
+                self.retain(|it| it.name != name);
+                if let Some(new) = new {
+                    let at = self.partition_point(|it| {
+                        (new.precedence, &it.name) < (it.precedence, &new.name)
+                    });
+                    self.insert(at, new.into());
+                }
+            }
+        }
+    }
+
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = &SnapshotFamily> + Clone {
+        self.all.iter().map(|it| &**it)
+    }
+
+    /// The families that `other` lacks, or has in another version.
+    pub(super) fn missing_in<'f>(
+        &'f self,
+        other: &'f Families,
+    ) -> impl Iterator<Item = &'f SharedFamily> {
+        let moved = self
+            .all
+            .iter()
+            .enumerate()
+            .filter(|(at, it)| other.all.get(*at) != Some(it));
+        moved
+            .map(|(_, it)| it)
+            .filter(|it| other.named(&it.name) != Some(it))
     }
 }
 
+fn rollout_id(family: &SnapshotFamily) -> Option<&str> {
+    family.rollout.as_ref().map(|it| it.id.as_str())
+}
+
+fn has_selectors_of(family: &SnapshotFamily, other: &SnapshotFamily) -> bool {
+    let mut roles = other.revisions.values().flatten();
+    roles.all(|role| {
+        family
+            .revisions
+            .values()
+            .flatten()
+            .any(|it| it.selector == role.selector)
+    })
+}
+
 impl Index {
-    fn of(families: &[SnapshotFamily]) -> Self {
+    fn of(families: &[SharedFamily]) -> Self {
         let roles = || {
             let numbered = families.iter().enumerate();
             numbered
@@ -107,9 +187,6 @@ impl Index {
         index.unindexed.dedup();
         for (at, family) in families.iter().enumerate().rev() {
             index.by_name.insert(family.name.clone(), at);
-            index
-                .by_rollout
-                .extend(family.rollout.as_ref().map(|it| (it.id.clone(), at)));
         }
         index
     }
@@ -126,10 +203,42 @@ fn values(term: &Term) -> Vec<&String> {
 
 impl From<Vec<SnapshotFamily>> for Families {
     fn from(all: Vec<SnapshotFamily>) -> Self {
+        all.into_iter().map(SharedFamily::from).collect()
+    }
+}
+
+impl FromIterator<SharedFamily> for Families {
+    fn from_iter<I: IntoIterator<Item = SharedFamily>>(all: I) -> Self {
         Families {
-            all,
-            index: OnceLock::new(),
+            all: all.into_iter().collect(),
+            ..Families::default()
         }
+    }
+}
+
+impl From<SnapshotFamily> for SharedFamily {
+    fn from(family: SnapshotFamily) -> Self {
+        SharedFamily(Arc::new(family))
+    }
+}
+
+impl PartialEq for SharedFamily {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+    }
+}
+
+impl Deref for SharedFamily {
+    type Target = SnapshotFamily;
+
+    fn deref(&self) -> &SnapshotFamily {
+        &self.0
+    }
+}
+
+impl DerefMut for SharedFamily {
+    fn deref_mut(&mut self) -> &mut SnapshotFamily {
+        Arc::make_mut(&mut self.0)
     }
 }
 
@@ -140,7 +249,7 @@ impl PartialEq for Families {
 }
 
 impl Deref for Families {
-    type Target = Vec<SnapshotFamily>;
+    type Target = Vec<SharedFamily>;
 
     fn deref(&self) -> &Self::Target {
         &self.all
@@ -150,6 +259,7 @@ impl Deref for Families {
 impl DerefMut for Families {
     fn deref_mut(&mut self) -> &mut Self::Target {
         self.index.take();
+        self.by_rollout.take();
         &mut self.all
     }
 }

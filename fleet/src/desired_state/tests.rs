@@ -717,7 +717,7 @@ fn missing_components_block_the_target_but_not_a_rollback() {
     let waits = with(Some("web"), assignment(3));
     assert!(matches!(waits.reason, Reason::Waiting { .. }));
     let mut back = snapshot;
-    back.families[0] = rolled_back();
+    back.families[0] = rolled_back().into();
     let target = back.families[0].revisions.get_mut(&RevisionNumber(1));
     redacting(&mut target.unwrap()[0]);
     let offered = Subject {
@@ -886,6 +886,8 @@ fn the_index_finds_the_same_claims_as_a_scan_of_all_families() {
             assert_eq!(snapshot.claims(&facts), scanned, "{text}");
         }
         // A change must not leave the index behind.
-        snapshot.families.insert(0, family("new", 1, "team = c"));
+        snapshot
+            .families
+            .insert(0, family("new", 1, "team = c").into());
     }
 }

@@ -137,6 +137,9 @@ fn add_branches(
 /// Checks that the Supervisor's merge of all files, `merged`, is the team's `config` with `generated` on top.
 pub fn verify(config: &Map, generated: &Map, merged: &Value) -> Result<(), Error> {
     let expected = Value::Map(merge::over(config.clone(), generated));
+    if *merged == expected {
+        return Ok(());
+    }
     let generated = Value::Map(generated.clone());
     let is_extensions = |path: &str| path.starts_with("service.extensions");
     let mut paths = generated.leaves().into_iter().map(|(path, _)| path);

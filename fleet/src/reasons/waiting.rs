@@ -163,6 +163,10 @@ pub enum Waiting {
     RollbackHalted,
     #[error("No agent has been updated. Waiting for an operator to resume or cancel")]
     NotStarted,
+    #[error(
+        "The next step is too large to store. Roll back and split the family, or finish upgrading the nodes"
+    )]
+    TooLarge,
 }
 
 fn status_text(status: Bucket) -> &'static str {

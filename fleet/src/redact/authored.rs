@@ -9,6 +9,9 @@ use crate::value::{Path, Segment, Value};
 /// The paths of the values that redaction would change.
 pub fn literal_secrets(config: &Value) -> Vec<Path> {
     let redacted = redact(config);
+    if redacted == *config {
+        return vec![];
+    }
     let leaves = redacted.leaves().into_iter();
     leaves
         .filter(|(path, value)| config.get(path) != Some(value))

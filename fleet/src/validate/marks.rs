@@ -44,11 +44,12 @@ pub(crate) fn check(config: &Value) -> Vec<Finding> {
 fn is_mark(path: &Path, text: &str) -> bool {
     let is_item = matches!(path.segments().last(), Some(Segment::Index(_)));
     let escapes = [("%5B", "["), ("%5D", "]"), ("%3C", "<"), ("%3E", ">")];
-    let decoded = escapes
-        .iter()
-        .fold(text.to_owned(), |text, (escape, sign)| {
+    let decoded = escapes.iter().filter(|_| text.contains('%')).fold(
+        text.to_owned(),
+        |text, (escape, sign)| {
             text.replace(escape, sign)
                 .replace(&escape.to_ascii_lowercase(), sign)
-        });
+        },
+    );
     is_marked(&decoded) || is_item && is_marked(&format!("[{text}]"))
 }

@@ -55,7 +55,14 @@ fn write_string(text: &str, f: &mut impl Write) -> fmt::Result {
         return f.write_str(text);
     }
     f.write_char('"')?;
-    for c in text.chars() {
+    let mut rest = text;
+    loop {
+        let is_special = |it: u8| !(b' '..=b'~').contains(&it) || it == b'"' || it == b'\\';
+        let (ordinary, after) =
+            rest.split_at(rest.bytes().position(is_special).unwrap_or(rest.len()));
+        f.write_str(ordinary)?;
+        let Some(c) = after.chars().next() else { break };
+        rest = &after[c.len_utf8()..];
         match c {
             '"' => f.write_str("\\\"")?,
             '\\' => f.write_str("\\\\")?,

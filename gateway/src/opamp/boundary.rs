@@ -65,6 +65,14 @@ impl Boundary {
         self.header_bytes == 0 && self.payload_left == 0 && !self.goes_on
     }
 
+    /// The most that can be read without passing the end of the current frame.
+    pub fn rest_of_frame(&self) -> usize {
+        match self.payload_left {
+            0 => self.header_size() - self.header_bytes,
+            left => usize::try_from(left).unwrap_or(usize::MAX),
+        }
+    }
+
     /// As far as it can be told from what has come.
     fn header_size(&self) -> usize {
         if self.header_bytes < 2 {

@@ -112,7 +112,11 @@ async fn route<L: Link, A: Access>(
             .insert(header::ALLOW, HeaderValue::from_static("POST"));
         return answer;
     }
-    post(edge, connection, token, request).await
+    let mut answer = post(edge, connection, token, request).await;
+    if !connection.keep(&edge.polling_connections) {
+        connection.close_after(request.version(), answer.headers_mut());
+    }
+    answer
 }
 
 /// Answers a path that is not OpAMP's.

@@ -30,6 +30,7 @@ pub struct Metered<S> {
     /// Runs while more of that message is waited for.
     timer: Option<Pin<Box<Sleep>>>,
     let_go: bool,
+    stops_between_messages: bool,
 }
 
 // === impl Metered ===
@@ -47,7 +48,21 @@ impl<S> Metered<S> {
             pace: None,
             timer: None,
             let_go: false,
+            stops_between_messages: true,
         }
+    }
+
+    pub fn limits(&self) -> &Limits {
+        &self.limits
+    }
+
+    pub fn is_between_messages(&self) -> bool {
+        self.boundary.is_whole()
+    }
+
+    /// From now on `poll_read` begins the next message by itself.
+    pub fn read_across_messages(&mut self) {
+        self.stops_between_messages = false;
     }
 
     /// A message is complete; its share goes with it. What was read beyond it stays here.
@@ -121,25 +136,51 @@ impl<S> Metered<S> {
     }
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
-    fn poll_read(
-        self: Pin<&mut Self>,
+impl<S: AsyncRead + Unpin> Metered<S> {
+    /// Reads like `poll_read`, but also between messages.
+    pub fn poll_message(
+        &mut self,
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let this = self.get_mut();
         let before = buf.filled().len();
-        let poll = Pin::new(&mut this.inner).poll_read(cx, buf);
+        let inner = Pin::new(&mut self.inner);
+        // A large message must end with its last read, or its buffer would be kept for the next one.
+        let poll = if self.boundary.open_bytes() > FREE_BYTES && !self.let_go {
+            let most = self.boundary.rest_of_frame().min(buf.remaining());
+            let mut part = ReadBuf::new(buf.initialize_unfilled_to(most));
+            let poll = inner.poll_read(cx, &mut part);
+            let read = part.filled().len();
+            buf.advance(read);
+            poll
+        } else {
+            inner.poll_read(cx, buf)
+        };
         if poll.is_pending() {
-            return this.wait(cx);
+            return self.wait(cx);
         }
-        if !this.charge(&buf.filled()[before..]) {
+        if !self.charge(&buf.filled()[before..]) {
             return Poll::Ready(Err(io::Error::new(
                 io::ErrorKind::OutOfMemory,
                 "too many bytes in flight",
             )));
         }
         poll
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for Metered<S> {
+    /// Between messages this is pending and registers no waker. The caller then drops its buffers, and goes on with
+    /// [`Metered::poll_message`].
+    fn poll_read(
+        self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        match self.stops_between_messages && self.is_between_messages() {
+            true => Poll::Pending,
+            false => self.get_mut().poll_message(cx, buf),
+        }
     }
 }
 

@@ -10,6 +10,7 @@ pub mod meter;
 pub mod negotiate;
 pub mod pace;
 pub mod reply;
+mod socket;
 pub mod wire;
 pub mod ws;
 
@@ -38,6 +39,8 @@ pub struct Edge<L, A> {
     pub budget: Budget,
     pub ingest: Ingest,
     pub compressor: gzip::Compressor,
+    /// An idle HTTP connection keeps its buffers, so fewer of them fit than WebSockets.
+    pub polling_connections: std::sync::Arc<tokio::sync::Semaphore>,
     /// Unset: always ready.
     pub ready: OnceLock<Ready>,
 }

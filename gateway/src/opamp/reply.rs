@@ -1,14 +1,19 @@
 //! The bytes of what an agent is answered.
 //!
-//! A reply is built once, with the WebSocket header in front; HTTP leaves that byte away.
+//! A reply is built once, with the WebSocket header in front; HTTP leaves that byte away. A config comes last, and
+//! all replies that carry the same one share its bytes.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
 use proto::edge::Unsent;
 use proto::opamp::server_error_response::Details;
-use proto::opamp::{RetryInfo, ServerErrorResponse, ServerErrorResponseType, ServerToAgent};
+use proto::opamp::{
+    AgentRemoteConfig, RetryInfo, ServerErrorResponse, ServerErrorResponseType, ServerToAgent,
+};
 use proto::uid::Uid;
 
 /// AcceptsStatus, OffersRemoteConfig, AcceptsEffectiveConfig, OffersPackages and AcceptsPackagesStatus.
@@ -28,10 +33,15 @@ const PLAIN: [u8; 21] = {
     bytes
 };
 
+/// The configs of the replies that have not been written yet, by hash.
+static CONFIGS: Mutex<BTreeMap<Vec<u8>, Weak<Vec<u8>>>> = Mutex::new(BTreeMap::new());
+
 /// One encoded ServerToAgent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     bytes: Bytes,
+    /// The field `remote_config`, which follows `bytes`.
+    config: Option<Arc<Vec<u8>>>,
     /// What the agent is to act upon, which may be withdrawn: as it is given back if it is not written.
     offer: Option<Box<Unsent>>,
 }
@@ -45,6 +55,7 @@ impl Reply {
         bytes[3..19].copy_from_slice(uid.as_bytes());
         Reply {
             bytes: Bytes::copy_from_slice(&bytes),
+            config: None,
             offer: None,
         }
     }
@@ -58,7 +69,7 @@ impl Reply {
         }
         answer.capabilities = CAPABILITIES;
         answer.flags &= FLAGS;
-        Reply::encode(&answer)
+        Reply::encode(answer)
     }
 
     /// The message cannot be understood.
@@ -90,17 +101,14 @@ impl Reply {
         } else {
             Vec::new()
         };
-        Reply::encode(&ServerToAgent {
+        Reply::encode(ServerToAgent {
             instance_uid,
             error_response: Some(error),
             ..ServerToAgent::default()
         })
     }
 
-    fn encode(answer: &ServerToAgent) -> Self {
-        let mut bytes = Vec::with_capacity(1 + answer.encoded_len());
-        bytes.push(0);
-        answer.encode_raw(&mut bytes);
+    fn encode(mut answer: ServerToAgent) -> Self {
         let offer = || {
             let config = answer.remote_config.as_ref().map(|it| &it.config_hash);
             let packages = answer.packages_available.as_ref();
@@ -114,26 +122,36 @@ impl Reply {
             || answer.connection_settings.is_some()
             || answer.packages_available.is_some()
             || answer.command.is_some();
+        let offer = is_offer.then(offer);
+        let config = answer.remote_config.take().map(shared);
+        let mut bytes = Vec::with_capacity(1 + answer.encoded_len());
+        bytes.push(0);
+        answer.encode_raw(&mut bytes);
         Reply {
             bytes: bytes.into(),
-            offer: is_offer.then(offer),
+            config,
+            offer,
         }
     }
 
     /// As an HTTP body.
     pub fn into_body(mut self) -> Bytes {
         self.bytes.advance(1);
-        self.bytes
+        match self.config {
+            Some(config) => [&self.bytes[..], &config].concat().into(),
+            None => self.bytes,
+        }
     }
 
-    /// As a WebSocket message.
-    pub fn into_message(self) -> Bytes {
-        self.bytes
+    /// As a WebSocket message: this reply's own bytes, then those that it shares with others.
+    pub fn as_message(&self) -> (&[u8], &[u8]) {
+        (&self.bytes, self.config.as_deref().map_or(&[], |it| it))
     }
 
     /// Size of the message without header.
     pub fn size(&self) -> usize {
-        self.bytes.len() - 1
+        let (own, shared) = self.as_message();
+        own.len() - 1 + shared.len()
     }
 
     /// What has to be given back to the leader if it is not written.
@@ -148,8 +166,26 @@ impl Reply {
 
     /// Is it the plain one?
     pub fn is_plain(&self) -> bool {
-        self.bytes.len() == PLAIN.len() && self.bytes[19..] == PLAIN[19..]
+        self.size() == PLAIN.len() - 1 && self.bytes.get(19..) == Some(&PLAIN[19..])
     }
+}
+
+/// The encoded field, shared with any other reply that has the same bytes.
+fn shared(config: AgentRemoteConfig) -> Arc<Vec<u8>> {
+    let hash = config.config_hash.clone();
+    let field = ServerToAgent {
+        remote_config: Some(config),
+        ..ServerToAgent::default()
+    };
+    let encoded = Arc::new(field.encode_to_vec());
+    let mut configs = CONFIGS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = configs.get(&hash).and_then(Weak::upgrade) {
+        drop(configs);
+        return if known == encoded { known } else { encoded };
+    }
+    configs.retain(|_, it| it.strong_count() > 0);
+    configs.insert(hash, Arc::downgrade(&encoded));
+    encoded
 }
 
 #[cfg(test)]
@@ -163,7 +199,32 @@ mod tests {
         assert_eq!(plain, Reply::of(&uid, ServerToAgent::default()));
         assert!(plain.is_plain());
         assert_eq!(plain.clone().into_body().len(), 20);
-        assert_eq!(plain.into_message()[0], 0);
+        assert_eq!(plain.as_message().0[0], 0);
+    }
+
+    #[test]
+    fn offers_of_one_config_share_its_bytes_and_others_with_its_hash_do_not() {
+        let config = |name: &str| AgentRemoteConfig {
+            config: Some(proto::opamp::AgentConfigMap {
+                config_map: [(name.to_owned(), Default::default())].into(),
+            }),
+            config_hash: b"shared in this test".to_vec(),
+        };
+        let offer = |agent, name| {
+            let answer = ServerToAgent {
+                remote_config: Some(config(name)),
+                ..ServerToAgent::default()
+            };
+            Reply::of(&Uid::from_wire(&[agent; 16]).unwrap(), answer)
+        };
+        let (first, second, other) = (offer(1, "a"), offer(2, "a"), offer(3, "b"));
+        assert!(std::ptr::eq(first.as_message().1, second.as_message().1));
+        for (reply, agent, name) in [(second, 2, "a"), (other, 3, "b")] {
+            assert_eq!(reply.size(), reply.clone().into_body().len());
+            let sent = ServerToAgent::decode(reply.into_body()).unwrap();
+            assert_eq!(sent.instance_uid, [agent; 16]);
+            assert_eq!(sent.remote_config, Some(config(name)));
+        }
     }
 
     #[test]

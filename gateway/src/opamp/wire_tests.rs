@@ -86,7 +86,7 @@ fn config() -> impl Strategy<Value = EffectiveConfig> {
         };
         let config_map = files
             .into_iter()
-            .map(|(name, body)| (name, object(body)))
+            .map(|(name, body)| (name, object(body.into())))
             .collect();
         EffectiveConfig {
             config_map: Some(AgentConfigMap { config_map }),

@@ -11,31 +11,30 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use futures::{FutureExt, SinkExt, StreamExt};
+use futures::{FutureExt, StreamExt};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::upgrade::OnUpgrade;
 use hyper_util::rt::TokioIo;
 use proto::uid::Uid;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::error::{CapacityError, ProtocolError};
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
-use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig};
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_util::sync::CancellationToken;
 
 use crate::budget::{Budget, Share};
-use crate::limits::Limits;
 use crate::link::{Access, Link};
 use crate::listen::{Connection, Shared};
 use crate::opamp::http::{Answer, overloaded, text};
 use crate::opamp::meter::Metered;
 use crate::opamp::reply::Reply;
+use crate::opamp::socket::Socket;
 use crate::opamp::{Edge, frame, negotiate};
 use crate::session::exchange::{Exchange, First, Later, Outcome, Refusal, Source};
 use crate::session::{Holder, Order};
@@ -45,9 +44,6 @@ use crate::{guard, revocation};
 const ORDERS: usize = 16;
 /// After our Close frame the peer's is awaited for so long.
 const LINGER: Duration = Duration::from_secs(1);
-/// What the peer still sends after our Close frame is read up to here, so that it sees the frame and no reset.
-const DISCARD_BYTES: usize = 128 * 1024 * 1024;
-const WRITE_BUFFER_BYTES: usize = 4 * 1024;
 
 /// Answers an upgrade request, and serves the connection in a task of its own.
 pub fn upgrade<L: Link, A: Access>(
@@ -165,7 +161,7 @@ async fn serve<L: Link, A: Access>(
     };
     let stream = TokioIo::new(upgraded);
     let Shared { drain, kill, .. } = connection.shared().clone();
-    let conversation = converse(
+    let conversation = std::pin::pin!(converse(
         &edge.exchange,
         &edge.budget,
         &source,
@@ -173,7 +169,7 @@ async fn serve<L: Link, A: Access>(
         ear,
         drain,
         revoked,
-    );
+    ));
     let _killed = kill.run_until_cancelled(conversation).await;
 }
 
@@ -183,18 +179,15 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
     budget: &Budget,
     source: &Source,
     stream: S,
-    orders: mpsc::Receiver<Order>,
+    mut orders: mpsc::Receiver<Order>,
     drain: CancellationToken,
     revoked: Arc<CancellationToken>,
 ) {
-    let limits = &exchange.limits;
-    let stream = Metered::new(stream, budget.clone(), limits.clone());
-    let socket =
-        WebSocketStream::from_raw_socket(stream, Role::Server, Some(settings(limits))).await;
-    let conversation = Conversation {
+    let stream = Metered::new(stream, budget.clone(), exchange.limits.clone());
+    let mut conversation = Conversation {
         exchange,
         source,
-        socket,
+        socket: Socket::new(stream),
         agents: HashMap::new(),
         busy: FuturesUnordered::new(),
         malformed: 0,
@@ -203,23 +196,16 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
         revoked,
         pinged: false,
     };
-    conversation.run(orders, drain).await;
-}
-
-fn settings(limits: &Limits) -> WebSocketConfig {
-    WebSocketConfig::default()
-        .read_buffer_size(limits.ws_read_buffer_bytes)
-        .write_buffer_size(WRITE_BUFFER_BYTES)
-        .max_write_buffer_size(limits.send_bytes.saturating_add(2 * WRITE_BUFFER_BYTES))
-        .max_message_size(Some(limits.receive_bytes))
-        .max_frame_size(Some(limits.receive_bytes))
+    let end = conversation.talk(&mut orders, &drain).await;
+    // Boxed, so that its state takes no memory while the connection is open.
+    Box::pin(conversation.finish(end)).await;
 }
 
 /// One connection.
 struct Conversation<'e, L, S> {
     exchange: &'e Exchange<L>,
     source: &'e Source,
-    socket: WebSocketStream<Metered<S>>,
+    socket: Socket<S>,
     /// The agents that spoke here, and whether they said that they leave.
     agents: HashMap<Uid, bool>,
     busy: FuturesUnordered<BoxFuture<'e, Done>>,
@@ -251,8 +237,7 @@ enum End {
 // === impl Conversation ===
 
 impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
-    async fn run(mut self, mut orders: mpsc::Receiver<Order>, drain: CancellationToken) {
-        let end = self.talk(&mut orders, &drain).await;
+    async fn finish(&mut self, end: End) {
         let clean = matches!(end, End::Peer(Some(CloseCode::Normal)));
         self.farewell(end).await;
         let busy = std::mem::take(&mut self.busy);
@@ -286,15 +271,16 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             let room = self.busy.len() < self.exchange.limits.messages_per_connection;
             if !room {
                 // Nothing is read until something is done.
-                self.socket.get_mut().excuse();
+                self.socket.stream().excuse();
             }
             let next = self.next_check();
+            // The handlers are boxed, so that their state takes no memory while the connection is idle.
             let step = tokio::select! {
-                message = self.socket.next(), if room => self.received(message).await,
-                Some(done) = self.busy.next(), if !self.busy.is_empty() => self.all_done(done).await,
+                message = self.socket.next(), if room => Box::pin(self.received(message)).await,
+                Some(done) = self.busy.next(), if !self.busy.is_empty() => Box::pin(self.all_done(done)).await,
                 () = self.revoked.cancelled() => Err(End::Ours(CloseCode::Policy, revocation::REASON)),
                 Some(order) = orders.recv() => self.obey(order),
-                () = tokio::time::sleep_until(next.into()) => self.check().await,
+                () = tokio::time::sleep_until(next.into()) => Box::pin(self.check()).await,
                 () = drain.cancelled(), if self.drain_at.is_none() => {
                     let spread = self.exchange.limits.drain_spread.mul_f64(rand::random_range(0.0..1.0));
                     self.drain_at = Some(Instant::now() + spread);
@@ -312,11 +298,11 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         self.pinged = false;
         match message {
             Some(Ok(Message::Binary(bytes))) => {
-                let share = self.socket.get_mut().message();
+                let share = self.socket.stream().message();
                 self.message(bytes, share).await
             }
             Some(Ok(Message::Text(_))) => {
-                self.socket.get_mut().message();
+                self.socket.stream().message();
                 self.malformed(Reply::bad_request(
                     &[],
                     "OpAMP messages must be binary, not text",
@@ -338,7 +324,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 self.exchange.metrics.refused.bytes.inc();
                 Err(End::Ours(CloseCode::Again, "too many bytes in flight"))
             }
-            Some(Err(Error::Io(_))) if self.socket.get_ref().is_late() => {
+            Some(Err(Error::Io(_))) if self.socket.stream().is_late() => {
                 self.exchange.metrics.refused.late.inc();
                 let why = "the message did not arrive in time";
                 Err(End::Ours(CloseCode::Policy, why))
@@ -385,7 +371,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                     let why = "too many agents on one connection (limit agents_per_connection)";
                     return self.write(Reply::bad_request(uid.as_bytes(), why)).await;
                 }
-                let share = share.or_else(|| self.socket.get_ref().take(size));
+                let share = share.or_else(|| self.socket.stream().take(size));
                 if share.is_none() {
                     self.exchange.metrics.refused.bytes.inc();
                     return self.write(Refusal::Overloaded.reply(uid.as_bytes())).await;
@@ -502,13 +488,17 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         }
         if now >= self.heard + limits.ws_ping && !self.pinged {
             self.pinged = true;
-            return self.send(Message::Ping(Bytes::new())).await;
+            return in_time(self.exchange, self.socket.ping()).await;
         }
         Ok(())
     }
 
     async fn write(&mut self, reply: Reply) -> Result<(), End> {
-        self.send(Message::Binary(reply.into_message())).await
+        let write = async {
+            self.socket.queue(&reply).await?;
+            self.socket.flush().await
+        };
+        in_time(self.exchange, write).await
     }
 
     /// Written with the next flush; an offer at once, since its grant has just been looked at.
@@ -516,12 +506,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         if reply.is_offer() {
             return self.write(reply).await;
         }
-        let message = Message::Binary(reply.into_message());
-        in_time(self.exchange, self.socket.feed(message)).await
-    }
-
-    async fn send(&mut self, message: Message) -> Result<(), End> {
-        in_time(self.exchange, self.socket.send(message)).await
+        in_time(self.exchange, self.socket.queue(&reply)).await
     }
 
     /// The closing handshake, whoever began it.
@@ -539,16 +524,13 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                     code,
                     reason: reason.into(),
                 };
-                if !matches!(
-                    timeout(LINGER, self.socket.close(Some(frame))).await,
-                    Ok(Ok(()))
-                ) {
+                if !matches!(timeout(LINGER, self.socket.close(frame)).await, Ok(Ok(()))) {
                     return;
                 }
                 if code == CloseCode::Away {
                     let _late = timeout(LINGER, self.last_words()).await;
                 } else {
-                    let _late = timeout(LINGER, self.discard()).await;
+                    let _late = timeout(LINGER, self.socket.discard()).await;
                 }
             }
         }
@@ -561,7 +543,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         while self.busy.len() < limit
             && let Some(Ok(message)) = self.socket.next().await
         {
-            let share = self.socket.get_mut().message();
+            let share = self.socket.stream().message();
             let Message::Binary(mut bytes) = message else {
                 continue;
             };
@@ -573,21 +555,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 self.report(later, share);
             }
         }
-        self.discard().await;
-    }
-
-    /// Reads what the peer has still sent, until it closes.
-    async fn discard(&mut self) {
-        let mut scratch = vec![0; 16 * 1024];
-        let mut left = DISCARD_BYTES;
-        let stream = self.socket.get_mut();
-        stream.let_go();
-        while let Ok(read @ 1..) = stream.read(&mut scratch).await {
-            match left.checked_sub(read) {
-                Some(rest) => left = rest,
-                None => return,
-            }
-        }
+        self.socket.discard().await;
     }
 }
 

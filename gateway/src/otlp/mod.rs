@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use prometheus_client::metrics::counter::Counter;
@@ -245,12 +245,7 @@ pub async fn respond<L: Link, A: Access>(
     // One for logs is mostly used once, after the collector's start.
     let is_kept = || signal == Signal::Metrics && connection.keep(&edge.ingest.kept_connections);
     if !drained || connection.refused || !is_kept() {
-        if request.version() < Version::HTTP_2 {
-            let close = HeaderValue::from_static("close");
-            answer.headers_mut().insert(header::CONNECTION, close);
-        } else {
-            connection.watch.close();
-        }
+        connection.close_after(request.version(), answer.headers_mut());
     }
     answer
 }

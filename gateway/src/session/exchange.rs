@@ -441,6 +441,12 @@ impl<L: Link> Exchange<L> {
         if let Err(refusal) = self.report(report).await {
             tracing::debug!(%uid, ?refusal, "an unsent offer stays open until it times out");
         }
+        // The response to a message that the leader handled before the withdrawal says that nothing is pending.
+        let mut shard = self.sessions.shard(&uid);
+        shard.table.set_pending(&uid);
+        shard
+            .agent_locks
+            .notice(&uid, |noticed| noticed.pending = true);
     }
 }
 

@@ -182,3 +182,42 @@ async fn messages_of_one_agent_are_handled_one_at_a_time_and_a_bounded_number_wa
         (1, 1)
     );
 }
+
+#[tokio::test]
+async fn an_unsent_offer_is_requested_again_although_another_response_overtakes_its_withdrawal() {
+    let link = TestLink::new(|report| {
+        let (grant_ms, replies) = match &report.message {
+            Some(message) if message.sequence_num == 0 => (100, vec![offer(10)]),
+            None if report.unsent.is_none() => (60_000, vec![offer(10)]),
+            _ => (0, vec![]),
+        };
+        Ok(edge::Answer {
+            grant_ms,
+            ..accept(report, replies)
+        })
+    });
+    let running = start(&link, Limits::default());
+    *link.delay.lock().unwrap() = Duration::from_millis(300);
+    let mut socket = Ws::connect(running.address).await;
+    socket.say(&described(1, 0)).await;
+    socket.say(&described(1, 1)).await;
+    for is_offer in [false, false, true] {
+        assert_eq!(socket.hear().await.remote_config.is_some(), is_offer);
+    }
+}
+
+#[tokio::test]
+async fn beyond_the_limit_a_poll_is_answered_and_its_connection_closed() {
+    for (polling_connections, header) in [(1, None), (0, Some("close"))] {
+        let running = start(
+            &TestLink::content(),
+            Limits {
+                polling_connections,
+                ..Limits::default()
+            },
+        );
+        let answer = post(running.address, &described(1, 0)).await;
+        assert_eq!(answer.message().error_response, None);
+        assert_eq!(answer.header("connection"), header);
+    }
+}

@@ -495,7 +495,7 @@ pub async fn until(condition: impl Fn() -> bool) {
 /// An answer with a config of so many bytes.
 pub fn offer(bytes: usize) -> ServerToAgent {
     let file = proto::opamp::AgentConfigObject {
-        body: vec![b'x'; bytes],
+        body: vec![b'x'; bytes].into(),
         ..Default::default()
     };
     let config = AgentConfigMap {

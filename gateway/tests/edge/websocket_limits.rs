@@ -256,7 +256,7 @@ async fn a_silent_peer_is_pinged_and_given_up_when_it_stays_silent() {
 async fn a_peer_that_takes_no_bytes_is_dropped() {
     let link = TestLink::new(|report| {
         let file = proto::opamp::AgentConfigObject {
-            body: vec![b'x'; 32 << 20],
+            body: vec![b'x'; 32 << 20].into(),
             ..Default::default()
         };
         let config = proto::opamp::AgentConfigMap {

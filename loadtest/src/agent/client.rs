@@ -294,7 +294,7 @@ impl SimAgent {
 
 fn effective(text: String) -> EffectiveConfig {
     let object = AgentConfigObject {
-        body: text.into_bytes(),
+        body: text.into_bytes().into(),
         ..AgentConfigObject::default()
     };
     EffectiveConfig {

@@ -236,7 +236,8 @@ fn first_entry(documents: &Documents, identity: &store::Identity) -> (Entry, Vec
         writes.push(put(table::REGION, key.as_str(), known.version, &region));
     }
     let mut halted = Vec::new();
-    for (id, doc) in &documents.rollouts {
+    for doc in documents.rollouts.open() {
+        let id = &doc.value.id;
         if let Some(rollout) = restored(&doc.value) {
             writes.push(put(table::ROLLOUT, id.as_str(), doc.version, &rollout));
             acts.push(act(

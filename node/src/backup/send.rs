@@ -101,9 +101,8 @@ async fn all(
 /// Rollouts that have their lists, also those that have ended.
 fn begun(node: &Node) -> BTreeSet<String> {
     let documents = node.control.read();
-    let begun = documents.rollouts.values();
-    let begun = begun.filter(|rollout| rollout.value.prepared);
-    begun.map(|rollout| rollout.value.id.clone()).collect()
+    let begun = documents.rollouts.summaries().filter(|it| it.prepared);
+    begun.map(|it| it.id.to_string()).collect()
 }
 
 fn unreadable(group: &str, why: String) -> Status {

@@ -100,7 +100,8 @@ pub fn outside(node: &Node, region: &Region) -> ByPartition {
 /// test their revision on.
 pub fn entry(documents: &Documents, remaining: &ByPartition, actor: &str) -> (Entry, Vec<String>) {
     let (mut writes, mut acts, mut halted) = (vec![], vec![], vec![]);
-    for (id, doc) in &documents.rollouts {
+    for doc in documents.rollouts.open() {
+        let id = &doc.value.id;
         let state = rollout_state(doc.value.state());
         let revision = documents.revision(&doc.value.family, doc.value.to);
         let Some(revision) = revision.filter(|_| doc.value.prepared && !state.is_final()) else {

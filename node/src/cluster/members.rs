@@ -64,6 +64,7 @@ pub async fn register(
         ));
     }
     for _ in 0..TRIES {
+        let same_format = check_format(&node.control.read(), &request.version)?;
         let (id, version, before, has_id) = {
             let documents = node.control.read();
             let of_disk = documents
@@ -115,6 +116,7 @@ pub async fn register(
         let actor = format!("node-{id}");
         let (mut writes, mut acts) = (vec![], vec![]);
         if before.as_deref() != Some(&next) {
+            writes.push(same_format);
             let action = if before.is_some() {
                 "node.move"
             } else {
@@ -686,6 +688,21 @@ pub fn removal(
         reason.to_owned(),
     )];
     Ok(Some(entry(vec![write], acts)))
+}
+
+/// Refuses a node that cannot read the cluster's data. The precondition keeps the format from changing until it is registered.
+fn check_format(
+    documents: &state::control::Documents,
+    version: &str,
+) -> Result<proto::store::Write, Status> {
+    use fleet::selector::Version;
+    use state::control::storage::{FIRST_RELEASE, FORMAT};
+    if documents.format() == FORMAT && Version::parse(version) < Version::parse(FIRST_RELEASE) {
+        return Err(Status::failed_precondition(format!(
+            "this cluster uses storage format {FORMAT}, which version {version} cannot read: upgrade the node to {FIRST_RELEASE} or later"
+        )));
+    }
+    Ok(documents.same_format())
 }
 
 #[cfg(test)]

@@ -15,6 +15,8 @@ use partition::ledger::{LogError, Mirror, ProposeError, ReadMark, record, table,
 use prost::Message;
 use proto::store::{ActRecord, Entry, Outcome, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};
+use state::control::storage::FORMAT;
+use state::ledger::compression;
 
 use super::machine::{Machine, checkpoint, head_of, versioned};
 
@@ -103,7 +105,7 @@ impl<M: Mirror> Ledger<M> {
     /// documents got.
     #[tracing::instrument(name = "commit", skip_all, fields(group = self.name))]
     pub async fn propose(&self, entry: Entry) -> Result<u64, ProposeError> {
-        let entry = Bytes::from(entry.encode_to_vec());
+        let entry = self.encode(&entry);
         let begun = Instant::now();
         loop {
             let leader = match self.group.propose(entry.clone()).await {
@@ -133,7 +135,7 @@ impl<M: Mirror> Ledger<M> {
     /// Stores an entry if this node leads the group.
     #[tracing::instrument(name = "commit", skip_all, fields(group = self.name))]
     pub async fn propose_here(&self, entry: Entry) -> Result<u64, ProposeError> {
-        let answer = self.group.propose(Bytes::from(entry.encode_to_vec())).await;
+        let answer = self.group.propose(self.encode(&entry)).await;
         self.outcome(answer)
     }
 
@@ -170,6 +172,15 @@ impl<M: Mirror> Ledger<M> {
     pub fn has_done(&self, key: &str) -> Result<bool, partition::ledger::Fatal> {
         self.is_stored(key)
             .map_err(partition::ledger::Fatal::storage)
+    }
+
+    fn encode(&self, entry: &Entry) -> Bytes {
+        let encoded = entry.encode_to_vec();
+        let can_expand = || self.group.view().is_ok_and(|it| it.format() >= FORMAT);
+        match encoded.len() >= compression::BYTES_MIN && can_expand() {
+            true => compression::compress(encoded).into(),
+            false => encoded.into(),
+        }
     }
 
     fn is_stored(&self, key: &str) -> Result<bool, Fatal> {

@@ -1,6 +1,7 @@
 //! A [`Ledger`] as partition leaders and the controller use it.
 
 use std::any::Any;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -13,6 +14,7 @@ use partition::ledger::{
 };
 use proto::store::Entry;
 use state::inventory::IndexMirror;
+use state::ledger::Archive;
 
 use super::Ledger;
 use super::machine::{head_of, versioned};
@@ -125,6 +127,24 @@ impl Snapshot for Documents {
             let (key, stored) = row.map_err(Fatal::storage)?;
             Ok((key, split(stored)?))
         }))
+    }
+}
+
+pub(super) const UNREADABLE: &str = "the control group's documents cannot be read";
+
+impl Archive for Documents {
+    fn get(&self, table: u8, key: &[u8]) -> Option<Stored> {
+        Snapshot::get(self, table, key).expect(UNREADABLE)
+    }
+
+    fn versions(&self, table: u8) -> Box<dyn Iterator<Item = (Vec<u8>, u64)> + '_> {
+        let rows = self.scan(table, &[]).map(|row| row.expect(UNREADABLE));
+        Box::new(rows.map(|(key, (version, _))| (key, version)))
+    }
+
+    fn renewed(&self) -> Option<Arc<dyn Archive>> {
+        let view = self.0.source().view().ok()?;
+        (view.applied_index() == self.0.applied_index()).then(|| Arc::new(Documents(view)) as _)
     }
 }
 

@@ -1,12 +1,17 @@
 //! Applies entries by the rule of [`state::ledger`], over the batch of a group.
 
+use std::sync::Arc;
+
 use bytes::Buf;
 use fleet::audit;
 use fleet::digest::Digest;
 use prost::Message;
 use proto::store::{ActRecord, AuditCheckpoint, Entry, Outcome};
-use raft::{Batch, Fatal, StateMachine, View};
-use state::ledger::{Documents, Mirror, apply, table};
+use raft::{Batch, Fatal, StateMachine, View, ViewSource};
+use state::control::storage::FORMAT;
+use state::ledger::{Documents, Mirror, apply, compression, table};
+
+use super::log;
 
 const META_FLOOR: &[u8] = b"floor";
 const META_HEAD: &[u8] = b"head";
@@ -16,17 +21,16 @@ pub(super) const CHECKPOINT_KEY: &[u8] = b"audit";
 /// Outcomes kept for repeated idempotency keys. At one change a second, a little under three hours.
 const OUTCOMES_KEPT: u64 = 10_000;
 
-/// The format of entries that this version writes and knows.
-const ENTRY_FORMAT: u32 = 1;
-
 /// Bytes that no replica of this version could apply.
 #[derive(Debug, thiserror::Error)]
 pub enum Unreadable {
     /// They are no entry.
     #[error("it cannot be decoded")]
     Damaged(#[from] prost::DecodeError),
+    #[error("it cannot be decompressed")]
+    Compressed(#[from] std::io::Error),
     /// They were written by another version.
-    #[error("it has format {0}, this version knows {ENTRY_FORMAT}")]
+    #[error("it has format {0}, this version knows {FORMAT}")]
     Format(u32),
 }
 
@@ -37,6 +41,10 @@ pub struct Machine<M> {
     seen: Vec<Change>,
     /// As it is stored: every entry asks for it.
     floor: u64,
+    /// The highest format of an applied entry.
+    format: u32,
+    /// Set if the mirror reads documents on demand.
+    views: Option<ViewSource>,
 }
 
 struct Change {
@@ -58,7 +66,7 @@ struct Writing<'a, 'b, M> {
 pub fn read(bytes: &[u8]) -> Result<Entry, Unreadable> {
     let entry = Entry::decode(bytes)?;
     match entry.format {
-        ENTRY_FORMAT => Ok(entry),
+        1..=FORMAT => Ok(compression::expand(entry)?),
         other => Err(Unreadable::Format(other)),
     }
 }
@@ -73,6 +81,15 @@ impl<M: Mirror> Machine<M> {
             mirror,
             seen: Vec::new(),
             floor: 0,
+            format: 1,
+            views: None,
+        }
+    }
+
+    fn give_archive(&mut self) {
+        if let Some(views) = &self.views {
+            let view = views.view().expect(log::UNREADABLE);
+            self.mirror.set_archive(Arc::new(log::Documents(view)));
         }
     }
 
@@ -167,7 +184,11 @@ impl<M: Mirror> Documents for Writing<'_, '_, M> {
 }
 
 impl<M: Mirror> StateMachine for Machine<M> {
-    const FORMAT: u32 = 1;
+    const FORMAT: u32 = FORMAT;
+
+    fn format(&self) -> u32 {
+        self.format
+    }
 
     fn apply(
         &mut self,
@@ -177,6 +198,7 @@ impl<M: Mirror> StateMachine for Machine<M> {
     ) -> Result<Vec<u8>, Fatal> {
         let read = read(entry);
         let entry = read.map_err(|e| Fatal::because(format!("read log entry {log_index}"), e))?;
+        self.format = self.format.max(entry.format);
         let mut writing = Writing {
             index: log_index,
             machine: self,
@@ -186,6 +208,7 @@ impl<M: Mirror> StateMachine for Machine<M> {
     }
 
     fn published(&mut self) {
+        self.give_archive();
         for change in self.seen.drain(..) {
             match change.document {
                 Some((version, value)) => {
@@ -200,6 +223,9 @@ impl<M: Mirror> StateMachine for Machine<M> {
     fn restore(&mut self, view: &View) -> Result<(), Fatal> {
         self.seen.clear();
         self.mirror.reset();
+        self.format = view.format().max(1);
+        self.views = M::READS_ARCHIVE.then(|| view.source().clone());
+        self.give_archive();
         for table in M::TABLES {
             for row in view.scan_prefix(*table, &[]) {
                 let (key, stored) = row?;
@@ -286,8 +312,8 @@ mod tests {
             ..Entry::default()
         };
         assert_eq!(read(&entry(1).encode_to_vec()).unwrap(), entry(1));
-        let newer = read(&entry(2).encode_to_vec()).unwrap_err();
-        assert_eq!(newer.to_string(), "it has format 2, this version knows 1");
+        let newer = read(&entry(3).encode_to_vec()).unwrap_err();
+        assert_eq!(newer.to_string(), "it has format 3, this version knows 2");
         // Nothing at all decodes, and has no format.
         assert!(matches!(read(b""), Err(Unreadable::Format(0))));
         assert!(matches!(read(b"\xff"), Err(Unreadable::Damaged(_))));

@@ -19,7 +19,7 @@ const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
 impl Node {
-    pub(super) fn spawn_tasks(self: Arc<Self>, store: raft::Store) {
+    pub(super) fn spawn_tasks(self: Arc<Self>, store: raft::Store, switch: crate::storage::Switch) {
         let (node, stop) = (|| self.clone(), || self.stop.clone());
         let mut tasks = lock(&self.tasks);
         let renew = |node: Arc<Node>| async move { node.renew_leases().await };
@@ -57,6 +57,7 @@ impl Node {
             tasks.spawn(every(period, stop(), node(), compare::compare));
         }
         tasks.spawn(crate::notifications::run(node(), stop()));
+        tasks.spawn(crate::storage::run(node(), switch, stop()));
         tasks.spawn(crate::retention::run(node(), self.retention, stop()));
         for task in control::tasks(&self.context, &self.stop) {
             tasks.spawn(task);

@@ -25,11 +25,10 @@ pub(super) struct Governance {
 
 impl Governance {
     pub(super) fn of(documents: &Documents, now_ms: u64) -> Self {
-        let rollouts = || documents.rollouts.values().map(|doc| &doc.value);
-        let waits = rollouts()
+        let rollouts = documents.rollouts.open().map(|doc| &doc.value);
+        let waits = rollouts
             .filter(|rollout| rollout_state(rollout.state()) == State::AwaitingApproval)
             .map(|rollout| now_ms.saturating_sub(rollout.created_ms));
-        let reviews = rollouts().filter_map(|rollout| rollout.debt.as_ref());
         let freezes = documents.freezes.values().map(|doc| &doc.value);
         let pins = documents.pins.values().map(|doc| &doc.value);
         let mut tokens = BTreeMap::new();
@@ -39,7 +38,11 @@ impl Governance {
         }
         Governance {
             longest_approval_wait_ms: waits.max().unwrap_or(0),
-            pending_reviews: reviews.filter(|review| review.reviewed_ms == 0).count(),
+            pending_reviews: documents
+                .rollouts
+                .summaries()
+                .filter(|it| it.awaits_review)
+                .count(),
             freezes: freezes
                 .filter(|freeze| state::freezes::freeze(freeze, now_ms).is_active(now_ms))
                 .count(),

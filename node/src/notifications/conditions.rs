@@ -203,7 +203,7 @@ fn approvals(node: &Node) -> Vec<Condition> {
     let mut running = Vec::new();
     {
         let documents = node.control.read();
-        for stored in documents.rollouts.values().map(|doc| &doc.value) {
+        for stored in documents.rollouts.open().map(|doc| &doc.value) {
             match stored.state() {
                 RolloutState::AwaitingApproval => {
                     found.extend(still_missing(&documents, stored).map(|missing| {

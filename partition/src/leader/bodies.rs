@@ -170,7 +170,9 @@ mod tests {
     /// Reports a config and a health tree that are made of `marker`, and a component list that never changes.
     async fn report(partition: &Partition, agent: u8, sequence_num: u64, marker: &str) {
         let file = AgentConfigObject {
-            body: format!("receivers:\n  {marker}: {{}}\n").into_bytes(),
+            body: format!("receivers:\n  {marker}: {{}}\n")
+                .into_bytes()
+                .into(),
             ..AgentConfigObject::default()
         };
         let message = AgentToServer {

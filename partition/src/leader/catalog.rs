@@ -53,7 +53,7 @@ impl Partition {
             let mut catalog = self.locked_catalog();
             // Owners and attributes do not depend on the desired state, and following that would cost a scan.
             let snapshot = catalog.snapshot().unwrap_or(snapshot);
-            catalog.refresh(&self.index, &snapshot, now_ms());
+            catalog.refresh_rows(&self.index, &snapshot, now_ms());
             catalog.owned_or_matching(family, roles.into_iter().map(|it| &it.selector))
         }))
     }

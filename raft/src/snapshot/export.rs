@@ -20,7 +20,7 @@ impl<M: StateMachine> Group<M> {
         }
         let contents = Contents {
             group: self.id(),
-            sm_format: M::FORMAT,
+            sm_format: view.format(),
             meta,
         };
         write(sink, &contents, view.everything())

@@ -54,7 +54,7 @@ impl<M: StateMachine> Core<M> {
             applied.last = Some(entry.log_id);
             answers.extend(responder.map(|responder| (responder, answer)));
         }
-        applied.sm_format = M::FORMAT;
+        applied.sm_format = self.machine.format();
         if let Some(last) = &applied.last {
             self.log.wait_written(last.index)?;
         }

@@ -178,7 +178,7 @@ impl<M: StateMachine> RaftStateMachine<TypeConfig> for Worker<M> {
         Builder {
             view: Some(View::new(Arc::clone(&core.store.db), core.group)),
             group: core.group,
-            sm_format: M::FORMAT,
+            sm_format: core.machine.format(),
             shelf: Arc::clone(&core.shelf),
         }
     }

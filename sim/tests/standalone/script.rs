@@ -108,7 +108,14 @@ impl Script {
             output = output.replace(id, &format!("ro-{number}"));
         }
         // The rest were started by an overlay's rollout.
-        for id in self.world.server.documents().rollouts.keys() {
+        for id in self
+            .world
+            .server
+            .documents()
+            .rollouts
+            .values()
+            .map(|it| &it.value.id)
+        {
             output = output.replace(id, "child");
         }
         Ok(output)

@@ -81,6 +81,8 @@ impl Basis {
 
 #[derive(Default)]
 pub struct Catalog {
+    /// The desired state or a member list has changed since all statuses were computed.
+    has_old_statuses: bool,
     tables: Vec<Table>,
     shapes: HashMap<Shape, u32>,
     positions: Positions,
@@ -124,6 +126,14 @@ impl Class {
 impl Catalog {
     /// Brings the catalog up to date with the rows, the desired state and the wall clock.
     pub fn refresh(&mut self, index: &Index, snapshot: &Arc<Snapshot>, now_ms: u64) {
+        self.refresh_rows(index, snapshot, now_ms);
+        if std::mem::take(&mut self.has_old_statuses) {
+            self.reevaluate(index, snapshot, now_ms);
+        }
+    }
+
+    /// Reads only the rows that have changed, which is enough for owners and attributes.
+    pub fn refresh_rows(&mut self, index: &Index, snapshot: &Arc<Snapshot>, now_ms: u64) {
         let unused = self
             .known
             .iter()
@@ -162,12 +172,9 @@ impl Catalog {
         }
         self.positions.remove(&removed);
         self.positions.insert(&added);
-        if before
+        self.has_old_statuses |= before
             .zip(self.basis.as_ref())
-            .is_some_and(|(old, new)| old.is_outdated_by(new))
-        {
-            self.reevaluate(index, snapshot, now_ms);
-        }
+            .is_some_and(|(old, new)| old.is_outdated_by(new));
     }
 
     /// The desired state that the statuses were last computed from.

@@ -64,7 +64,7 @@ pub fn digest(bytes: &[u8]) -> Digest {
 /// A stored config map.
 pub fn config_map(stored: &BTreeMap<String, store::ConfigFile>) -> ConfigMap {
     let file = |f: &store::ConfigFile| ConfigFile {
-        body: f.body.clone(),
+        body: super::files::text(f).into_owned(),
         content_type: f.content_type.clone(),
     };
     stored
@@ -74,10 +74,7 @@ pub fn config_map(stored: &BTreeMap<String, store::ConfigFile>) -> ConfigMap {
 }
 
 fn config_map_to_store(map: &ConfigMap) -> BTreeMap<String, store::ConfigFile> {
-    let file = |f: &ConfigFile| store::ConfigFile {
-        body: f.body.clone(),
-        content_type: f.content_type.clone(),
-    };
+    let file = |f: &ConfigFile| super::files::of(&f.body, &f.content_type);
     map.iter()
         .map(|(name, f)| (name.clone(), file(f)))
         .collect()

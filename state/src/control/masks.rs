@@ -42,7 +42,9 @@ fn masks(revision: &store::Revision) -> Arc<Masks> {
         return masks.clone();
     }
     let files = revision.roles.iter().flat_map(|role| role.config.values());
-    let configs: Vec<Value> = files.flat_map(|it| proto::yaml::parse(&it.body)).collect();
+    let configs: Vec<Value> = files
+        .flat_map(|it| proto::yaml::parse(&super::files::text(it)))
+        .collect();
     let mut literals = Mask::default();
     (configs.iter()).for_each(|config| literals.extend(&Mask::of_literals(config)));
     let variables = variables::of(revision).map(|it| Mask::of(&it, &Secrets::of(&configs)));
@@ -142,12 +144,20 @@ pub fn finder(regexes: BTreeSet<String>) -> Arc<Finder> {
 
 /// Revision `number` of a family, its newest revisions, and those that its agents normally run.
 pub fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store::Revision>> {
-    let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
     let head = documents.families.get(family).map(|head| &head.value);
-    let mut older = BTreeSet::from([number]);
-    older.extend(head.into_iter().flat_map(|it| [it.stable, it.target]));
-    older.extend(documents.superseded(family).map(|it| it.0));
-    let newest_first = documents.revisions.range(all).rev().enumerate();
-    let wanted = newest_first.filter(|(at, (key, _))| *at < RECENT_MAX || older.contains(&key.1));
-    wanted.map(|(_, (_, it))| it.value.clone()).collect()
+    let mut wanted = BTreeSet::from([number]);
+    wanted.extend(head.into_iter().flat_map(|it| [it.stable, it.target]));
+    wanted.extend(documents.superseded(family).map(|it| it.0));
+    wanted.extend(
+        documents
+            .revisions
+            .summaries(family)
+            .rev()
+            .take(RECENT_MAX)
+            .map(|it| it.number),
+    );
+    let found = documents
+        .revisions
+        .matching(family, |it| wanted.contains(&it.number));
+    found.rev().map(|it| it.value.clone()).collect()
 }

@@ -2,18 +2,20 @@
 
 mod convert;
 pub mod deletion;
+pub mod files;
+pub mod history;
 pub mod masks;
 pub mod operators;
 pub mod overlays;
 mod snapshot;
+pub mod storage;
 pub mod tokens;
 pub mod variables;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::desired_state::{Epoch, PinTarget, RevisionNumber, Snapshot, SnapshotPin};
-use fleet::rollout::State;
+use fleet::desired_state::{Epoch, RevisionNumber};
 use fleet::selector::Version;
 use prost::Message;
 use proto::cluster_id::ClusterId;
@@ -25,9 +27,13 @@ pub use convert::{
     policy_to_store, revision_settings, role, role_to_store, rollout, rollout_state, settings,
     settings_in_force, settings_to_store, stored_rollout_state,
 };
-pub use snapshot::{bridge_resources, failures_since, first_epoch, needs, snapshot_roles};
+pub use snapshot::{
+    bridge_resources, build_snapshot, failures_since, first_epoch, needs, snapshot_roles,
+    update_snapshot,
+};
 
-use crate::ledger::table;
+use crate::ledger::{Archive, table};
+use history::{Revisions, RolloutSummary, Rollouts};
 
 /// Key of the one [`store::Identity`].
 pub const IDENTITY_KEY: &str = "cluster";
@@ -51,11 +57,11 @@ pub struct Documents {
     /// Fleet-wide policies, by name.
     pub policies: BTreeMap<String, Doc<store::FleetPolicy>>,
     /// By family and number.
-    pub revisions: BTreeMap<(String, u64), Doc<store::Revision>>,
+    pub revisions: Revisions,
     /// By name.
     pub plans: BTreeMap<String, Doc<store::Plan>>,
     /// By id; ids grow with time.
-    pub rollouts: BTreeMap<String, Doc<store::Rollout>>,
+    pub rollouts: Rollouts,
     /// By id.
     pub previews: BTreeMap<String, Doc<store::Preview>>,
     /// By name.
@@ -84,23 +90,8 @@ pub struct Documents {
     /// Version of the newest change of families, rollouts, pins or sources: the counter of the program's epoch. A family
     /// that goes leaves no version behind, and the document that it is gone does.
     snapshot_version: u64,
-}
-
-/// The desired-state snapshot of these documents. A pin also holds the agents that it was inherited from, so that one
-/// that returns is offered nothing else before the controller gives the pin back.
-pub fn build_snapshot(documents: &Documents) -> Snapshot {
-    let mut snapshot = snapshot::build(documents);
-    for pin in documents.live_pins() {
-        let held = pin.value.predecessors.iter().filter_map(|uid| {
-            Some(SnapshotPin {
-                family: pin.value.family.clone(),
-                target: PinTarget::Agent(uid.as_slice().try_into().ok()?),
-                revision: RevisionNumber(pin.value.revision),
-            })
-        });
-        snapshot.pins.extend(held);
-    }
-    snapshot
+    /// The version of the switch to storage format 2; 0 before it.
+    switch_version: u64,
 }
 
 /// Has the revision not passed every check yet?
@@ -131,6 +122,7 @@ pub const TABLES: &[u8] = &[
     table::REGION,
     table::OVERLAY,
     table::POLICY,
+    table::STORAGE,
 ];
 
 // === impl Documents ===
@@ -138,6 +130,34 @@ pub const TABLES: &[u8] = &[
 impl Documents {
     /// A document was stored, with this version and value, or removed.
     pub fn take(&mut self, table: u8, key: &[u8], document: Option<(u64, Vec<u8>)>) {
+        if table == table::FILE_PART {
+            return self
+                .revisions
+                .unstored_parts
+                .extend(document.map(|(_, part)| (key.to_vec(), part.into())));
+        }
+        self.take_from(
+            table,
+            key,
+            document.as_ref().map(|(version, it)| (*version, &it[..])),
+            false,
+        );
+    }
+
+    /// As [`Documents::take`]. `is_on_disk` promises that the archive has the document before it is next read.
+    pub fn take_from(
+        &mut self,
+        table: u8,
+        key: &[u8],
+        document: Option<(u64, &[u8])>,
+        is_on_disk: bool,
+    ) {
+        if table == table::REVISION {
+            if let Some((family, number)) = revision_of_key(key) {
+                self.revisions.take(family, number, document, is_on_disk);
+            }
+            return;
+        }
         if table == table::NODE {
             if let Ok(id) = key.try_into() {
                 set(&mut self.nodes, u64::from_be_bytes(id), document);
@@ -145,7 +165,7 @@ impl Documents {
             return;
         }
         let Ok(name) = std::str::from_utf8(key).map(str::to_owned) else {
-            return self.take_revision(key, document);
+            return;
         };
         if let Some((version, _)) = &document
             && matches!(
@@ -157,11 +177,13 @@ impl Documents {
         }
         match table {
             table::FAMILY => set(&mut self.families, name, document),
-            table::REVISION => self.take_revision(key, document),
+            table::STORAGE if name == storage::SWITCH_KEY => {
+                self.switch_version = document.map_or(0, |it| it.0)
+            }
             table::OVERLAY => set(&mut self.overlays, name, document),
             table::POLICY => set(&mut self.policies, name, document),
             table::PLAN => set(&mut self.plans, name, document),
-            table::ROLLOUT => set(&mut self.rollouts, name, document),
+            table::ROLLOUT => self.rollouts.take(&name, document, is_on_disk),
             table::PREVIEW => set(&mut self.previews, name, document),
             table::TOKEN => {
                 let old = self.tokens.get(&name).map(|token| token.value.clone());
@@ -181,17 +203,34 @@ impl Documents {
         }
     }
 
-    fn take_revision(&mut self, key: &[u8], document: Option<(u64, Vec<u8>)>) {
-        if let Some(at) = key.len().checked_sub(9)
-            && let Ok(family) = std::str::from_utf8(&key[..at])
-            && let Ok(number) = key[at + 1..].try_into()
-        {
-            set(
-                &mut self.revisions,
-                (family.to_owned(), u64::from_be_bytes(number)),
-                document,
-            );
+    /// The family whose part of the desired state depends on this document.
+    pub fn family_of<'d>(&'d self, table: u8, key: &'d [u8]) -> Option<&'d str> {
+        let name = || std::str::from_utf8(key).ok();
+        match table {
+            table::FAMILY | table::GONE => name(),
+            table::REVISION => Some(revision_of_key(key)?.0),
+            table::ROLLOUT => Some(&self.rollouts.summary(name()?)?.family),
+            table::PIN => Some(&self.pins.get(name()?)?.value.family),
+            _ => None,
         }
+    }
+
+    /// The archive must be at the position of these documents.
+    pub fn set_archive(&mut self, archive: Arc<dyn Archive>) {
+        self.revisions.disk = Some(archive.clone());
+        self.rollouts.disk = Some(archive);
+    }
+
+    /// Drops from memory the revisions and rollouts that were not read since the last call.
+    pub fn evict(&mut self) {
+        let Some(archive) = &self.revisions.disk else {
+            return;
+        };
+        if let Some(renewed) = archive.renewed() {
+            self.set_archive(renewed);
+        }
+        self.revisions.evict();
+        self.rollouts.evict();
     }
 
     /// Stamp of the program that these documents make.
@@ -222,26 +261,36 @@ impl Documents {
     /// The rollout by id. For a family's name the one that moves, else one that waits for approvals, else its newest:
     /// who halts a family means what reaches its agents.
     pub fn find_rollout(&self, id: &str) -> Option<&Doc<store::Rollout>> {
-        let rank = |rollout: &store::Rollout| match (is_open(rollout), rollout.prepared) {
+        let rank = |rollout: &&RolloutSummary| match (rollout.is_open(), rollout.prepared) {
             (true, true) => 0,
             (true, false) => 1,
             (false, _) => 2,
         };
         // The first of equals is the newest.
-        let of_family = self.of_family(id).min_by_key(|r| rank(&r.value));
-        self.rollouts.get(id).or(of_family)
+        let of_family = self.rollouts.summaries_of(id).rev().min_by_key(rank);
+        self.rollouts
+            .get(id)
+            .or_else(|| self.rollouts.get(&of_family?.id))
     }
 
-    /// A family's rollouts, newest first.
+    /// A family's rollouts, newest first. Each is read from disk when the iterator reaches it.
     pub fn of_family(&self, family: &str) -> impl Iterator<Item = &Doc<store::Rollout>> {
-        let all = self.rollouts.values().rev();
-        all.filter(move |rollout| rollout.value.family == family)
+        self.rollouts.matching(family, |_| true).rev()
+    }
+
+    /// The newest completed rollout of a family or an overlay.
+    pub fn last_completed(&self, family: &str) -> Option<&RolloutSummary> {
+        self.rollouts
+            .summaries_of(family)
+            .rfind(|it| it.is_completed())
     }
 
     /// The revision that a family is on its way to once this rollout has ended: that of its newest open one, else stable.
     pub fn target(&self, family: &store::Family, ended: &str) -> u64 {
-        let mut open = self.of_family(&family.name).map(|r| &r.value);
-        let open = open.find(|r| r.id != ended && is_open(r));
+        let open = self
+            .rollouts
+            .summaries_of(&family.name)
+            .rfind(|r| *r.id != *ended && r.is_open());
         open.map_or(family.stable, |rollout| rollout.to)
     }
 
@@ -251,15 +300,13 @@ impl Documents {
         if family.stable != 0 {
             return family.stable;
         }
-        let completed =
-            |r: &&Doc<store::Rollout>| rollout_state(r.value.state()) == State::Completed;
-        let last = self.of_family(&family.name).find(completed);
-        let last = last.map_or(0, |rollout| rollout.value.to);
+        let last = self
+            .last_completed(&family.name)
+            .map_or(0, |rollout| rollout.to);
         // A family of this name that was deleted has left its rollouts, and no revisions.
-        match self.revisions.contains_key(&(family.name.clone(), last)) {
-            true => last,
-            false => 0,
-        }
+        self.revisions
+            .summary(&family.name, last)
+            .map_or(0, |it| it.number)
     }
 
     /// So many approvals a family asks for by what is stable, or by what was when it was deactivated or deleted. Revisions
@@ -271,12 +318,13 @@ impl Documents {
             return self.gone.get(family).map_or(0, |g| g.value.approvals);
         };
         let first = self.rank(family, stable);
-        let since = (family.to_owned(), first)..=(family.to_owned(), u64::MAX);
-        let since = self.revisions.range(since).map(|(_, r)| &r.value);
-        let since = since.filter(|revision| overlays::original_number(revision) >= first);
+        let since = self
+            .revisions
+            .summaries(family)
+            .filter(|it| it.original >= first);
         let ran = since.filter(|revision| {
             let ran = matches!(
-                revision.state(),
+                revision.state,
                 RevisionState::Active | RevisionState::Superseded
             );
             ran || revision.number == stable
@@ -287,11 +335,7 @@ impl Documents {
     /// Another family than this one that has this precedence; none: it is free. One of which nothing has passed its checks
     /// and a person claims none.
     pub fn has_precedence(&self, family: &str, precedence: i64) -> Option<&str> {
-        let has_passed = |name: &str| {
-            let all = (name.to_owned(), 0)..=(name.to_owned(), u64::MAX);
-            let mut all = self.revisions.range(all);
-            all.any(|(_, r)| !is_draft(&r.value) && r.value.rejected.is_empty())
-        };
+        let has_passed = |name: &str| self.revisions.summaries(name).any(|it| it.has_passed());
         let others = self.families.values().map(|f| &f.value);
         let mut with_it = others.filter(|f| f.name != family && f.precedence == precedence);
         let has = with_it.find(|f| has_passed(&f.name));
@@ -359,16 +403,16 @@ impl Documents {
             .map(|family| family.value.stable);
         // A rollout that was open then has cut its waves without those that it held.
         let meanwhile = || {
-            let mut rollouts = self.of_family(&pin.family).map(|rollout| &rollout.value);
-            rollouts.any(|r| is_open(r) && r.prepared && r.started_ms <= pin.until_ms)
+            let mut rollouts = self.rollouts.summaries_of(&pin.family);
+            rollouts.any(|r| r.is_open() && r.prepared && r.started_ms <= pin.until_ms)
         };
         let held_back =
             family.is_some_and(|stable| stable != 0 && (stable != pin.revision || meanwhile()));
         let completed = || {
-            let mut rollouts = self.of_family(&pin.family).map(|rollout| &rollout.value);
+            let mut rollouts = self.rollouts.summaries_of(&pin.family);
             rollouts.any(|rollout| {
                 let since = rollout.started_ms > pin.until_ms;
-                since && rollout_state(rollout.state()) == State::Completed
+                since && rollout.is_completed()
             })
         };
         pin.ended && pin.uid.is_empty() && held_back && !completed()
@@ -376,27 +420,23 @@ impl Documents {
 
     /// The newest of a family's revisions that were stable and no longer are.
     pub fn superseded(&self, family: &str) -> Option<RevisionNumber> {
-        let all = (family.to_owned(), 0)..=(family.to_owned(), u64::MAX);
-        let mut newest = self.revisions.range(all).rev();
-        let found =
-            newest.find(|(_, revision)| revision.value.state() == store::RevisionState::Superseded);
-        found.map(|((_, number), _)| RevisionNumber(*number))
+        let found = self
+            .revisions
+            .summaries(family)
+            .rfind(|it| it.state == RevisionState::Superseded);
+        found.map(|it| RevisionNumber(it.number))
     }
-}
-
-fn is_open(rollout: &store::Rollout) -> bool {
-    !rollout_state(rollout.state()).is_final()
 }
 
 fn set<K: Ord, T: Message + Default>(
     map: &mut BTreeMap<K, Doc<T>>,
     key: K,
-    document: Option<(u64, Vec<u8>)>,
+    document: Option<(u64, &[u8])>,
 ) {
     match document {
         Some((version, bytes)) => {
             // Bytes that do not decode were written by a newer version: better unknown than half known.
-            if let Ok(value) = T::decode(bytes.as_slice()) {
+            if let Ok(value) = T::decode(bytes) {
                 map.insert(
                     key,
                     Doc {
@@ -418,6 +458,14 @@ pub fn revision_key(family: &str, number: u64) -> Vec<u8> {
     key.push(0);
     key.extend_from_slice(&number.to_be_bytes());
     key
+}
+
+fn revision_of_key(key: &[u8]) -> Option<(&str, u64)> {
+    let (family, number) = key.split_last_chunk()?;
+    Some((
+        std::str::from_utf8(family.strip_suffix(&[0])?).ok()?,
+        u64::from_be_bytes(*number),
+    ))
 }
 
 #[cfg(test)]

@@ -77,17 +77,49 @@ impl Documents {
             .map_or(0, |it| version_in(it, overlay))
     }
 
+    /// Whether two versions of an overlay differ at most in their exceptions. A family that has one needs no rollout for the other.
+    pub fn is_equivalent(&self, overlay: &str, one: u64, other: u64) -> bool {
+        let content = |version| {
+            let stored = &self.revisions.get(&(qualified(overlay), version))?.value;
+            let store::OverlaySpec {
+                families,
+                exclude,
+                roles,
+                config,
+                insert,
+                owners,
+                min_version,
+                sensitive,
+                exceptions: _,
+            } = stored.overlay.as_ref()?;
+            Some((
+                families,
+                exclude,
+                roles,
+                insert,
+                owners,
+                min_version,
+                sensitive,
+                stored.approvals,
+                &stored.tests,
+                config,
+            ))
+        };
+        one == other || content(one).is_some_and(|it| content(other) == Some(it))
+    }
+
     /// The number of the revision that a team applied, for one that Muster may have composed again since. Revisions are
     /// ordered by it, because composing an old revision again gives it a new number.
     pub fn original_number(&self, family: &str, number: u64) -> u64 {
-        let found = self.revisions.get(&(family.to_owned(), number));
-        found.map_or(number, |doc| original_number(&doc.value))
+        self.revisions
+            .summary(family, number)
+            .map_or(number, |it| it.original)
     }
 
     /// A revision's place in its family's order: its original number, or 0 for a baseline, which precedes all others.
     pub fn rank(&self, family: &str, number: u64) -> u64 {
-        match self.revisions.get(&(family.to_owned(), number)) {
-            Some(doc) if doc.value.baseline_of != 0 => 0,
+        match self.revisions.summary(family, number) {
+            Some(it) if it.is_baseline => 0,
             _ => self.original_number(family, number),
         }
     }

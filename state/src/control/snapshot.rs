@@ -1,49 +1,108 @@
 //! Builds the desired-state snapshot from the control group's documents.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use fleet::components::Used;
 use fleet::desired_state::{
-    Approvals, Deliveries, Epoch, ExpiredPin, RevisionNumber, RolledBackRollout, Snapshot,
-    SnapshotFamily, SnapshotRole, SnapshotRollout,
+    Approvals, Deliveries, Epoch, ExpiredPin, Families, PinTarget, RevisionNumber,
+    RolledBackRollout, Snapshot, SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
 use fleet::digest::Digest;
-use fleet::family::{ConfigMap, delivery_hash};
+use fleet::family::{default_baseline, delivery_hash};
+use fleet::memo::Memo;
 use fleet::rollout::{self, Rollout};
+use fleet::selector::Selector;
 use proto::store::{self, RolloutState};
 
-use super::{Documents, convert, variables};
+use super::{Documents, convert, files, variables};
 use crate::bridge::resource_keys;
 use crate::partition::merged_config;
-
-/// The size of [`KNOWN`]. A snapshot has fewer configs.
-const KNOWN_MAX: usize = 4_096;
 
 /// How many of a family's ended rollouts a snapshot remembers, for agents that still run their revisions.
 const ROLLED_BACK_MAX: usize = 16;
 
-/// The components that configs use, by delivery hash. Every change of a document builds a new snapshot.
-static KNOWN: Mutex<BTreeMap<Digest, Arc<Used>>> = Mutex::new(BTreeMap::new());
+/// The components that configs use, by delivery hash.
+static NEEDS: Memo<Arc<Used>> = Memo::new(16_384);
+
+/// The same values by their content, because most configs use the same components as another.
+static DISTINCT_NEEDS: Memo<Arc<Used>> = Memo::new(4_096);
 
 /// Its epoch is the version of the documents' newest change.
-pub fn build(documents: &Documents) -> Snapshot {
-    let mut families: Vec<SnapshotFamily> = documents
-        .families
-        .values()
-        .map(|f| family(documents, &f.value))
-        .collect();
+pub fn build_snapshot(documents: &Documents) -> Snapshot {
+    let mut families = Vec::from_iter(
+        documents
+            .families
+            .values()
+            .map(|f| family(documents, &f.value)),
+    );
     families.sort_by_key(|family| std::cmp::Reverse(family.precedence));
+    let resources = resources(documents, families.iter());
+    assemble(documents, families.into(), resources)
+}
+
+/// As [`build_snapshot`], where only the documents of the `changed` families differ from those of `before`.
+pub fn update_snapshot(
+    before: &Snapshot,
+    documents: &Documents,
+    changed: &BTreeSet<String>,
+) -> Snapshot {
+    let mut families = before.families.clone();
+    for name in changed {
+        families.set(
+            name,
+            documents
+                .families
+                .get(name)
+                .map(|it| family(documents, &it.value)),
+        );
+    }
+    let has_resources = |it: &SnapshotRole| {
+        let is_known = |hash| before.resources.contains_key(hash);
+        is_known(&it.baseline)
+            || match &it.delivery {
+                Deliveries::ByRow(rows) => {
+                    rows.all().first().is_some_and(|(_, hash)| is_known(hash))
+                }
+                Deliveries::One(hash) => is_known(hash),
+            }
+    };
+    let is_bridged = |it: &SnapshotFamily| {
+        !before.resources.is_empty() && it.revisions.values().flatten().any(has_resources)
+    };
+    let resources = resources(
+        documents,
+        families
+            .iter()
+            .filter(|it| changed.contains(&it.name) || is_bridged(it)),
+    );
+    assemble(documents, families, resources)
+}
+
+fn assemble(
+    documents: &Documents,
+    families: Families,
+    resources: BTreeMap<Digest, BTreeSet<String>>,
+) -> Snapshot {
+    let pins = || documents.live_pins().map(|pin| &pin.value);
+    // A pin also holds the agents that it was inherited from, so that one that returns is offered nothing else before the
+    // controller gives the pin back.
+    let inherited = pins().flat_map(|pin| {
+        pin.predecessors.iter().filter_map(|uid| {
+            Some(SnapshotPin {
+                family: pin.family.clone(),
+                target: PinTarget::Agent(uid.as_slice().try_into().ok()?),
+                revision: RevisionNumber(pin.revision),
+            })
+        })
+    });
     Snapshot {
         epoch: documents.epoch(),
-        resources: resources(documents, &families),
-        families: families.into(),
-        pins: documents
-            .pins
-            .values()
-            .filter(|pin| !pin.value.ended)
-            .filter_map(|pin| convert::pin(&pin.value))
-            .map(|pin| pin.held)
+        resources,
+        families,
+        pins: pins()
+            .filter_map(|pin| Some(convert::pin(pin)?.held))
+            .chain(inherited)
             .collect(),
         lapsed: {
             let pins = documents.pins.values();
@@ -59,11 +118,11 @@ pub fn build(documents: &Documents) -> Snapshot {
     }
 }
 
-fn resources(
+fn resources<'f>(
     documents: &Documents,
-    families: &[SnapshotFamily],
+    families: impl Iterator<Item = &'f SnapshotFamily>,
 ) -> BTreeMap<Digest, BTreeSet<String>> {
-    let revisions = families.iter().flat_map(|family| {
+    let revisions = families.flat_map(|family| {
         let numbers = family.revisions.keys();
         numbers.filter_map(|number| documents.revision(&family.name, number.0))
     });
@@ -115,11 +174,12 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         rollout: rollout.map(|stored| snapshot_rollout(stored, &documents.domain(stored))),
         rolled_back,
         unfinished: {
-            let rollouts = documents
-                .of_family(&stored.name)
-                .map(|rollout| &rollout.value);
-            let since = rollouts.take_while(|r| r.state() != RolloutState::Completed);
-            since.take(ROLLED_BACK_MAX).map(|r| r.id.clone()).collect()
+            let rollouts = documents.rollouts.summaries_of(&stored.name).rev();
+            let since = rollouts.take_while(|r| !r.is_completed());
+            since
+                .take(ROLLED_BACK_MAX)
+                .map(|r| r.id.to_string())
+                .collect()
         },
     }
 }
@@ -133,8 +193,6 @@ fn needed_revisions(
 ) -> BTreeMap<RevisionNumber, Vec<SnapshotRole>> {
     let needed = [
         RevisionNumber::stored(stored.stable),
-        // The previous stable revision distinguishes agents that were offline or joined late from relabelled ones.
-        documents.superseded(&stored.name),
         rollout.and_then(|r| RevisionNumber::stored(r.from)),
         rollout.and_then(|r| RevisionNumber::stored(r.way_back)),
         rollout.and_then(|r| RevisionNumber::stored(r.to)),
@@ -145,7 +203,7 @@ fn needed_revisions(
     let pinned = pinned
         .filter(|pin| !pin.ended && pin.family == stored.name)
         .map(|pin| RevisionNumber::stored(pin.revision));
-    needed
+    let mut revisions: BTreeMap<_, _> = needed
         .into_iter()
         .chain(pinned)
         .flatten()
@@ -157,7 +215,18 @@ fn needed_revisions(
                 snapshot_roles(&documents.revision(&stored.name, n.0)?.value),
             ))
         })
-        .collect()
+        .collect();
+    // The previous stable revision distinguishes agents that were offline or joined late from relabelled ones. No agent
+    // is given it for that, so its configs are not parsed.
+    if let Some(number) = documents.superseded(&stored.name)
+        && let Some(previous) = documents.revision(&stored.name, number.0)
+    {
+        let none = Arc::<Used>::default();
+        revisions
+            .entry(number)
+            .or_insert_with(|| roles_with(&previous.value, |_| none.clone()));
+    }
+    revisions
 }
 
 fn approvals(
@@ -203,8 +272,10 @@ fn approvals(
 
 /// The family's newest rollouts that were rolled back, each followed by those that it had superseded.
 fn rolled_back(documents: &Documents, family: &str) -> Vec<RolledBackRollout> {
-    let rollouts = documents.of_family(family).map(|rollout| &rollout.value);
-    let rolled_back = rollouts.filter(|rollout| rollout.state() == RolloutState::RolledBack);
+    let rolled_back = documents
+        .rollouts
+        .matching(family, |it| it.state == RolloutState::RolledBack);
+    let rolled_back = rolled_back.rev().map(|rollout| &rollout.value);
     let rolled_back = rolled_back.take(ROLLED_BACK_MAX).flat_map(|rollout| {
         let replaced = rollout.replaced.iter().map(|it| (&it.id, it.to));
         let all = [(&rollout.id, rollout.to)].into_iter().chain(replaced);
@@ -237,42 +308,47 @@ pub fn first_epoch(stored: &store::Rollout) -> Epoch {
 
 /// A revision's roles as the snapshot has them.
 pub fn snapshot_roles(revision: &store::Revision) -> Vec<SnapshotRole> {
+    roles_with(revision, needs)
+}
+
+fn roles_with(
+    revision: &store::Revision,
+    needs: impl Fn(&store::Role) -> Arc<Used>,
+) -> Vec<SnapshotRole> {
     let role = |stored: &store::Role| {
-        let role = convert::role(stored)?;
-        let written = delivery_hash(&role.config);
         Some(SnapshotRole {
+            selector: Selector::parse(&stored.selector).ok()?,
             delivery: match variables::rendered(revision, stored) {
                 Some(rendered) => Deliveries::ByRow(rendered.rows.clone()),
-                None => written.into(),
+                None => files::delivery(&stored.config).into(),
             },
-            baseline: delivery_hash(&role.baseline()),
+            baseline: match stored.baseline.is_empty() {
+                true => delivery_hash(&default_baseline()),
+                false => files::delivery(&stored.baseline),
+            },
             // Variables cannot be used in keys, so all rows define the same components.
-            needs: needs(written, &role.config),
-            collector: role.collector.map(Arc::new),
-            name: role.name,
-            selector: role.selector,
+            needs: needs(stored),
+            collector: convert::collector(stored).map(Arc::new),
+            name: stored.name.clone(),
         })
     };
     revision.roles.iter().filter_map(role).collect()
 }
 
-/// The components that the config of this delivery hash uses; one that cannot be read uses none.
-pub fn needs(delivery: Digest, config: &ConfigMap) -> Arc<Used> {
-    let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(needs) = known.get(&delivery) {
-        return Arc::clone(needs);
-    }
-    if known.len() == KNOWN_MAX {
-        known.clear();
-    }
-    let used = merged_config(config).map(|config| Used::by(&config));
-    let needs = Arc::new(Used {
-        own_metrics: config.contains_key(fleet::telemetry::FILE),
-        min_version: fleet::overlay::min_version(config),
-        ..used.unwrap_or_default()
-    });
-    known.insert(delivery, Arc::clone(&needs));
-    needs
+/// The components that a role's config uses. One that cannot be read uses none.
+pub fn needs(role: &store::Role) -> Arc<Used> {
+    NEEDS.get_or(files::delivery(&role.config), 1, || {
+        let config = convert::config_map(&role.config);
+        let used = Used {
+            own_metrics: config.contains_key(fleet::telemetry::FILE),
+            min_version: fleet::overlay::min_version(&config),
+            ..merged_config(&config)
+                .map(|it| Used::by(&it))
+                .unwrap_or_default()
+        };
+        let content = Digest::of("muster.needs.v1", &[format!("{used:?}").as_bytes()]);
+        DISTINCT_NEEDS.get_or(content, 1, || Arc::new(used))
+    })
 }
 
 fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollout {
@@ -321,26 +397,21 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
 
 #[cfg(test)]
 mod tests {
-    use fleet::family::ConfigFile;
-
     use super::*;
 
     #[test]
     fn a_config_is_read_once_for_what_it_uses() {
-        let file = |body: &str| ConfigFile {
-            body: body.into(),
-            content_type: "text/yaml".into(),
+        let role = |body: &str| store::Role {
+            config: [(String::new(), files::of(body, "text/yaml"))].into(),
+            ..store::Role::default()
         };
         let body = "processors:\n  redaction/pii:\n  batch:\n";
-        let config = ConfigMap::from([(String::new(), file(body))]);
-        let hash = delivery_hash(&config);
-        let first = needs(hash, &config);
+        let first = needs(&role(body));
         assert_eq!(
             first.processors,
             ["batch", "redaction"].map(str::to_owned).into()
         );
-        assert!(Arc::ptr_eq(&first, &needs(hash, &config)));
-        let broken = ConfigMap::from([(String::new(), file("{"))]);
-        assert_eq!(*needs(delivery_hash(&broken), &broken), Used::default());
+        assert!(Arc::ptr_eq(&first, &needs(&role(body))));
+        assert_eq!(*needs(&role("{")), Used::default());
     }
 }

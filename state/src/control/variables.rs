@@ -76,7 +76,9 @@ pub fn to_store(variables: &Variables) -> store::Variables {
 /// `None` if the role's config is delivered as written.
 pub fn rendered(revision: &store::Revision, role: &store::Role) -> Option<Arc<Rendered>> {
     revision.variables.as_ref()?;
-    role.config.values().find(|file| may_refer(&file.body))?;
+    role.config
+        .values()
+        .find(|file| may_refer(&super::files::text(file)))?;
     let render = || Rendered::new(&config_map(&role.config), of(revision)?).map(Arc::new);
     let Some(hash) = Digest::from_slice(&revision.hash) else {
         return render();

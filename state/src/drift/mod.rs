@@ -180,12 +180,9 @@ pub fn heals(seen: &Seen<'_>, desired: &Desired) -> bool {
 /// Names of the families that send again what an agent has drifted from.
 pub fn re_offering(documents: &Documents) -> BTreeSet<String> {
     let families = documents.families.values().map(|family| &family.value);
-    let again = families.filter(|family| policy(family) == Policy::ReOffer);
+    let again = families
+        .filter(|it| it.stable != 0 && it.settings.as_ref().is_some_and(|it| it.drift_re_offer));
     again.map(|family| family.name.clone()).collect()
-}
-
-fn policy(family: &store::Family) -> Policy {
-    settings_in_force(family).drift
 }
 
 // === impl Norms ===

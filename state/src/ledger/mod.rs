@@ -4,9 +4,13 @@
 //! It evaluates nothing. Who proposes has decided; replicas of two software versions cannot diverge here.
 
 mod apply;
+pub mod compression;
 
 pub use apply::{Documents, apply, record};
 
+use std::sync::Arc;
+
+use prost::bytes::Bytes;
 use proto::store::{Act, Entry, Write};
 
 /// Numbers of the tables of documents. Never reused.
@@ -85,6 +89,10 @@ pub mod table {
     pub const OVERLAY: u8 = 43;
     /// `store::FleetPolicy` by name.
     pub const POLICY: u8 = 44;
+    /// `store::FilePart` by hash.
+    pub const FILE_PART: u8 = 45;
+    /// The markers of [`crate::control::storage`].
+    pub const STORAGE: u8 = 46;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the
@@ -95,10 +103,26 @@ pub mod table {
 /// A table and key.
 pub type Key = (u8, Vec<u8>);
 
+/// A group's stored documents at one applied position. A failed read stops the process.
+pub trait Archive: Send + Sync {
+    /// A document's version and value.
+    fn get(&self, table: u8, key: &[u8]) -> Option<(u64, Bytes)>;
+    /// The keys of a table, with their versions.
+    fn versions(&self, table: u8) -> Box<dyn Iterator<Item = (Vec<u8>, u64)> + '_>;
+    /// The same position, without holding on to what other groups have overwritten since. `None` if the group has moved on.
+    fn renewed(&self) -> Option<Arc<dyn Archive>> {
+        None
+    }
+}
+
 /// Memory beside the documents, e.g. an index. It sees every change after it is stored.
 pub trait Mirror: Send + 'static {
     /// Tables it wants to see.
     const TABLES: &'static [u8];
+    /// Whether it reads documents on demand, through [`Mirror::set_archive`].
+    const READS_ARCHIVE: bool = false;
+    /// The stored documents as of the next [`Mirror::publish`]. A log without a disk never calls this.
+    fn set_archive(&mut self, _archive: Arc<dyn Archive>) {}
     /// Forget everything; the documents follow.
     fn reset(&mut self);
     /// A document was stored.

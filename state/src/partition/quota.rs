@@ -101,10 +101,8 @@ impl Limits {
             label: documents.budget().map(|budget| budget.label),
             ..Limits::default()
         };
-        for (id, rollout) in &documents.rollouts {
-            if crate::control::rollout_state(rollout.value.state()).is_final() {
-                continue;
-            }
+        for rollout in documents.rollouts.open() {
+            let id = &rollout.value.id;
             let plan = rollout.value.plan.as_ref();
             if plan.is_some_and(|p| p.waves.iter().any(|wave| wave.max_in_flight > 0)) {
                 let open = |role: &RoleProgress| (role.role.clone(), role.open_waves);

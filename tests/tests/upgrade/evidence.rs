@@ -20,6 +20,9 @@ async fn restart(cluster: &mut ByHand, crowd: &Crowd, id: u64, program: &Path) {
 async fn a_leak_shows_beside_older_nodes_and_the_time_before_the_upgrade_is_a_gap() {
     let (mut cluster, older) = (ByHand::new("evidence"), older());
     // `scripts/older` gives its build the version 0.0.0, with which it refuses to apply `sensitive`.
+    for id in 1..=NODES {
+        cluster.with(&node(id), &[(KEEP_FORMAT, "true".as_ref())]);
+    }
     cluster.found(&binary(), NODES);
     cluster.start_gateways(&older, 1);
     cluster.is_ready_as_a_whole();

@@ -7,6 +7,8 @@ use system_tests::cli::Cli;
 
 use super::*;
 
+use super::storage;
+
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 /// Each list command, the key of its items, and their fields that neither time nor a restore changes.
@@ -111,10 +113,32 @@ fn assert_certificate_verifies(server: &Server) {
     cli.ok(&["rollout", "verify", certificate, "--key", key]);
 }
 
+/// Starts the server, and again once its revisions are in format 2. They must read as they did in format 1.
+fn migrate(server: &mut Server) {
+    let copy = Server::start(&["--keep-storage-format"]);
+    let before = storage::revisions(&on_copy_of(copy, &server.data).cli());
+    server.again();
+    storage::await_migration(|| server.log());
+    server.kill_and_restart();
+    assert!(!before.is_empty() && storage::revisions(&server.cli()) == before);
+}
+
+fn on_copy_of(mut server: Server, data: &Path) -> Server {
+    server.stop();
+    std::fs::remove_dir_all(&server.data).unwrap();
+    let copied = std::process::Command::new("cp")
+        .arg("-a")
+        .args([data, &server.data])
+        .status();
+    assert!(copied.unwrap().success());
+    server.again();
+    server
+}
+
 fn opened(commit: &str) -> Server {
     let (mut server, fixture) = unpack(commit);
     std::fs::rename(fixture.path().join("data"), &server.data).unwrap();
-    server.again();
+    migrate(&mut server);
     assert_whole(&server.cli(), &fixture.path().join("single"));
     server
 }
@@ -124,7 +148,7 @@ fn restored(commit: &str, name: &str) -> Server {
     let backup = fixture.path().join(format!("{name}.bak"));
     let [backup, data] = [&backup, &server.data].map(|path| path.to_str().unwrap());
     server.cli().ok(&["restore", backup, "--data-dir", data]);
-    server.again();
+    migrate(&mut server);
     assert_whole(&server.cli(), &fixture.path().join(name));
     server
 }

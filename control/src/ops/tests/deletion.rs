@@ -62,13 +62,7 @@ fn deletion_removes_revisions_ends_pins_and_keeps_the_revision_number() {
     ];
     assert_eq!(fleet.events, events);
     assert!(!fleet.documents.families.contains_key("web"));
-    assert!(
-        fleet
-            .documents
-            .revisions
-            .keys()
-            .all(|(name, _)| name == "db")
-    );
+    assert!(fleet.documents.revisions.names().all(|name| name == "db"));
     assert!(fleet.documents.pins["legacy"].value.ended);
     assert!(fleet.documents.epoch() > before, "partitions must notice");
     let again = &fleet.apply(&[family("web", "c")])[0];

@@ -90,7 +90,7 @@ fn objects_missing_from_a_source_are_pruned_unless_kept() {
     );
     let documents = &fleet.documents;
     assert!(!documents.families.contains_key("db"));
-    assert!(documents.revisions.keys().all(|(name, _)| name == "web"));
+    assert!(documents.revisions.names().all(|name| name == "web"));
     assert!(documents.plans.is_empty() && documents.budget().is_none());
     assert!(documents.epoch() > before, "partitions must notice");
     let write = fleet

@@ -30,7 +30,7 @@ pub(crate) fn of_members(
     revision: &store::Revision,
     candidates: &[Vec<Candidate>],
 ) -> Result<Risks, Error> {
-    let mut comparer = Comparer::new(cx);
+    let mut comparer = Comparer::new(cx, &revision.family);
     comparer.prefetch(candidates)?;
     comparer.restart_risks(revision, candidates)
 }
@@ -44,7 +44,7 @@ pub(crate) fn of_hosts(
     risks: &mut Risks,
 ) -> Result<(), Error> {
     let (place, mask) = ((&*revision.family, role), masks::of_revision(revision));
-    let read = Comparer::new(cx).read_hosts(hosts, place, risks)?;
+    let read = Comparer::new(cx, &revision.family).read_hosts(hosts, place, risks)?;
     for effective in effective_configs(hosts, &read) {
         risks.add(place, &on_host(old, new, effective), &mask);
     }

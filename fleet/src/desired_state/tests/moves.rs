@@ -243,7 +243,7 @@ fn a_late_joiner_is_rolled_back() {
     }
     // Without the rollout it would have joined family db.
     let mut others = widened(Some(1));
-    others.families.push(family("db", 1, "app"));
+    others.families.push(family("db", 1, "app").into());
     let back = desired(&late, &others);
     assert_eq!(back.owner, Some(("db".into(), "agent".into())));
     assert_eq!(back.delivery, Some(hash("db 1")));

@@ -2,6 +2,7 @@
 
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
+use fleet::memo::Memo;
 use proto::opamp::{AgentCapabilities, ServerToAgent, ServerToAgentFlags};
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -196,9 +197,24 @@ fn is_same_record(a: &store::Agent, b: &store::Agent) -> bool {
         && neutral(a) == neutral(b)
 }
 
+/// The offers of one delivery share its bytes while they wait for their gateways.
 fn remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
+    static OFFERS: Memo<proto::opamp::AgentRemoteConfig> = Memo::new(8 << 20);
+    let bytes = config.values().map(|it| it.body.len()).sum::<usize>();
+    let shared = OFFERS.get_or(hash, bytes.max(1 << 10), || new_remote_config(hash, config));
+    let files = shared.config.iter().flat_map(|it| &it.config_map);
+    match files
+        .map(|(name, it)| (name, &it.body[..]))
+        .eq(config.iter().map(|(name, it)| (name, it.body.as_bytes())))
+    {
+        true => shared,
+        false => new_remote_config(hash, config),
+    }
+}
+
+fn new_remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
     let object = |file: &fleet::family::ConfigFile| proto::opamp::AgentConfigObject {
-        body: file.body.clone().into_bytes(),
+        body: file.body.clone().into_bytes().into(),
         content_type: file.content_type.clone(),
         role: String::new(),
     };

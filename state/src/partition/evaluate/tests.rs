@@ -288,7 +288,7 @@ fn healthy(healthy: bool) -> AgentToServer {
 
 fn runs(body: &str) -> AgentToServer {
     let object = opamp::AgentConfigObject {
-        body: body.as_bytes().to_vec(),
+        body: body.as_bytes().to_vec().into(),
         ..Default::default()
     };
     AgentToServer {
