@@ -10,8 +10,8 @@ pub(crate) mod scope;
 pub(crate) mod verdicts;
 pub mod vocabulary;
 
-pub(crate) use compliance::accepted_versions;
 pub use compliance::{Report, Request, UnknownRule, Violator, compliance};
+pub(crate) use compliance::{accepted_versions, gaps_in};
 pub use groups::{Group, GroupKey, Groups, gap_cause};
 pub use reach::{FamilyReach, Reach, preview};
 

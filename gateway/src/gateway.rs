@@ -59,6 +59,7 @@ impl Gateway {
                 link,
                 sessions: Sessions::new(limits.clone()),
                 metrics: metrics.clone(),
+                pushes: Default::default(),
                 reports: Semaphore::new(limits.in_flight_reports.min(Semaphore::MAX_PERMITS)),
                 limits: limits.clone(),
                 gateway: config.name,
@@ -216,7 +217,8 @@ async fn notices<L: Link, A: Access>(
     moved: mpsc::UnboundedSender<Vec<Presence>>,
 ) {
     let mut batches = pin!(edge.exchange.link.notices());
-    while let Some(batch) = batches.next().await {
+    // With thousands of busy connections this task runs rarely, so it must empty the queue each time.
+    while let Some(batch) = tokio::task::unconstrained(batches.next()).await {
         let sessions = &edge.exchange.sessions;
         let stood: Vec<_> = batch
             .iter()

@@ -31,7 +31,7 @@ pub struct ControlMirror {
     control: Control,
     staged: Vec<Staged>,
     /// After a reset, the documents that will replace the published ones.
-    restored: Option<Documents>,
+    restored: Option<Box<Documents>>,
     archive: Option<Arc<dyn Archive>>,
 }
 
@@ -119,7 +119,7 @@ impl Mirror for ControlMirror {
 
     fn reset(&mut self) {
         self.staged.clear();
-        self.restored = Some(Documents::default());
+        self.restored = Some(Box::default());
     }
 
     fn put(&mut self, table: u8, key: &[u8], version: u64, value: &[u8]) {
@@ -141,7 +141,7 @@ impl Mirror for ControlMirror {
         let has_changed = self.restored.is_some() || !self.staged.is_empty();
         self.control.change(|documents, built| {
             if let Some(restored) = self.restored.take() {
-                (*documents, *built) = (restored, Built::default());
+                (*documents, *built) = (*restored, Built::default());
             }
             for (table, key, document) in self.staged.drain(..) {
                 let document = document.as_ref().map(|(version, it)| (*version, &it[..]));

@@ -19,7 +19,7 @@ from .programs import Programs, wait_for
 AGENTS = scaled(min(100_000, resource.getrlimit(resource.RLIMIT_NOFILE)[1] * 9 // 10), least=60)
 INTERVAL = authoring.FLEET.interval
 EXPORT_S = 2 * authoring.FLEET.interval_s
-JOINS_PER_S = 200
+JOINS_PER_S = 150
 # How long jemalloc takes to return unused pages.
 SETTLE_S = 12
 WSS, HTTPS, SHARED = ("--transport=ws",), ("--transport=http",), ("--transport=http", "--pool=1024")

@@ -368,6 +368,11 @@ impl Edge {
         for (name, value) in &self.limit {
             limits.set(name, value)?;
         }
+        if limit.is_some_and(|it| limits.in_flight_bytes > it / 4) {
+            tracing::warn!(
+                "agents' messages may take more than a quarter of the memory limit: lower --max-message-mib or in_flight_bytes"
+            );
+        }
         Ok(limits)
     }
 }

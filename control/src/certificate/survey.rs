@@ -97,8 +97,6 @@ impl Survey {
     ) -> (Kind, &'static str, String) {
         let (is_in_scope, family_fault, verdict) = self.judged(agent, reported);
         let situation = Situation {
-            // The certificate names the hashes of stable revisions only.
-            has_applied: agent.runs.is_some_and(|it| it.stage == Stage::Stable),
             family_fault,
             ..agent.situation()
         };
@@ -129,10 +127,13 @@ impl Survey {
                 );
             }
         };
-        let detail = if kind == Kind::Exception {
-            verdict.detail()
-        } else {
-            ""
+        let detail = match kind {
+            Kind::Exception => verdict.detail(),
+            // The certificate names the hashes of stable revisions only.
+            Kind::Member if agent.runs.is_some_and(|it| it.stage != Stage::Stable) => {
+                "it runs the target of its family's open rollout"
+            }
+            _ => "",
         };
         (kind, status, detail.to_owned())
     }

@@ -72,7 +72,9 @@ pub(super) fn too_large(
         .for_each(|it| documents.put_revision(it.clone(), &mut change.writes));
     let bytes = documents.logged_bytes(&change);
     let fix = match documents.format() {
-        1 => "upgrade every node, so that each config file is stored once",
+        1 => {
+            "upgrade every node and remove --keep-storage-format, so that each config file is stored once"
+        }
         _ => "split the family",
     };
     (bytes > BYTES_MAX).then(|| {
@@ -229,7 +231,7 @@ pub(super) fn only_exceptions(families: &[store::OverlayFamily]) -> Option<Findi
     Some(warning(
         "",
         format!(
-            "only the exceptions change for {families}: no config is sent, and the counts leave out those agents"
+            "only the exceptions change for {families}: no config is sent, and this preview's totals do not include those agents"
         ),
     ))
 }

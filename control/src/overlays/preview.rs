@@ -56,7 +56,10 @@ pub(crate) fn compute(
         .partition(|it| progress.keeps_version(it));
     let mut families = candidates(&progress, others, &overlay);
     let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
-    let reach = survey::preview(cx, documents, &overlay, &revisions);
+    let mut reach = survey::preview(cx, documents, &overlay, &revisions);
+    reach
+        .escapes
+        .extend(survey::gaps_in(cx, documents, &version, &unchanged));
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
     findings.extend(fit::not_previewed(documents, &progress.families()));

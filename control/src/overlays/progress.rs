@@ -90,9 +90,15 @@ impl<'d> Progress<'d> {
         }
     }
 
-    /// Whether only the exceptions change for this family.
+    /// Whether only the exceptions change for this family. A restart of the stable version still tests it.
     pub fn keeps_version(&self, family: &OverlayFamily) -> bool {
-        ![0, self.parent.to].contains(&self.wanted(family))
+        let (name, to) = (&self.parent.family, self.parent.to);
+        let stable = self.documents.head(name).map_or(0, |it| it.value.stable);
+        let adopted = self.documents.adopted(&family.family, name);
+        stable != to
+            && self.is_equivalent(stable, to)
+            && adopted != 0
+            && self.wanted(family) == adopted
     }
 
     fn is_equivalent(&self, one: u64, other: u64) -> bool {

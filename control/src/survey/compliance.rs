@@ -15,7 +15,7 @@ use partition::client::Query;
 use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::api;
-use proto::store::{Link, MatchSpan, RolloutState};
+use proto::store::{self, Link, MatchSpan, RolloutState};
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;
@@ -121,6 +121,30 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
         }
     }
     Ok(report)
+}
+
+/// The agents of these families that lack an overlay's version, with or without an exception.
+pub(crate) fn gaps_in(
+    cx: &Context,
+    documents: &Documents,
+    version: &store::Revision,
+    families: &[store::OverlayFamily],
+) -> Vec<api::GapGroup> {
+    if families.is_empty() {
+        return vec![];
+    }
+    let check = Check {
+        exceptions: vec![],
+        ..Check::of_overlay(documents, &version.family, &[version.number])
+    };
+    let (scope, request) = (Scope::new(documents, vec![check]), Request::default());
+    let mut groups = Groups::default();
+    for part in cx.gather(&Compliance { scope, request }) {
+        groups.merge(part.groups);
+    }
+    let mut gaps = groups.into_api();
+    gaps.retain(|gap| families.iter().any(|it| it.family == gap.family));
+    gaps
 }
 
 fn accepted(rule: &str, exception: &Exception, covered: Group) -> api::AcceptedException {

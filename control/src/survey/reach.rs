@@ -319,7 +319,8 @@ impl Query for Survey {
         let is_there =
             |row: &Row| !row.alias && (row.link == Link::Connected || has_local_settings(row));
         let judge = Judge::new([&demand].into_iter().chain(&lists).collect());
-        judge.scan(partition, is_there, |columns, verdicts| {
+        let is_judged = |row: &Row| !self.targets.is_empty() && is_there(row);
+        judge.scan(partition, is_judged, |columns, verdicts| {
             let mut families: BTreeMap<&String, FamilyReach> = BTreeMap::new();
             let mut escapes = Groups::default();
             for row in columns.rows.values().filter(|row| is_there(row)) {

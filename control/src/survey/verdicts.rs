@@ -56,9 +56,28 @@ impl Verdicts {
     }
 }
 
+/// No verdict depends on an overlay's version number or exceptions, so a new exception must not parse every config again.
+fn without_versions(demand: &Demand) -> Demand {
+    let mut demand = demand.clone();
+    match &mut demand {
+        Demand::Counter(overlay) => overlay.exceptions.clear(),
+        Demand::Overlay(versions) => {
+            for version in versions.iter_mut() {
+                (version.number, version.overlay.exceptions) = (0, vec![]);
+            }
+            versions.dedup_by(|a, b| a.overlay == b.overlay);
+        }
+        _ => {}
+    }
+    demand
+}
+
 impl<'a> Judge<'a> {
     pub(crate) fn new(demands: Vec<&'a Demand>) -> Self {
-        let text = format!("{demands:?}");
+        let text = format!(
+            "{:?}",
+            Vec::from_iter(demands.iter().map(|it| without_versions(it)))
+        );
         Judge::with_digest(demands, Digest::of("muster.demands.v1", &[text.as_bytes()]))
     }
 

@@ -78,7 +78,7 @@ pub struct Cluster {
 }
 
 /// Batches of notices that wait for the gateway, which only notes them in memory: it is behind if there are more.
-const NOTICES: usize = 1024;
+const NOTICES: usize = 4096;
 
 impl Cluster {
     /// Begins to connect. Needs a runtime; ends with `stop`.

@@ -37,6 +37,7 @@ pub fn converse(input: &[u8]) {
         link: Arc::new(Content),
         sessions: Sessions::new(limits.clone()),
         metrics: Metrics::default(),
+        pushes: Default::default(),
         reports: Semaphore::new(limits.in_flight_reports),
         limits,
         gateway: String::new(),

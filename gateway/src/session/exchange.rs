@@ -98,6 +98,7 @@ pub struct Exchange<L> {
     pub limits: Arc<Limits>,
     pub metrics: Metrics,
     pub reports: Semaphore,
+    pub pushes: Arc<super::pushes::Pushes>,
     pub gateway: String,
 }
 
@@ -272,6 +273,7 @@ impl<L: Link> Exchange<L> {
         asking: Bytes,
         again: bool,
     ) -> Result<Option<Outcome>, Refusal> {
+        let _paced = self.pushes.turn().await;
         let permit = self.reports.acquire().await;
         let (Ok(_permit), Some(_turn)) = (permit, self.turn(uid).await) else {
             return Ok(None);
@@ -385,6 +387,9 @@ impl<L: Link> Exchange<L> {
     /// An answer that the agent would refuse for its size is not sent; that its message counted, is.
     fn within_limit(&self, uid: &Uid, reply: proto::opamp::ServerToAgent) -> Reply {
         let reply = Reply::of(uid, reply);
+        if reply.is_offer() {
+            self.pushes.note_offer(reply.size());
+        }
         if reply.size() <= self.limits.send_bytes {
             return reply;
         }

@@ -2,6 +2,7 @@
 
 pub mod agent_locks;
 pub mod exchange;
+pub mod pushes;
 pub mod table;
 
 use std::collections::HashMap;

@@ -54,6 +54,14 @@ async fn a_family_that_does_not_fit_format_1_is_blocked_with_the_reason() {
     );
 }
 
+/// `compliance` must also find every agent compliant.
+fn exceptions(scene: &Scene) -> usize {
+    json(scene, "compliance")["exceptions"]
+        .as_array()
+        .unwrap()
+        .len()
+}
+
 fn with_exception(more: &str) -> String {
     overlay(
         PATTERN,
@@ -75,15 +83,15 @@ async fn an_exception_takes_effect_and_ends_without_a_revision_or_rollout_in_any
     let (tests, before) = (stated()["tests"].take(), revisions());
     assert_eq!(tests[0]["configs"].as_array().unwrap().len(), 3);
 
-    for (version, manifest, code) in [
-        (2, with_exception(TESTS), 0),
-        (3, overlay(PATTERN, TESTS), 9),
+    for (version, manifest, in_force) in [
+        (2, with_exception(TESTS), 1),
+        (3, overlay(PATTERN, TESTS), 0),
     ] {
         scene.apply(&manifest);
         let done = complete(&scene, OVERLAY).await;
         assert_eq!(statuses(&done), [FamilyStatus::Done; 3]);
         assert_eq!(revisions(), before);
-        assert_eq!(scene.cli.run(&["compliance"]).code, code);
+        assert_eq!(exceptions(&scene), in_force);
         let stated = stated();
         assert!(
             stated["families"]
@@ -105,11 +113,52 @@ async fn an_exception_needs_the_approvals_of_the_strictest_family() {
     let scene = masked_families().await;
     scene.apply(&team("db", &config("first")).replacen("spec:\n", "spec:\n  approvals: 1\n", 1));
     scene
-        .state(&start(&scene, "db", "--break-glass test"), "completed")
-        .await;
+        .cli
+        .as_user("reviewer")
+        .ok(&words("approve db --plan fast"));
+    complete(&scene, "db").await;
     scene.apply(&with_exception(""));
     scene
         .state(&start(&scene, OVERLAY, ""), "awaiting approval")
         .await;
-    assert_eq!(scene.cli.run(&["compliance"]).code, 9);
+    assert_eq!(exceptions(&scene), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_exception_names_a_pinned_agent_but_not_the_canary_of_an_open_rollout() {
+    let scene = three_families().await;
+    scene.cli.ok(&words(
+        "pin set old --family api -l role=api --for 1h --reason test",
+    ));
+    scene.apply(&overlay(PATTERN, ""));
+    complete(&scene, OVERLAY).await;
+    scene.apply(&team("db", &config("second")));
+    start(&scene, "db", "--plan held");
+    eventually(SOON, "the canary to soak", async || {
+        let shown = scene.cli.ok(&words("rollout status db"));
+        holds(shown.contains("soaking"), shown)
+    })
+    .await;
+
+    scene.apply(&with_exception(""));
+    let preview = json(&scene, "preview overlay/mask");
+    assert!(
+        preview["overlay"]["escapes"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .any(|it| it["family"] == "api" && it["agents"] == 2),
+        "{preview}"
+    );
+    complete(&scene, OVERLAY).await;
+    let statement = json(&scene, "rollout certificate overlay/mask")["statement"].take();
+    assert_eq!(
+        [0, 1, 2].map(|at| &statement["overlay"]["families"][at]["exceptions"]),
+        [2, 0, 0]
+    );
+    let back = scene.cli.run(&words("rollout back overlay/mask 1 --yes"));
+    assert!(
+        back.stderr.contains("only the exceptions change"),
+        "{back:#?}"
+    );
 }
