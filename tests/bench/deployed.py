@@ -58,9 +58,11 @@ def joining(server: servers.Listener, agents: int, per_s: int, *options: str) ->
     ramp_s = 1 + agents // per_s
     timing = (f"--interval={INTERVAL}", f"--ramp={ramp_s}s", "--apply-timeout=1s")
     others = (f"--server={url}" for url in server.opamp_urls[1:])
-    with load.agents(server, *others, f"--roles=agent={agents}", "--pods=varied", *timing, *options):
+    with load.agents(server, *others, f"--roles=agent={agents}", "--pods=varied", *timing, *options) as process:
         time.sleep(ramp_s)
         yield
+        # A clean shutdown of thousands of agents takes minutes.
+        process.kill()
 
 
 @dataclass
@@ -113,7 +115,7 @@ def deployed(programs: Programs) -> Iterator[Figure]:
             config, (gateways, node) = delivered(cluster), Run(options=options).of_cluster(cluster)
             disk_kib = sum(it.stat().st_size for it in cluster.data.rglob("*") if it.is_file()) / 1024 / 3
             reporting = int(cluster.call("UsageService/ListTopAgents", pageSize=1).get("total", 0))
-        yield Figure(f"{name}: agents with own metrics", [reporting])
+        yield Figure(f"{name}: agents with rates, which take two exports", [reporting])
         for part, usage in (("both gateways", gateways), ("a node", node)):
             yield Figure(f"{name}: {part}, MiB", [usage.mib])
             yield Figure(f"{name}: {part}, KiB for each further agent", [usage.kib_per_further_agent])
@@ -130,7 +132,7 @@ def deployed(programs: Programs) -> Iterator[Figure]:
 
 def opamp_go(programs: Programs, config: Path, options: tuple[str, ...]) -> Usage | None:
     with servers.opamp_go(programs, config) as server:
-        run = Run(options=options, joins_per_s=2 * JOINS_PER_S, steady_s=SETTLE_S)
+        run = Run(options=options, steady_s=SETTLE_S)
         return run.measure(server, [server.process.pid], server.converged)[0] if server else None
 
 

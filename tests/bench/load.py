@@ -67,12 +67,12 @@ def window(outcome: dict[str, Any]) -> tuple[float, float]:
 
 
 @contextlib.contextmanager
-def agents(server: Listener, *options: object) -> Iterator[None]:
+def agents(server: Listener, *options: object) -> Iterator[subprocess.Popen[bytes]]:
     """Agents that run until the end of the block."""
     command = [server.programs.loadtest, "run", f"--server={server.opamp_urls[0]}", "--duration=1h", *options]
     command += [f"--ca={server.ca}"] if server.ca else []
-    with running(command, server.programs.path("agents.log"), token_variable(server.agent_token)):
-        yield
+    with running(command, server.programs.path("agents.log"), token_variable(server.agent_token)) as process:
+        yield process
 
 
 @dataclass

@@ -62,3 +62,15 @@ pub fn plan(name: &str, waves: &[&str], on_stop: &str) -> String {
     }
     out
 }
+
+/// A config with a comment of a million characters, which no other seed shares and which compresses only to three quarters.
+pub fn padded_config(seed: usize) -> String {
+    use rand::SeedableRng;
+    use rand::distr::{Alphanumeric, SampleString};
+    let mut random = rand::rngs::StdRng::seed_from_u64(seed as u64);
+    format!(
+        "{}# {}\n",
+        config("a"),
+        Alphanumeric.sample_string(&mut random, 1_000_000)
+    )
+}

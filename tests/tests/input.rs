@@ -82,9 +82,9 @@ async fn long_errors_keep_their_code_and_the_cli_prints_them_whole() {
 #[test]
 fn a_dry_run_refuses_what_is_too_large_to_store() {
     let server = Server::start(&[]);
-    let padded = config("a") + &format!("# {}\n", "x".repeat(900_000));
-    let files: Vec<String> = (0..5)
+    let files: Vec<String> = (0..6)
         .map(|n| {
+            let padded = system_tests::manifest::padded_config(n as usize);
             format!(
                 "-f{}",
                 write(&server, &format!("{n}.yaml"), &numbered(n, &padded))

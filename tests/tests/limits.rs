@@ -282,13 +282,12 @@ fn manifests_are_bounded_before_they_expand() {
 
 #[test]
 fn large_valid_configs_are_not_copied_without_bound() {
-    let padded = config("a") + &fill("#", 1_000_000);
     for (families, expected) in [
         (4, "created"),
         (6, "too large for one apply"),
         (31, "too large for one apply"),
     ] {
-        let sent = (0..families).map(|n| sharing(n, 1, padded.clone()));
+        let sent = (0..families).map(|n| sharing(n, 1, system_tests::manifest::padded_config(n)));
         let manifests: Vec<_> = sent
             .map(|sent| json!({"yaml": sent.yaml, "files": sent.files}))
             .collect();

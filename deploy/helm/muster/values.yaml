@@ -47,6 +47,7 @@ server:
   keepAbsent: ""
   # Validate configs and run leak tests with the collector that `make image OTELCOL=FILE` adds to the image.
   otelcol: false
+  # For about 50,000 agents: see docs/operate/sizing.md.
   resources:
     requests: {cpu: 500m, memory: 1Gi}
   # For the sidecar that gives a node its key. Default: requests and limits of 50m and 32Mi.
@@ -98,6 +99,7 @@ gateway:
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
+  # For about 10,000 agents on each gateway.
   resources:
     requests: {cpu: 250m, memory: 512Mi}
   extraArgs: []

@@ -650,7 +650,7 @@ mod tests {
             entry.encode_to_vec()
         };
         assert!(appliable(None, &entry(1)).is_ok());
-        for bad in [entry(2), vec![], vec![0xff]] {
+        for bad in [entry(3), vec![], vec![0xff]] {
             let refused = appliable(None, &bad).unwrap_err();
             assert_eq!(refused.code(), tonic::Code::InvalidArgument);
             assert!(
