@@ -103,7 +103,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.APPROVALS]: (r) =>
     `Has ${count(r.done)} of ${plural(r.needed, 'approval')}${r.voided > 0n ? ` (${count(r.voided)} voided by a change to the revision or plan)` : ''}`,
   [Kind.DECISION]: () => 'No more agents are updated until you resume or roll back',
-  [Kind.TOO_LARGE]: () => 'The next step is too large to store. Roll back and split the family, or finish upgrading the nodes',
+  [Kind.TOO_LARGE]: () =>
+    'The next step is too large to store. Roll back and split the family, or finish upgrading the nodes',
   [Kind.ROLLBACK_HALTED]: () => 'The rollback is halted until you resume it',
   [Kind.NOT_STARTED]: () => 'No agent has been updated. Resume the rollout, or roll back to cancel it',
   [Kind.FAMILIES]: (r) => `${count(r.done)} of ${families(r.needed)} done`,

@@ -88,6 +88,15 @@ pub(super) fn complete(
     Ok(())
 }
 
+fn role(role: &store::Role) -> Role {
+    Role {
+        delivery_hash: files::delivery(&role.config).to_hex(),
+        name: role.name.clone(),
+        rows: BTreeMap::new(),
+        selector: role.selector.clone(),
+    }
+}
+
 fn families(
     documents: &Documents,
     rollout: &store::Rollout,
@@ -105,12 +114,6 @@ fn families(
         *members += 1;
         *exceptions += u64::from(line.kind == Kind::Exception);
     }
-    let role = |role: &store::Role| Role {
-        delivery_hash: files::delivery(&role.config).to_hex(),
-        name: role.name.clone(),
-        rows: BTreeMap::new(),
-        selector: role.selector.clone(),
-    };
     let family = |head: &store::Family| {
         let (stable, plan) = (
             documents.stable_revision(&head.name)?,

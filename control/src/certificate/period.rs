@@ -41,11 +41,7 @@ pub fn of_period(
     let leaks = leaks::of(cx, documents, name, &request)?;
     let (period, report, total) = (leaks.period.as_ref()?, &leaks.report, leaks.report.total());
     let mut rollouts = in_force(documents, period);
-    let own = rollouts.remove(&*qualified(name)).unwrap_or_default();
-    let own = Vec::from_iter(
-        own.iter()
-            .filter_map(|it| Some(&*documents.rollouts.get(&it.id)?.value)),
-    );
+    let own = read(documents, rollouts.remove(&*qualified(name)));
     rollouts.retain(|family, _| request.family.is_empty() || request.family == *family);
     let mut caveats = decisions(documents, &own, period, &request.family);
     caveats.extend(failed(documents, name, rollouts));
@@ -104,6 +100,12 @@ fn in_force<'d>(
         }
     }
     by_family
+}
+
+fn read<'d>(documents: &'d Documents, summaries: Option<Vec<&RolloutSummary>>) -> Vec<&'d Rollout> {
+    let all = summaries.into_iter().flatten();
+    all.filter_map(|it| Some(&*documents.rollouts.get(&it.id)?.value))
+        .collect()
 }
 
 fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {

@@ -42,24 +42,12 @@ pub(crate) fn compute(
 ) -> Result<Preview, Error> {
     let documents = &cx.control.read().clone();
     let (version, overlay) = load(documents, request)?;
-    let parent = store::Rollout {
-        family: request.family.clone(),
-        to: version.number,
-        back: request.back,
-        plan: Some(plan_to_store("", &plan)),
-        ..store::Rollout::default()
-    };
+    let parent = planned_parent(request, &version, &plan);
     let progress = Progress::new(documents, &parent);
-    let (unchanged, others): (Vec<_>, _) = progress
-        .families()
-        .into_iter()
-        .partition(|it| progress.keeps_version(it));
-    let mut families = candidates(&progress, others, &overlay);
+    let (mut families, unchanged) = candidates(&progress, &overlay);
     let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
-    let mut reach = survey::preview(cx, documents, &overlay, &revisions);
-    reach
-        .escapes
-        .extend(survey::gaps_in(cx, documents, &version, &unchanged));
+    let reach = survey::preview(cx, documents, &overlay, &revisions);
+    let gaps = survey::gaps_in(cx, documents, &version, &unchanged);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
     findings.extend(fit::not_previewed(documents, &progress.families()));
@@ -85,7 +73,7 @@ pub(crate) fn compute(
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
         families: previews,
-        escapes: reach.escapes,
+        escapes: [reach.escapes, gaps].concat(),
         excluded: excluded(documents, &overlay),
         manifest: redacted_manifest(documents, &overlay.name, version.number),
         removal: overlay.is_removal(),
@@ -104,6 +92,20 @@ pub(crate) fn compute(
         blocked: None,
         against: vec![],
     })
+}
+
+fn planned_parent(
+    request: &api::PreviewRequest,
+    version: &store::Revision,
+    plan: &PlanSpec,
+) -> store::Rollout {
+    store::Rollout {
+        family: request.family.clone(),
+        to: version.number,
+        back: request.back,
+        plan: Some(plan_to_store("", plan)),
+        ..store::Rollout::default()
+    }
 }
 
 fn restart_risks(
@@ -133,17 +135,15 @@ fn restart_risks(
     Ok(risks.into_api())
 }
 
-/// Composes the next revision of each family that the rollout concerns.
-fn candidates(
-    progress: &Progress<'_>,
-    families: Vec<OverlayFamily>,
-    overlay: &Overlay,
-) -> Vec<Candidate> {
+/// Composes the next revision of each family that the rollout concerns. Also returns those for which only the exceptions change.
+fn candidates(progress: &Progress<'_>, overlay: &Overlay) -> (Vec<Candidate>, Vec<OverlayFamily>) {
+    let all = progress.families().into_iter();
+    let (unchanged, others): (Vec<_>, _) = all.partition(|it| progress.keeps_version(it));
     let candidate = |family: OverlayFamily| {
         let wanted = progress.wanted(&family);
         Candidate::new(progress.documents, family, overlay, wanted)
     };
-    families.into_iter().map(candidate).collect()
+    (others.into_iter().map(candidate).collect(), unchanged)
 }
 
 fn in_stage_order(mut families: Vec<Candidate>) -> (Vec<OverlayFamily>, Vec<FamilyPreview>) {

@@ -128,12 +128,30 @@ async fn advance(
     waiting.extend(approvals.map(Into::into));
     cx.waiting.write(&parent.id, waiting);
 
-    let stages::Next { stage, start } = stages::next(&statuses, is_urgent(parent));
+    let due = stages::next(&statuses, is_urgent(parent));
+    let mut change = start_children(cx, &progress, &mut families, due).await;
+    if families == listed(parent) {
+        return Ok(());
+    }
+    next.overlay = Some(store::OverlayProgress { families });
+    change
+        .writes
+        .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// The entry that starts as many of the due children as one pass allows.
+async fn start_children(
+    cx: &Context,
+    progress: &Progress<'_>,
+    families: &mut [OverlayFamily],
+    stages::Next { stage, start }: stages::Next,
+) -> Entry {
     let mut change = entry(vec![], vec![]);
     for at in start {
         let (before, mut own) = (families[at].clone(), entry(vec![], vec![]));
         let family = &mut families[at];
-        let has_tested = start_child(cx, &progress, (family, stage), &mut own).await;
+        let has_tested = start_child(cx, progress, (family, stage), &mut own).await;
         // A large child waits for an entry of its own.
         if !change.writes.is_empty() && own.encoded_len() > BATCH_BYTES {
             *family = before;
@@ -146,14 +164,7 @@ async fn advance(
             break;
         }
     }
-    if families == listed(parent) {
-        return Ok(());
-    }
-    next.overlay = Some(store::OverlayProgress { families });
     change
-        .writes
-        .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
-    cx.control_ledger.propose(change).await.map(drop)
 }
 
 /// The certificate of an overlay that counts should have counts to state.

@@ -18,7 +18,8 @@ use raft::{Fatal, Group, GroupId, NodeId, ReadError};
 use state::control::storage::FORMAT;
 use state::ledger::compression;
 
-use super::machine::{Machine, checkpoint, head_of, versioned};
+use super::machine::{Machine, checkpoint, head_of};
+use super::view::versioned;
 
 type BoxFuture<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -215,7 +216,7 @@ impl<M: Mirror> Ledger<M> {
             .group
             .view()
             .map_err(partition::ledger::Fatal::storage)?;
-        Ok(partition::ledger::View::new(super::log::Documents(view)))
+        Ok(partition::ledger::View::new(super::view::Documents(view)))
     }
 
     /// Recomputes the chain from its checkpoint to its head: number of entries and head, or what is broken.

@@ -1,23 +1,20 @@
 //! A [`Ledger`] as partition leaders and the controller use it.
 
 use std::any::Any;
-use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes};
 use futures::future::BoxFuture;
 use futures::{FutureExt, TryFutureExt};
 use partition::Partition;
 use partition::ledger::{
-    Fatal, Leadership, Log, Mirror, ProposeError, ReadError, ReadMark, Scan, Snapshot, Stored,
-    View, audit,
+    Fatal, Leadership, Log, Mirror, ProposeError, ReadError, ReadMark, Stored, View, audit,
 };
 use proto::store::Entry;
 use state::inventory::IndexMirror;
-use state::ledger::Archive;
 
 use super::Ledger;
-use super::machine::{head_of, versioned};
+use super::machine::head_of;
+use super::view::split;
 
 /// The Raft group and the storage below a partition of this node.
 pub trait Replica {
@@ -112,47 +109,4 @@ fn leadership(of: &raft::Leadership) -> Leadership {
 
 fn unconfirmed(error: raft::ReadError) -> ReadError {
     ReadError(error.to_string())
-}
-
-pub(super) struct Documents(pub raft::View);
-
-impl Snapshot for Documents {
-    fn get(&self, table: u8, key: &[u8]) -> Result<Option<Stored>, Fatal> {
-        let stored = self.0.get(table, key).map_err(Fatal::storage)?;
-        stored.map(split).transpose()
-    }
-
-    fn scan(&self, table: u8, prefix: &[u8]) -> Scan<'_> {
-        Box::new(self.0.scan_prefix(table, prefix).map(|row| {
-            let (key, stored) = row.map_err(Fatal::storage)?;
-            Ok((key, split(stored)?))
-        }))
-    }
-}
-
-pub(super) const UNREADABLE: &str = "the control group's documents cannot be read";
-
-impl Archive for Documents {
-    fn get(&self, table: u8, key: &[u8]) -> Option<Stored> {
-        Snapshot::get(self, table, key).expect(UNREADABLE)
-    }
-
-    fn versions(&self, table: u8) -> Box<dyn Iterator<Item = (Vec<u8>, u64)> + '_> {
-        let rows = self.scan(table, &[]).map(|row| row.expect(UNREADABLE));
-        Box::new(rows.map(|(key, (version, _))| (key, version)))
-    }
-
-    fn renewed(&self) -> Option<Arc<dyn Archive>> {
-        let view = self.0.source().view().ok()?;
-        (view.applied_index() == self.0.applied_index()).then(|| Arc::new(Documents(view)) as _)
-    }
-}
-
-/// Separates version and value without copying.
-fn split(stored: Vec<u8>) -> Result<Stored, Fatal> {
-    let (version, value) = versioned(&stored).map_err(Fatal::storage)?;
-    let header = stored.len() - value.len();
-    let mut value = Bytes::from(stored);
-    value.advance(header);
-    Ok((version, value))
 }

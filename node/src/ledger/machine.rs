@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use bytes::Buf;
 use fleet::audit;
 use fleet::digest::Digest;
 use prost::Message;
@@ -11,7 +10,7 @@ use raft::{Batch, Fatal, StateMachine, View, ViewSource};
 use state::control::storage::FORMAT;
 use state::ledger::{Documents, Mirror, apply, compression, table};
 
-use super::log;
+use super::view::{self, number, versioned};
 
 const META_FLOOR: &[u8] = b"floor";
 const META_HEAD: &[u8] = b"head";
@@ -88,8 +87,8 @@ impl<M: Mirror> Machine<M> {
 
     fn give_archive(&mut self) {
         if let Some(views) = &self.views {
-            let view = views.view().expect(log::UNREADABLE);
-            self.mirror.set_archive(Arc::new(log::Documents(view)));
+            let view = views.view().expect(view::UNREADABLE);
+            self.mirror.set_archive(Arc::new(view::Documents(view)));
         }
     }
 
@@ -249,20 +248,6 @@ fn outcome_slot(count: u64) -> Vec<u8> {
 /// A document as it is stored: its version, then its value.
 fn document(version: u64, value: &[u8]) -> Vec<u8> {
     [&version.to_be_bytes()[..], value].concat()
-}
-
-/// Version and value of a stored document.
-pub(super) fn versioned(stored: &[u8]) -> Result<(u64, &[u8]), Fatal> {
-    if stored.len() < 8 {
-        return Err(Fatal::new("a stored document is shorter than its version"));
-    }
-    let (version, value) = stored.split_at(8);
-    Ok((number(version), value))
-}
-
-fn number(bytes: &[u8]) -> u64 {
-    let mut bytes = bytes;
-    if bytes.len() < 8 { 0 } else { bytes.get_u64() }
 }
 
 fn head_bytes(head: &audit::Head) -> Vec<u8> {

@@ -4,6 +4,7 @@ mod handle;
 mod log;
 mod machine;
 mod prune;
+mod view;
 
 pub use handle::{Leaders, Ledger, Proposed};
 pub use log::Replica;
