@@ -99,7 +99,7 @@ gateway:
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
-  # For about 10,000 agents on each gateway.
+  # For about 10,000 agents on each gateway, between rollouts.
   resources:
     requests: {cpu: 250m, memory: 512Mi}
   extraArgs: []
