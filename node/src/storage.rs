@@ -71,7 +71,14 @@ async fn migrate(node: &Node, switch: Switch) -> Result<bool, ProposeError> {
         }
         return Ok(false);
     }
+    let left = storage::unmigrated(&documents).count();
     let Ok(Some(batch)) = unblock(move || storage::migration(&documents)).await else {
+        if left > 0 {
+            tracing::error!(
+                left,
+                "cannot convert revisions to storage format 2; they stay as they are until the next start"
+            );
+        }
         return Ok(true);
     };
     node.control_ledger.propose_here(batch).await?;

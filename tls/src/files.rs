@@ -72,6 +72,8 @@ pub fn server(files: &Files, client_ca: Option<&Path>) -> Result<ServerConfig, T
         });
     let mut config = config.map_err(|error| TlsError::of(&files.certificate, error))?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
+    // Collectors never resume a session, and most exports of their own metrics open a new one.
+    config.send_tls13_tickets = 0;
     Ok(config)
 }
 

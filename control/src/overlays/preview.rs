@@ -221,7 +221,10 @@ pub fn redacted_manifest(documents: &Documents, name: &str, version: u64) -> Str
     let Some(mut manifest) = manifest::overlay_manifest(documents, name, version) else {
         return String::new();
     };
-    if let manifest::Manifest::Overlay { spec, .. } = &mut manifest {
+    // A generated config is no part of the manifest.
+    if let manifest::Manifest::Overlay { spec, .. } = &mut manifest
+        && spec.sensitive.is_none()
+    {
         let parsed = proto::yaml::parse(&spec.config).unwrap_or_default();
         let redacted = fleet::redact::redact(&parsed);
         // Parsing drops comments, which can hold secrets too.

@@ -443,7 +443,15 @@ impl<L: Link> Exchange<L> {
             unsent: Some(unsent),
             ..self.blank(source, &uid, None)
         };
-        if let Err(refusal) = self.report(report).await {
+        // Offers expire when the leader is overloaded, which is also when it sheds this report.
+        let mut result = self.report(report.clone()).await;
+        for pause_ms in [250, 1_000, 4_000] {
+            if matches!(result, Err(Refusal::Overloaded)) {
+                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+                result = self.report(report.clone()).await;
+            }
+        }
+        if let Err(refusal) = result {
             tracing::debug!(%uid, ?refusal, "an unsent offer stays open until it times out");
         }
         // The response to a message that the leader handled before the withdrawal says that nothing is pending.

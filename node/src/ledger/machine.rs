@@ -197,6 +197,7 @@ impl<M: Mirror> StateMachine for Machine<M> {
     ) -> Result<Vec<u8>, Fatal> {
         let read = read(entry);
         let entry = read.map_err(|e| Fatal::because(format!("read log entry {log_index}"), e))?;
+        // A refused entry counts too: it stays in the log, where an older release could not read it.
         self.format = self.format.max(entry.format);
         let mut writing = Writing {
             index: log_index,

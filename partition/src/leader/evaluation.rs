@@ -265,7 +265,7 @@ impl Partition {
     /// The secrets to hide in a text from this agent.
     pub(crate) fn secrets(&self, snapshot: &Snapshot, agent: &store::Agent, text: Text) -> Mask {
         // Finding a revision's secrets for the first time is slow, so the documents are unlocked first.
-        let revisions = masks::known_to(&self.control.read(), snapshot, agent);
+        let revisions = masks::known_to(&self.control.read(), snapshot, agent, text);
         masks::of_revisions(&revisions, text)
     }
 

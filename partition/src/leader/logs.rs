@@ -40,7 +40,8 @@ impl Partition {
             let running = owner
                 .as_ref()
                 .and_then(|(family, number)| documents.revision(family, *number));
-            let of_owner = owner.map(|(family, number)| masks::recent(&documents, &family, number));
+            let of_owner = owner
+                .map(|(family, number)| masks::recent(&documents, &family, number, Text::Error));
             (
                 of_owner,
                 masks::sensitive_patterns(&documents, running.map(|it| &*it.value)),

@@ -72,7 +72,10 @@ pub fn of_revision(revision: &store::Revision) -> Mask {
 
 /// As [`of_revision`], for revision `number`, the newest revisions, and those that the family's agents normally run.
 pub fn of_family(documents: &Documents, family: &str, number: u64) -> Mask {
-    of_revisions(&recent(documents, family, number), Text::Config)
+    of_revisions(
+        &recent(documents, family, number, Text::Config),
+        Text::Config,
+    )
 }
 
 pub fn of_revisions(revisions: &[Arc<store::Revision>], text: Text) -> Mask {
@@ -92,17 +95,18 @@ pub fn known_to(
     documents: &Documents,
     snapshot: &Snapshot,
     agent: &store::Agent,
+    text: Text,
 ) -> Vec<Arc<store::Revision>> {
     let Some(last) = &agent.delivery else {
         let claims = snapshot.claims(&RecordFacts(agent)).into_iter();
         return claims
-            .flat_map(|it| recent(documents, it.family, 0))
+            .flat_map(|it| recent(documents, it.family, 0, text))
             .collect();
     };
     let previous = last.previous_owner.iter().map(|it| &it.family);
     let previous = previous.filter(|name| **name != last.family);
-    let mut revisions = recent(documents, &last.family, last.revision);
-    revisions.extend(previous.flat_map(|name| recent(documents, name, 0)));
+    let mut revisions = recent(documents, &last.family, last.revision, text);
+    revisions.extend(previous.flat_map(|name| recent(documents, name, 0, text)));
     revisions
 }
 
@@ -142,8 +146,14 @@ pub fn finder(regexes: BTreeSet<String>) -> Arc<Finder> {
     finder.clone()
 }
 
-/// Revision `number` of a family, its newest revisions, and those that its agents normally run.
-pub fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store::Revision>> {
+/// Revision `number` of a family, its newest revisions, and those that its agents normally run. Those that can hide nothing
+/// in this kind of text stay on disk.
+pub fn recent(
+    documents: &Documents,
+    family: &str,
+    number: u64,
+    text: Text,
+) -> Vec<Arc<store::Revision>> {
     let head = documents.families.get(family).map(|head| &head.value);
     let mut wanted = BTreeSet::from([number]);
     wanted.extend(head.into_iter().flat_map(|it| [it.stable, it.target]));
@@ -156,8 +166,8 @@ pub fn recent(documents: &Documents, family: &str, number: u64) -> Vec<Arc<store
             .take(RECENT_MAX)
             .map(|it| it.number),
     );
-    let found = documents
-        .revisions
-        .matching(family, |it| wanted.contains(&it.number));
+    let found = documents.revisions.matching(family, |it| {
+        wanted.contains(&it.number) && (it.has_variables || text == Text::Error)
+    });
     found.rev().map(|it| it.value.clone()).collect()
 }

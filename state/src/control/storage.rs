@@ -142,8 +142,10 @@ pub fn unmigrated(documents: &Documents) -> impl Iterator<Item = (&str, u64)> {
 /// The entry that converts the next revisions. `None` when all are converted.
 pub fn migration(documents: &Documents) -> Option<Entry> {
     let mut change = entry(vec![], vec![]);
-    for (family, number) in unmigrated(documents).take(MIGRATED_REVISIONS_MAX) {
-        let mut revision = Revision::clone(&*documents.revisions.peek(family, number)?);
+    let readable = unmigrated(documents)
+        .filter_map(|(family, number)| documents.revisions.peek(family, number));
+    for revision in readable.take(MIGRATED_REVISIONS_MAX) {
+        let mut revision = Revision::clone(&revision);
         for file in files::all(&mut revision) {
             *file = files::of(&files::text(file), &file.content_type);
         }

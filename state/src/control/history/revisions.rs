@@ -23,6 +23,7 @@ pub struct RevisionSummary {
     pub precedence: i64,
     pub is_rejected: bool,
     pub is_baseline: bool,
+    pub has_variables: bool,
     /// Set in a version of an overlay with `sensitive`.
     pub counter: Option<u32>,
 }
@@ -57,6 +58,7 @@ impl RevisionSummary {
             precedence: fields.precedence,
             is_rejected: !fields.rejected.is_empty(),
             is_baseline: fields.baseline_of != 0,
+            has_variables: fields.variables.is_some(),
             counter: fields.overlay.and_then(|it| Some(it.sensitive?.counter)),
         })
     }
