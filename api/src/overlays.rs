@@ -5,6 +5,7 @@ use control::overlays::preview::redacted_manifest;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
 use fleet::overlay::{PREFIX, qualified};
+use formats::render;
 use manifest::policy_text;
 use partition::control::Documents;
 use partition::control::overlays::fleet_policy;
@@ -14,7 +15,7 @@ use tonic::{Request, Response, Status};
 
 use crate::families::{summaries, with_caveats};
 use crate::operations::status;
-use crate::{Api, heavy, teams};
+use crate::{Api, heavy, secrets, teams};
 
 type Reply<T> = Result<Response<T>, Status>;
 
@@ -140,6 +141,34 @@ impl OverlayService for Api {
             versions: summaries(documents, &name, with_caveats),
             families,
         }))
+    }
+
+    async fn render_overlays(
+        &self,
+        request: Request<api::RenderOverlaysRequest>,
+    ) -> Reply<api::RenderOverlaysResponse> {
+        let is_team = self.operator(&request, Act::Read)?.0.teams.is_some();
+        let hides_secrets = is_team || Api::hides_secrets(&request);
+        let (request, documents) = (request.get_ref(), self.node.control.read().clone());
+        let rendered = heavy::scan(|| {
+            let chosen = render::choose(documents.stable_overlays().collect(), request)
+                .map_err(Status::failed_precondition)?;
+            let mut written = chosen
+                .overlays
+                .iter()
+                .filter(|(_, it)| it.sensitive.is_none());
+            if let Some((_, it)) =
+                written.find(|(_, it)| hides_secrets && secrets::has_secrets(&it.config))
+            {
+                let message = format!(
+                    "overlay {} has a literal secret, which your role may not read: ask its owner to use a reference",
+                    it.name
+                );
+                return Err(Status::permission_denied(message));
+            }
+            render::render(request, chosen).map_err(Status::invalid_argument)
+        });
+        rendered.await.map(Response::new)
     }
 
     async fn delete_overlay(

@@ -235,7 +235,7 @@ fn hide_in_file(file: &mut api::ConfigFile) {
 }
 
 /// Checks the raw text too, because parsing drops YAML comments, which can also hold secrets.
-fn has_secrets(body: &str) -> bool {
+pub(super) fn has_secrets(body: &str) -> bool {
     redact_text(body) != body || yaml::parse(body).is_ok_and(|config| redact(&config) != config)
 }
 

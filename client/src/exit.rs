@@ -22,7 +22,7 @@ Exit codes:
   7    rollout did not complete (rollout watch, rollout start --wait, apply --wait)
   8    audit log or certificate verification failed
   9    coverage has gaps, a test failed, an agent violates a policy or an overlay,
-       sensitive data leaks, or an upgrade is blocked
+       sensitive data leaks, a rendered file is out of date, or an upgrade is blocked
   10   partial result: unreadable partitions, agents that cannot be judged,
        an inconclusive test, or an incomplete export
   130  interrupted";

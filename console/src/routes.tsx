@@ -41,6 +41,7 @@ export const router = createBrowserRouter([
           page('/versions', () => import('./pages/VersionsPage')),
           page('/history', () => import('./pages/history/HistoryPage')),
           page('/families', () => import('./pages/families/FamiliesPage')),
+          page('/families/_import', () => import('./pages/editor/ImportPage')),
           page('/families/_new', () => import('./pages/editor/NewFamilyPage')),
           page('/families/:name', () => import('./pages/families/FamilyPage')),
           editor('/families/:name/edit', 'family'),

@@ -5,6 +5,7 @@
 
 mod caveats;
 mod counts;
+mod elsewhere;
 mod overlay;
 mod period;
 mod record;

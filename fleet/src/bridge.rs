@@ -15,6 +15,9 @@ pub const MANAGED_LABEL: &str = "opentelemetry.io/opamp-managed";
 
 const REPORTING_LABEL: &str = "opentelemetry.io/opamp-reporting";
 
+/// An older bridge deletes each resource that it has applied and that a later config lacks, whatever its labels are by then.
+pub const FIRST_THAT_CHECKS_LABELS: (u64, u64) = (0, 163);
+
 /// Collectors that a message names; it counts the others.
 const NAMED_MAX: usize = 5;
 
@@ -27,6 +30,9 @@ pub struct Managed {
     pub adopted: Vec<String>,
     /// All others.
     pub foreign: Vec<String>,
+    /// Those that a bridge before [`FIRST_THAT_CHECKS_LABELS`] has applied. They may have another owner by now.
+    #[serde(default)]
+    pub applied: Vec<String>,
 }
 
 /// Where a config map comes from, which decides what it may drop.
@@ -48,6 +54,7 @@ pub enum Obstacle {
     NotResources,
     Unlisted,
     WouldDelete(Vec<String>),
+    OldBridgeWouldDelete(String),
 }
 
 pub fn is_resource(body: &Value) -> bool {
@@ -117,6 +124,9 @@ impl Managed {
         let Some(managed) = managed else {
             return Some(Obstacle::Unlisted);
         };
+        if let Some(key) = managed.applied.iter().find(|key| !names.contains(*key)) {
+            return Some(Obstacle::OldBridgeWouldDelete(key.clone()));
+        }
         let created = managed
             .created
             .iter()
@@ -142,6 +152,10 @@ impl fmt::Display for Obstacle {
             ),
             Obstacle::Unlisted => f.write_str(
                 "the bridge has not listed its collectors: it needs the ReportsHealth capability, good health and at most 256 collectors",
+            ),
+            Obstacle::OldBridgeWouldDelete(key) => write!(
+                f,
+                "a bridge before 0.163 would delete {key}, whatever its labels: delete it or label it as reporting, then restart or upgrade the bridge"
             ),
             Obstacle::WouldDelete(keys) => {
                 let mut named = keys[..keys.len().min(NAMED_MAX)].join(", ");
@@ -172,6 +186,7 @@ mod tests {
             created: keys(&["a/created"]),
             adopted: keys(&["a/adopted"]),
             foreign: keys(&["a/foreign"]),
+            applied: vec![],
         };
         let all = ["a/foreign", "a/adopted", "a/created"];
         for (sender, protected) in [

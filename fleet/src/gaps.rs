@@ -32,7 +32,7 @@ pub enum Cause {
 }
 
 /// What to do about an agent that accepts no remote config.
-pub const REPORT_ONLY: &str = "it only reports: put a Supervisor with `accepts_remote_config` in front of it (`muster supervisor-config --for helm|systemd|windows`), or change its config where it is deployed";
+pub const REPORT_ONLY: &str = "it only reports: put a Supervisor with `accepts_remote_config` in front of it (`muster supervisor-config --for helm|operator|systemd|windows`), or change its config where it is deployed (`muster overlays render`)";
 
 /// An agent's relation to the config that its family has for it.
 #[derive(Clone, Copy, Debug, Default)]

@@ -5,32 +5,29 @@
 
 use std::collections::BTreeMap;
 
-use crate::components::{Kind, is_same_type, type_of};
+use crate::components::Kind;
 use crate::host::remove_placeholder;
 use crate::redact::redact;
-use crate::validate::marks::NOT_REPORTED;
-use crate::value::{Map, Path, Value};
+use crate::value::{Map, Value};
 
 mod hosts;
+mod omissions;
 mod secrets;
+mod written;
 
 use hosts::Host;
 pub use hosts::REFERENCES_ATTRIBUTE;
 pub use secrets::Variable;
-
-/// Receiver settings that a collector leaves out of its report.
-const UNREPORTED: [(&str, &str); 2] = [
-    ("host_metrics", "scrapers"),
-    ("receiver_creator", "receivers"),
-];
-
-/// The `queue_size` of an exporter that sets none.
-const QUEUE_SIZE_DEFAULT: Value = Value::Int(1_000);
+pub use written::{differences, remove_reporting};
 
 /// A deliverable config, and what the operator must do before rolling it out.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Import {
     pub config: Value,
+    /// The texts that merge to `config`, if it comes from files.
+    pub files: Vec<String>,
+    /// A sentence on where the config comes from, and how far it was checked.
+    pub origin: String,
     pub variables: Vec<Variable>,
     pub warnings: Vec<String>,
     /// The interval of `spec.telemetry`, if the agent's family has it on.
@@ -64,25 +61,38 @@ pub fn import(agent: &Source<'_>, peers: &[Source<'_>], delivered: &Value) -> Im
     warnings.extend(hosts::warnings(&config));
     let (variables, of_secrets) = secrets::replace(&mut config);
     warnings.extend(of_secrets);
+    let mut origin = "Imported from the agent's raw config, which has no comments.".to_owned();
     if !agent.is_raw {
-        warnings.extend(mark_unreported(&mut config));
-        let exporters = config.at(&["exporters"]).unwrap_or(&Value::Null);
-        unreported_sizers(exporters, &Path::of(["exporters"]), &mut warnings);
+        warnings.extend(omissions::mark(&mut config, has_defaults(agent)));
+        let version = agent
+            .attributes
+            .get("service.version")
+            .unwrap_or(&"unknown");
+        origin = format!(
+            "Rebuilt from an effective config: it is tied to the collector's version ({version}), and can differ from the original. Prefer --from FILE."
+        );
     }
     Import {
         config,
+        origin,
         variables,
         warnings,
-        telemetry_interval_ms: None,
-        telemetry_errors: false,
+        ..Import::default()
     }
+}
+
+/// A collector prints all sections, even empty ones. Other agents report the config as it was written.
+fn has_defaults(agent: &Source<'_>) -> bool {
+    !agent.is_raw
+        && Kind::ALL
+            .iter()
+            .all(|kind| agent.effective.at(&[kind.section()]).is_some())
 }
 
 /// The agent's config as a file could have it, without what its Supervisor adds.
 fn as_written(agent: &Source<'_>) -> Value {
     let mut config = agent.effective.as_map().cloned().unwrap_or_default();
-    // A collector prints all sections, even empty ones. Other agents report the config as it was written.
-    if !agent.is_raw && (Kind::ALL.iter()).all(|kind| config.contains_key(kind.section())) {
+    if has_defaults(agent) {
         let sections = config.values_mut().filter_map(map);
         sections.flat_map(Map::values_mut).for_each(encode);
     }
@@ -121,7 +131,15 @@ fn encode(value: &mut Value) {
             settings.retain(|key, value| match value {
                 Value::String(text) => {
                     !text.is_empty()
-                        || ["value", "replacement", "replace_with"].contains(&key.as_str())
+                        || [
+                            "value",
+                            "replacement",
+                            "replace_with",
+                            "namespace",
+                            "default",
+                            "compression",
+                        ]
+                        .contains(&key.as_str())
                 }
                 // An empty map can turn a feature on. A sizer is printed as one, whatever its value.
                 Value::Map(_) => key != "sizer",
@@ -177,62 +195,10 @@ fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
     service.retain(|_, value| !is_empty(value));
 }
 
-/// Puts a mark that validation refuses in place of each setting without which a receiver would collect nothing.
-fn mark_unreported(config: &mut Value) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let receivers = map(config).and_then(|it| child(it, "receivers"));
-    for (id, settings) in receivers.into_iter().flatten() {
-        let Some(settings) = map(settings) else {
-            continue;
-        };
-        let is_missing = |(name, key): &(&str, &str)| {
-            !settings.contains_key(*key) && is_same_type(Kind::Receiver, name, type_of(id))
-        };
-        let mut keys: Vec<&str> = UNREPORTED
-            .into_iter()
-            .filter(is_missing)
-            .map(|it| it.1)
-            .collect();
-        // Log operators are printed as the collector's internal structure, without the fields that they name.
-        let operators = settings.get("operators").and_then(Value::as_list);
-        let is_internal = |operator: &Value| operator.at(&["builder"]).is_some();
-        keys.extend(
-            operators
-                .filter(|it| it.iter().any(is_internal))
-                .map(|_| "operators"),
-        );
-        for key in keys {
-            settings.insert(key.to_owned(), NOT_REPORTED.into());
-            let path = Path::of(["receivers", id, key]);
-            warnings.push(format!("{path} is missing, because the collector does not report it: copy it from the host's config"));
-        }
-    }
-    warnings
-}
-
-/// Queues can be nested, as in the `load_balancing` exporter.
-fn unreported_sizers(settings: &Value, path: &Path, warnings: &mut Vec<String>) {
-    for (key, value) in settings.as_map().into_iter().flatten() {
-        let path = path.key(key);
-        if key != "sending_queue" {
-            unreported_sizers(value, &path, warnings);
-            continue;
-        }
-        let is_sized = value
-            .at(&["queue_size"])
-            .is_some_and(|size| *size != QUEUE_SIZE_DEFAULT);
-        let batch = value.at(&["batch"]).and_then(Value::as_map);
-        if is_sized && value.at(&["sizer"]).is_none()
-            || batch.is_some_and(|batch| !batch.contains_key("sizer"))
-        {
-            warnings.push(format!("{path} may lack a `sizer`, because the collector does not report it: if the host's config sets one on the queue or its batch, copy it, or the sizes change their unit"));
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::validate::marks::{self, NOT_REPORTED};
     use crate::value::testing::flow;
 
     fn imported(effective: &str, delivered: &str) -> Import {
@@ -260,10 +226,11 @@ mod tests {
     }
 
     #[test]
-    fn each_secret_gets_its_own_variable() {
+    fn each_secret_gets_a_mark_that_validation_refuses() {
         let report = r#"{exporters: {a/b: {headers: [{name: X-Key, value: "[REDACTED]"}], url: "h://[REDACTED]@h/<secret>"}}}"#;
-        let config = r#"{exporters: {a/b: {headers: [{name: X-Key, value: "${env:A_B_X_KEY}"}], url: "h://${env:A_B_URL}@h/${env:A_B_URL_2}"}}}"#;
+        let config = r#"{exporters: {a/b: {headers: [{name: X-Key, value: "<secret: A_B_X_KEY>"}], url: "h://<secret: A_B_URL>@h/<secret: A_B_URL_2>"}}}"#;
         let import = imported(report, "null");
+        assert_eq!(marks::check(&import.config).len(), 2);
         assert_eq!((import.config, import.variables.len()), (flow(config), 3));
     }
 
@@ -272,7 +239,7 @@ mod tests {
         let report = "{receivers: {hostmetrics: {timeout: 0s}}}";
         let unknown = imported(report, "null");
         assert!(unknown.warnings[0].starts_with("receivers.hostmetrics.scrapers"));
-        let refused = crate::validate::marks::check(&unknown.config);
+        let refused = marks::check(&unknown.config);
         assert_eq!(
             refused[0].path.to_string(),
             "receivers.hostmetrics.scrapers"
@@ -319,7 +286,7 @@ mod tests {
             assert!(
                 found
                     .iter()
-                    .all(|text| text.starts_with("exporters.a.sending_queue may lack a `sizer`"))
+                    .all(|text| text.contains(".sizer is not reported"))
             );
         }
     }
@@ -329,8 +296,38 @@ mod tests {
         let mut config = flow(
             "{receivers: {filelog: {operators: [{builder: {type: container}}]}, syslog: {operators: [{type: add}]}}}",
         );
-        assert_eq!(mark_unreported(&mut config).len(), 1);
+        assert_eq!(omissions::mark(&mut config, false).len(), 1);
         let operators = config.at(&["receivers", "filelog", "operators"]);
         assert_eq!(operators, Some(&NOT_REPORTED.into()));
+    }
+
+    #[test]
+    fn empty_texts_stay_and_known_omissions_are_refused() {
+        let report = r#"{extensions: {}, connectors: {spanmetrics: {namespace: "", dimensions: [{default: ""}]}},
+            processors: {tail_sampling: {policies: [{and: {}}]}}, receivers: {filelog: {force_flush_period: 1s}},
+            exporters: {otlphttp: {compression: "", force_attempt_http2: true}}}"#;
+        let import = imported(report, "null");
+        assert_eq!(
+            import.config.at(&["connectors"]),
+            flow(report).at(&["connectors"])
+        );
+        assert_eq!(
+            import.config.at(&["exporters", "otlphttp", "compression"]),
+            Some(&"".into())
+        );
+        let refused = Vec::from_iter(
+            marks::check(&import.config)
+                .iter()
+                .map(|it| it.path.to_string()),
+        );
+        assert_eq!(
+            refused,
+            [
+                "exporters.otlphttp.timeout",
+                "processors.tail_sampling.policies",
+                "receivers.filelog.include_file_name"
+            ]
+        );
+        assert!(import.origin.contains("tied to the collector's version"));
     }
 }

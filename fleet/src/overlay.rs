@@ -1,6 +1,7 @@
 //! Overlays: components that a fleet-wide role adds to the configs of many families.
 
 mod compose;
+mod remove;
 pub mod stages;
 #[cfg(test)]
 mod tests;
@@ -15,6 +16,7 @@ use crate::sensitive::{Pattern, Rules, Sensitive, branch};
 use crate::value::{Map, Value};
 
 pub use compose::{Error, compose, verify};
+pub use remove::{defined, without};
 
 /// The config file that composition adds to a role. Its name sorts after those that teams use, so it is merged last.
 pub const FILE: &str = "~muster-overlays.yaml";

@@ -147,7 +147,7 @@ pub fn lists_readers(config: &Value) -> bool {
 
 /// Takes the reader that [`Telemetry::overlay`] appends out of a merged config, and returns its interval.
 pub fn remove_reader(config: &mut Value) -> Option<u64> {
-    let Value::List(readers) = at_mut(at_mut(config, &METRICS)?, &["readers"])? else {
+    let Value::List(readers) = config.at_mut(&METRICS)?.at_mut(&["readers"])? else {
         return None;
     };
     let is_ours = |reader: &mut Value| {
@@ -285,13 +285,6 @@ fn default_reader() -> Value {
     nested(&["pull", "exporter", "prometheus"], prometheus)
 }
 
-fn at_mut<'v>(config: &'v mut Value, keys: &[&str]) -> Option<&'v mut Value> {
-    keys.iter().try_fold(config, |node, key| match node {
-        Value::Map(map) => map.get_mut(*key),
-        _ => None,
-    })
-}
-
 /// The collector accepts headers as a map or as a list, but only one form for all readers and log processors.
 fn with_header_list(mut reader: Value) -> Value {
     let kind = reader.as_map().and_then(|it| it.keys().next().cloned());
@@ -302,7 +295,7 @@ fn with_header_list(mut reader: Value) -> Value {
         "otlp",
         "headers",
     ];
-    if let Some(headers) = at_mut(&mut reader, &keys)
+    if let Some(headers) = reader.at_mut(&keys)
         && let Some(pairs) = headers.as_map()
     {
         let list = pairs

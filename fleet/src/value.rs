@@ -133,6 +133,20 @@ impl Value {
             })
     }
 
+    pub fn at_mut(&mut self, keys: &[&str]) -> Option<&mut Value> {
+        self.get_mut(&Path::of(keys.iter().copied()))
+    }
+
+    pub fn get_mut(&mut self, path: &Path) -> Option<&mut Value> {
+        path.segments()
+            .iter()
+            .try_fold(self, |node, segment| match (node, segment) {
+                (Value::Map(map), Segment::Key(key)) => map.get_mut(key),
+                (Value::List(items), Segment::Index(index)) => items.get_mut(*index),
+                _ => None,
+            })
+    }
+
     /// Every leaf with its path, in document order. A scalar is a leaf, and so is an empty list or map.
     pub fn leaves(&self) -> Vec<(Path, &Value)> {
         let mut found = Vec::new();

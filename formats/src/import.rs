@@ -1,4 +1,6 @@
-//! Builds a family manifest from the config that an agent reports.
+//! Builds a family manifest from config files, or from the config that an agent reports.
+
+mod file;
 
 use std::collections::BTreeMap;
 
@@ -8,6 +10,12 @@ use fleet::selector::Selector;
 use fleet::telemetry;
 use fleet::value::Value;
 use proto::api;
+
+pub use self::file::from_files;
+use crate::yaml_file::write;
+
+const OVERLAYS_LEFT_OUT: &str =
+    "the components of overlays are left out: check in the preview that the family gets them again";
 
 pub const DEFAULT_NAME: &str = "imported";
 
@@ -23,8 +31,10 @@ pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
 
 /// Agents whose configs are compared with the imported one.
 const PEERS_MAX: usize = 4;
+/// The same for an import of files.
+const COMPARED_MAX: usize = 20;
 
-/// Asks for the agents among which [`peers`] chooses.
+/// Asks for the agents among which [`others`] chooses.
 pub fn candidates(selector: &str) -> api::ListAgentsRequest {
     api::ListAgentsRequest {
         selector: selector.to_owned(),
@@ -34,16 +44,27 @@ pub fn candidates(selector: &str) -> api::ListAgentsRequest {
     }
 }
 
-/// Asks for a few other agents, spread over the list. With another delivery or version, their configs would differ for that reason.
-pub fn peers(detail: &api::AgentDetail, listed: &[api::Agent]) -> Vec<api::GetAgentRequest> {
-    let is_alike = |it: &&api::Agent| {
-        (detail.agent.as_ref()).is_some_and(|own| {
+/// Asks for a few agents besides the `named` one, spread over the list. Without files they must have its delivery and version, or
+/// their configs would differ for that reason.
+pub fn others(
+    named: Option<&api::AgentDetail>,
+    files: &[String],
+    listed: &[api::Agent],
+) -> Vec<api::GetAgentRequest> {
+    let is_wanted = |it: &&api::Agent| {
+        named.and_then(|it| it.agent.as_ref()).is_none_or(|own| {
             it.uid != own.uid
-                && (&it.delivery_hash, &it.version) == (&own.delivery_hash, &own.version)
+                && (!files.is_empty()
+                    || (&it.delivery_hash, &it.version) == (&own.delivery_hash, &own.version))
         })
     };
-    let alike: Vec<_> = listed.iter().filter(is_alike).collect();
-    let spread = alike.iter().step_by(alike.len().div_ceil(PEERS_MAX).max(1));
+    let wanted: Vec<_> = listed.iter().filter(is_wanted).collect();
+    let most = if files.is_empty() {
+        PEERS_MAX
+    } else {
+        COMPARED_MAX
+    };
+    let spread = wanted.iter().step_by(wanted.len().div_ceil(most).max(1));
     let request = |it: &&api::Agent| api::GetAgentRequest {
         uid: it.uid.clone(),
         ..Default::default()
@@ -70,9 +91,13 @@ pub fn imported(
     let delivered = merged(&detail.delivered)
         .filter(|_| runs_it)
         .unwrap_or_default();
+    let delivered = without_overlays(&delivered, detail);
     let peers = peers.iter().filter_map(|it| Some(source(it)?.0));
     let peers: Vec<_> = peers.filter(|it| it.is_raw == agent.is_raw).collect();
     let mut import = import(&agent, &peers, &delivered);
+    import
+        .warnings
+        .extend(overlay_file(detail).map(|_| OVERLAYS_LEFT_OUT.to_owned()));
     // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
     if has_counter || (detail.delivered.iter()).any(|file| file.name == telemetry::FILE) {
         import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
@@ -126,9 +151,9 @@ fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
     let is_raw = raw.is_some();
     let whole = raw.or_else(|| merged(&in_effect(&detail.effective)));
     let whole = whole.filter(|it| it.as_map().is_some())?;
-    let effective = fleet::sensitive::branch::without(&whole).into_owned();
+    let effective = without_overlays(&whole, detail);
     let attributes = detail.attributes.iter();
-    let has_counter = effective != whole;
+    let has_counter = *fleet::sensitive::branch::without(&whole) != whole;
     let source = Source {
         name: detail.agent.as_ref().map_or("", |it| &it.name),
         effective,
@@ -136,6 +161,19 @@ fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
         attributes: attributes.map(|it| (&*it.key, &*it.value)).collect(),
     };
     Some((source, has_counter))
+}
+
+fn overlay_file(detail: &api::AgentDetail) -> Option<&api::ConfigFile> {
+    detail
+        .delivered
+        .iter()
+        .find(|it| it.name == fleet::overlay::FILE)
+}
+
+/// A family gets its overlays by composition, which refuses another definition of their components.
+fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
+    let added = overlay_file(detail).and_then(|it| proto::yaml::parse(&it.body).ok());
+    fleet::overlay::without(config, &fleet::overlay::defined(&added.unwrap_or_default()))
 }
 
 fn is_version_drift(drift: &api::Drift) -> bool {
@@ -206,21 +244,28 @@ spec:
   precedence: {precedence}{telemetry}
   roles:
     - name: agent
-      selector: {}
-      config: |",
+      selector: {}",
         Value::from(name),
         Value::from(selector)
     ));
-    let config = proto::yaml::to_yaml(&import.config);
-    lines.extend(config.lines().map(|line| format!("        {line}")));
-    lines.join("\n") + "\n"
+    let config = match &import.files[..] {
+        [] => write::document(&import.config).into(),
+        [only] => only.as_str().into(),
+        several => Value::Map(
+            (1..)
+                .zip(several)
+                .map(|(at, it)| (format!("file-{at}.yaml"), it.as_str().into()))
+                .collect(),
+        ),
+    };
+    lines.join("\n") + "\n" + &write::entry("config", &config, 6)
 }
 
-/// Lists the environment variables to set, then the warnings. `clean` must reduce untrusted text to one safe line.
+/// Lists the origin, the secrets to put back and the warnings. `clean` must reduce untrusted text to one safe line.
 pub fn notes(import: &Import, clean: impl Fn(&str) -> String) -> Vec<String> {
-    let mut notes = Vec::new();
+    let mut notes = vec![clean(&import.origin)];
     if !import.variables.is_empty() {
-        notes.push("Set these variables in each Supervisor's environment (empty if the setting is unused):".to_owned());
+        notes.push("Replace each <secret: NAME> with the host's reference, or delete the setting if the host has none:".to_owned());
     }
     notes.extend(
         import

@@ -2,4 +2,7 @@
 
 pub mod backup;
 pub mod certificate;
+pub mod config_file;
 pub mod import;
+pub mod render;
+pub mod yaml_file;

@@ -3,11 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use fleet::bridge::{Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting};
+use fleet::bridge::{
+    FIRST_THAT_CHECKS_LABELS, Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting,
+};
 use fleet::desired_state::{Desired, Reason, Snapshot, SnapshotRole};
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
-use fleet::selector::Facts;
+use fleet::selector::{Facts, Version};
 use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};
 use proto::store;
 
@@ -42,7 +44,12 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
         agent.bridge = None;
         return;
     }
+    // Bridges before 0.157 report no version.
+    let version = Version::parse(attribute(agent, "service.version"));
     let bridge = agent.bridge.get_or_insert_default();
+    bridge.checks_labels = version.is_some_and(|it| it.release() >= FIRST_THAT_CHECKS_LABELS);
+    // Before the list changes: a resource whose label is removed disappears from it.
+    bridge.applied = applied(bridge);
     if let Some(health) = &message.health {
         let keys = health.component_health_map.keys().filter(|key| is_key(key));
         // An unhealthy bridge could not read the Kubernetes API.
@@ -61,6 +68,14 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
             .collect();
     }
     release_removed(bridge);
+}
+
+/// See [`Managed::applied`]. A resource that Kubernetes refused to create is not among them, so it holds no rollback back.
+fn applied(bridge: &store::Bridge) -> Vec<String> {
+    let has_existed =
+        |key: &&String| bridge.collectors.contains(key) || bridge.applied.contains(key);
+    let named = bridge.named.iter().filter(|_| !bridge.checks_labels);
+    named.filter(has_existed).cloned().collect()
 }
 
 /// A bridge's health, made bad by a stuck pod of a collector that its family configures. The bridge itself stays healthy
@@ -130,7 +145,10 @@ pub(crate) fn needs_refresh(agent: &store::Agent, message: &AgentToServer) -> bo
 /// `None`: the agent has not listed its collectors.
 pub(crate) fn managed(agent: &store::Agent) -> Option<Managed> {
     let bridge = agent.bridge.as_ref().filter(|bridge| bridge.listed)?;
-    let mut managed = Managed::default();
+    let mut managed = Managed {
+        applied: applied(bridge),
+        ..Managed::default()
+    };
     for key in bridge
         .collectors
         .iter()
@@ -305,6 +323,43 @@ mod tests {
             let health = parent(key, parent("a/pod", pod));
             let judged = with_pod_health(agent, &health);
             assert_eq!(judged.healthy, healthy, "{key} {phase} {age_ns}");
+        }
+    }
+
+    #[test]
+    fn an_old_bridge_is_sent_no_config_that_lacks_a_collector_which_it_has_applied() {
+        for (version, is_old) in [
+            ("", true),
+            ("0.158.0", true),
+            ("v0.162.1", true),
+            ("0.163.0", false),
+        ] {
+            // Handed over as reporting, or hidden from the bridge by removing its label.
+            for listed in [&["a/x", "a/y"][..], &["a/x"]] {
+                let agent = &mut bridge();
+                agent.attributes.push(store::Attribute {
+                    key: "service.version".into(),
+                    value: version.into(),
+                    identifying: true,
+                });
+                reports(agent, true, &[]);
+                is_offered(agent, &["a/x", "a/y", "a/refused"]);
+                reports(agent, true, &["a/x", "a/y"]);
+                agent.bridge.as_mut().unwrap().reporting = vec!["a/y".to_owned()];
+                reports(agent, true, listed);
+                for sender in [Sender::Owner, Sender::Rollback, Sender::OtherFamily] {
+                    let found = Managed::obstacle(
+                        managed(agent).as_ref(),
+                        Some(&["a/x".to_owned()].into()),
+                        sender,
+                    );
+                    assert_eq!(
+                        found,
+                        is_old.then(|| Obstacle::OldBridgeWouldDelete("a/y".into())),
+                        "{version}"
+                    );
+                }
+            }
         }
     }
 

@@ -109,6 +109,17 @@ fn an_imported_config_runs_the_same_on_another_host() {
     }
     // The test's Supervisors turn the collector's metrics off.
     assert!(manifest.contains("spec.telemetry is off"), "{manifest}");
+    let unedited = site
+        .cli
+        .run(&["apply", "-f", &site.file("imported.yaml", &manifest)]);
+    assert!(
+        unedited.code != 0 && unedited.stderr.contains("had a secret"),
+        "{unedited:#?}"
+    );
+    let manifest = manifest.replace(
+        "<secret: OTLP_HTTP_AUTHORIZATION>",
+        "${env:OTLP_HTTP_AUTHORIZATION}",
+    );
     site.cli
         .ok(&["apply", "-f", &site.file("imported.yaml", &manifest)]);
     watch(&site.cli, &site.roll_out("imported")).completed();

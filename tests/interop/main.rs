@@ -33,6 +33,7 @@ mod quickstart;
 mod readiness;
 mod recovery;
 mod redaction;
+mod rendered;
 mod restarts;
 mod s3;
 mod samples;

@@ -127,6 +127,29 @@ impl Drop for Group {
     }
 }
 
+/// A collector or a Supervisor that runs one config file as it is.
+pub struct Plain(Group);
+
+impl Plain {
+    pub fn start(program: &Path, config: &str, env: &[(&str, String)]) -> Self {
+        let mut command = Command::new("env");
+        command
+            .arg("--default-signal=INT")
+            .arg(program)
+            .args(["--config", config])
+            .envs(env.to_vec());
+        command.env("COLLECTOR_UID", uuid::Uuid::new_v4().to_string());
+        Plain(Group::spawn(
+            command.stderr(File::create(format!("{config}.log")).unwrap()),
+        ))
+    }
+
+    pub fn stop(mut self) {
+        signal(self.0.0.id(), Signal::INT);
+        self.0.ended("the collector");
+    }
+}
+
 /// What makes one supervisor different from another.
 pub struct Setup<'a> {
     /// Reported as host.name, so that `muster agents get` finds it by this.

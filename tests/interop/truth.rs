@@ -14,6 +14,7 @@ mod schedule;
 mod sources;
 mod world;
 
+mod adoption;
 mod cases;
 mod evidence;
 mod seeds;

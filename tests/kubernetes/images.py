@@ -25,11 +25,16 @@ def build(directory: Path) -> Path:
     run(DEPLOY / "images/build", "collector", "localhost/collector", supervisor, collector, env=env)
     save("collector", "muster-collector:0.158.0")
 
-    # The last two stand in for upstream's images, whose paths and users they have.
+    # The last three stand in for upstream's images, whose paths and users they have.
     busybox = Path(str(shutil.which("busybox")))
     for tag, files, entrypoint in [
         ("localhost/pause:1", {"/bin/sleep": busybox}, '["/bin/sleep", "86400"]'),
         ("otel/opentelemetry-collector-contrib:0.158.0", {"/otelcol-contrib": collector}, '["/otelcol-contrib"]'),
+        (
+            "otel/opentelemetry-collector-k8s:0.158.0",
+            {"/otelcol-k8s": supervisor.with_name("otelcol-slim")},
+            '["/otelcol-k8s"]',
+        ),
         (
             "otel/opentelemetry-collector-opampsupervisor:0.158.0",
             {"/usr/local/bin/opampsupervisor": supervisor, "/bin/cp": busybox},

@@ -21,6 +21,8 @@ import test_compose
 import test_images
 import test_muster
 import test_rendering
+import test_routes
+import test_systemd
 from pods import Pods
 from world import World
 
@@ -60,7 +62,17 @@ def main(arguments: list[str]) -> int:
     if arguments[:1] == ["--run"]:
         start()
         return subprocess.call(arguments[1:])
-    modules = (test_adoption, test_collectors, test_muster, test_bridge, test_compose, test_images, test_rendering)
+    modules = (
+        test_adoption,
+        test_collectors,
+        test_muster,
+        test_bridge,
+        test_routes,
+        test_systemd,
+        test_compose,
+        test_images,
+        test_rendering,
+    )
     tests = [
         test
         for module in modules

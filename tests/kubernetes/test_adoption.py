@@ -29,18 +29,20 @@ spec: {sensitive: {action: mask, patterns: [email]}}
 class Company:
     """Runs collectors with Helm, and has installed Muster beside them."""
 
-    def __init__(self, world: World) -> None:
-        self.namespace = Namespace(world, "adoption")
+    def __init__(self, world: World, name: str) -> None:
+        self.namespace = Namespace(world, name)
         self.namespace.install("muster", {"server": {"otelcol": True}}, "--wait")
         self.admin = self.namespace.admin()
         self.endpoint = self.namespace.connect(self.admin)["muster"]["endpoint"]
 
+    def options(self, role: str) -> list[str]:
+        access = [f"--endpoint={self.endpoint}", "--token-env=MUSTER_AGENT_TOKEN", "--ca-file=/etc/muster/ca.crt"]
+        return [*access, "--version=0.158", f"--attribute=role={role}", "--apply-timeout=15s"]
+
     def deploy(self, *adoption: str) -> None:
         """Installs or upgrades both releases, with the values that `supervisor-config` prints for these options."""
         for release, (mode, _) in RELEASES.items():
-            options = ["--version=0.158", f"--endpoint={self.endpoint}", f"--attribute=role={release}"]
-            options += ["--token-env=MUSTER_AGENT_TOKEN", "--ca-file=/etc/muster/ca.crt", "--apply-timeout=15s"]
-            values = self.admin.run("supervisor-config", *adoption, *options) if adoption else "{}"
+            values = self.admin.run("supervisor-config", *adoption, *self.options(release)) if adoption else "{}"
             upgrade = ("upgrade", "--install", release, Path(__file__).with_name("plain-chart"), f"--set=mode={mode}")
             run("helm", "-n", self.namespace.name, *upgrade, "--values=-", stdin=values)
         self.wait_for_pods()
@@ -65,11 +67,11 @@ class Company:
         precedence = f"--precedence={RELEASES[release][1]}"
         manifest = self.admin.run("families", "import", agent["uid"], f"--name={release}", "-l", selector, precedence)
         assert (
-            "${env:MY_POD_IP}:4318" in manifest and "${env:OTEL_K8S_POD_NAME} on ${env:OTEL_K8S_NODE_NAME}" in manifest
+            "${env:MUSTER_POD_IP}:4318" in manifest and "${env:MUSTER_POD_NAME} on ${env:MUSTER_NODE_NAME}" in manifest
         ), manifest
         assert not re.search(rf"10\.4[12]\.\d|node-[abc]|{agent['name']}", manifest), manifest
         # The flow check waits for two export intervals in each wave.
-        file.write_text(manifest.replace("telemetry: true", "telemetry: {interval: 2s}"))
+        file.write_text(manifest.replace("telemetry: {interval: 1m}", "telemetry: {interval: 2s}"))
         self.admin.run("apply", "-f", file)
         preview = self.admin.run("preview", release, "--plan=quick")
         assert "would listen" not in preview, preview
@@ -84,7 +86,7 @@ class Company:
 
 
 def test_plain_collectors_become_report_only_supervised_managed_and_masked(world: World) -> None:
-    company = Company(world)
+    company = Company(world, "adoption")
     admin, namespace = company.admin, company.namespace
     company.deploy()
     addresses = [namespace.address(release) for release in RELEASES]

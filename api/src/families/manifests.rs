@@ -84,8 +84,8 @@ fn export_overlay<'d>(
 pub(super) fn import(
     documents: &Documents,
     request: &api::ImportFamilyRequest,
-    agent: &api::AgentDetail,
-    peers: &[api::AgentDetail],
+    agents: &[api::AgentDetail],
+    selected: u64,
 ) -> Result<api::ImportFamilyResponse, Status> {
     let name = match request.name.as_str() {
         "" => import::DEFAULT_NAME.to_owned(),
@@ -94,16 +94,30 @@ pub(super) fn import(
     };
     let refused =
         |why| Status::failed_precondition(format!("cannot import agent {}: {why}", request.agent));
-    let imported = import::imported(agent, peers).map_err(refused)?;
+    let imported = match (agents, &request.files[..]) {
+        ([agent, peers @ ..], []) => import::imported(agent, peers).map_err(refused)?,
+        ([], _) if request.selector.trim().is_empty() => {
+            return Err(Status::invalid_argument(
+                "an import of files needs a selector or an agent",
+            ));
+        }
+        (_, files) => import::from_files(files, &request.select, agents, selected)
+            .map_err(|why| Status::invalid_argument(format!("cannot import the file: {why}")))?,
+    };
     let selector = selector(&request.selector)?.map(|selector| selector.to_string());
     let selector = selector
-        .or_else(|| import::own_selector(agent))
+        .or_else(|| import::own_selector(agents.first()?))
         .ok_or_else(|| {
             refused("it reports no host.name or service.instance.id; give a selector")
         })?;
     let in_use = documents.families.values().map(|doc| doc.value.precedence);
     let precedence = import::next_precedence(in_use);
-    let notes = import::notes(&imported, |text| text.escape_debug().to_string());
+    let notes = import::notes(&imported, |text| {
+        text.escape_debug()
+            .to_string()
+            .replace("\\'", "'")
+            .replace("\\\"", "\"")
+    });
     Ok(api::ImportFamilyResponse {
         yaml: import::manifest(&name, precedence, &selector, &imported, &notes),
     })

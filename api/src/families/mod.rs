@@ -151,20 +151,25 @@ impl FamilyService for Api {
         let (uid, why) = (request.agent.clone(), String::new());
         // As the caller, so that the manifest has nothing that GetAgent would hide from them.
         let get = |it| Request::from_parts(metadata.clone(), extensions.clone(), it);
-        let agent = self
-            .get_agent(get(api::GetAgentRequest { uid, why }))
-            .await?;
-        let mut peers = Vec::new();
+        let (mut agents, mut listed) = (Vec::new(), api::ListAgentsResponse::default());
+        if !uid.is_empty() || request.files.is_empty() {
+            agents.push(
+                self.get_agent(get(api::GetAgentRequest { uid, why }))
+                    .await?
+                    .into_inner(),
+            );
+        }
         if !request.selector.trim().is_empty() {
             let list = formats::import::candidates(&request.selector);
             let list = Request::from_parts(metadata.clone(), extensions.clone(), list);
-            let listed = self.list_agents(list).await?.into_inner().agents;
-            for peer in formats::import::peers(agent.get_ref(), &listed) {
-                peers.push(self.get_agent(get(peer)).await?.into_inner());
-            }
+            listed = self.list_agents(list).await?.into_inner();
+        }
+        for other in formats::import::others(agents.first(), &request.files, &listed.agents) {
+            agents.push(self.get_agent(get(other)).await?.into_inner());
         }
         let documents = self.node.control.read().clone();
-        heavy::run(|| manifests::import(&documents, &request, agent.get_ref(), &peers))
+        heavy::scan(|| manifests::import(&documents, &request, &agents, listed.total))
+            .await
             .map(Response::new)
     }
 

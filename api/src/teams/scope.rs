@@ -431,7 +431,9 @@ impl<'a> Scope<'a> {
 
     /// An import also reads other agents that its selector matches.
     pub fn imported_agent(&self, request: &mut api::ImportFamilyRequest) -> Checked {
-        self.agent(&mut request.agent)?;
+        if !request.agent.is_empty() || request.files.is_empty() {
+            self.agent(&mut request.agent)?;
+        }
         self.narrow_given(&mut request.selector)
     }
 

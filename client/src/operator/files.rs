@@ -47,6 +47,17 @@ impl<'a> Replacement<'a> {
             .map_err(|error| failed("write", self.path, &error))
     }
 
+    /// Gives the new file the permissions and, where that is allowed, the owner of the one that it replaces.
+    pub fn keep_access(&self) -> Result<(), Failure> {
+        let old = self.path.metadata()?;
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::{MetadataExt, fchown};
+            let _ = fchown(self.file.as_file(), Some(old.uid()), Some(old.gid()));
+        }
+        Ok(self.file.as_file().set_permissions(old.permissions())?)
+    }
+
     pub fn finish(self) -> Result<(), Failure> {
         self.file
             .persist(self.path)

@@ -1,5 +1,7 @@
 //! `muster overlays`: inspects and deletes overlays, which add components to many families.
 
+mod render_file;
+
 use clap::Subcommand;
 use proto::api;
 
@@ -58,6 +60,8 @@ pub enum Command {
         #[arg(long)]
         generated: bool,
     },
+    /// Write the stable overlays into a config that Git or another tool delivers
+    Render(render_file::RenderArgs),
     /// Prepare the removal of an overlay; a rollout then takes it out of every family
     #[command(after_help = DELETE_EXAMPLES)]
     Delete {
@@ -102,6 +106,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Export {
             overlay, revision, ..
         } => export::one(Kind::Overlay.named(overlay), revision, client, out).await,
+        Command::Render(args) => render_file::run(args, client, out).await,
         Command::Delete { overlay, options } => delete(overlay, options, client, out).await,
     }
 }

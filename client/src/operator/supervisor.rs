@@ -39,13 +39,9 @@ pub struct SupervisorArgs {
         default_value = "http://127.0.0.1:4320/v1/opamp"
     )]
     pub endpoint: String,
-    /// Path of the collector binary on the agent's host
-    #[arg(
-        long,
-        value_name = "PATH",
-        default_value = EXECUTABLE
-    )]
-    pub executable: String,
+    /// Path of the collector binary on the agent's host [default: /usr/local/bin/otelcol-contrib]
+    #[arg(long, value_name = "PATH")]
+    pub executable: Option<String>,
     /// Directory for the Supervisor's identity and last config; never share or copy it between agents
     #[arg(
         long,
@@ -91,11 +87,18 @@ pub struct SupervisorArgs {
     pub no_automatic_rollback: bool,
 }
 
-/// A Supervisor version. The patch number never affects the config.
+impl SupervisorArgs {
+    fn executable(&self) -> &str {
+        self.executable.as_deref().unwrap_or(EXECUTABLE)
+    }
+}
+
+/// A Supervisor version. The patch number only selects an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Release {
     major: u64,
     minor: u64,
+    patch: u64,
 }
 
 impl FromStr for Release {
@@ -108,7 +111,11 @@ impl FromStr for Release {
             .split('.')
             .map(str::parse);
         match (parts.next(), parts.next()) {
-            (Some(Ok(major)), Some(Ok(minor))) => Ok(Release { major, minor }),
+            (Some(Ok(major)), Some(Ok(minor))) => Ok(Release {
+                major,
+                minor,
+                patch: parts.next().and_then(Result::ok).unwrap_or(0),
+            }),
             _ => Err("expected a version such as 0.160 or v0.165.0".to_owned()),
         }
     }
@@ -123,7 +130,7 @@ impl fmt::Display for Release {
 /// Warns if a collector of the same version as the Supervisor is too old to send Muster its own metrics.
 pub fn warning(args: &SupervisorArgs) -> Option<String> {
     let (major, minor) = FIRST_RELEASE;
-    (args.release < Release { major, minor }).then(|| {
+    ((args.release.major, args.release.minor) < FIRST_RELEASE).then(|| {
         format!("`telemetry` needs collector {major}.{minor} or newer: a family that sets it leaves older collectors out")
     })
 }
@@ -185,7 +192,7 @@ fn agent(args: &SupervisorArgs) -> String {
            config_apply_timeout: {}s\n  \
            # The default of 3s makes the Supervisor exit on a busy host.\n  \
            bootstrap_timeout: 30s\n",
-        quoted(&args.executable),
+        quoted(args.executable()),
         args.apply_timeout.as_secs_f64()
     );
     if (args.release.major, args.release.minor) >= FIRST_WITH_ROLLBACK {
@@ -325,11 +332,11 @@ mod tests {
 
     use super::*;
 
-    pub(super) fn args(release: &str) -> SupervisorArgs {
+    fn args(release: &str) -> SupervisorArgs {
         SupervisorArgs {
             release: release.parse().unwrap(),
             endpoint: "wss://muster:4320/v1/opamp".into(),
-            executable: "/opt/otel col".into(),
+            executable: Some("/opt/otel col".into()),
             storage: "/var/lib/s".into(),
             token_env: Some("TOKEN".into()),
             ca_file: Some("/etc/ca.pem".into()),

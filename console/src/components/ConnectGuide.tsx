@@ -141,7 +141,7 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
   const platform = useTab('on', PLATFORMS)
   const [endpoint, setEndpoint] = useDraft(serverEndpoint)
   const [version, setVersion] = useState('0.158')
-  const inPods = platform === 'kubernetes'
+  const inPods = platform === 'kubernetes' || platform === 'operator'
   const unreachable = inPods && isLoopback(endpoint)
   const steps = unreachable ? [] : connectSteps(platform, { endpoint, version, needsToken })
   return (

@@ -1,6 +1,11 @@
 import { shellQuote } from './shell'
 
-export const PLATFORMS = { host: 'Try on one host', kubernetes: 'Kubernetes', linux: 'Linux package' }
+export const PLATFORMS = {
+  host: 'Try on one host',
+  kubernetes: 'Kubernetes',
+  operator: 'Operator',
+  linux: 'Linux package',
+}
 export type Platform = keyof typeof PLATFORMS
 
 export interface Connection {
@@ -59,7 +64,8 @@ function onOneHost(connection: Connection): Step[] {
   ]
 }
 
-function inKubernetes(connection: Connection): Step[] {
+/** The steps that write muster.yaml for pods. */
+function forPods(connection: Connection, what: string, option: string): Step[] {
   const tls = /^(wss|https):/.test(connection.endpoint)
   const entries = [
     ...(tls ? ['--from-file=ca.crt'] : []),
@@ -73,12 +79,29 @@ function inKubernetes(connection: Connection): Step[] {
   return [
     ...(entries.length > 0 ? [secret] : []),
     {
-      text: "Write values for upstream's chart. With --report-only, Muster only watches the collectors.",
+      text: `Write ${what}. With --report-only, Muster only watches the collectors.`,
       label: 'config command',
-      command: generate(connection, ['--for helm', ...(tls ? ['--ca-file /etc/muster/ca.crt'] : [])], 'muster.yaml'),
+      command: generate(connection, [option, ...(tls ? ['--ca-file /etc/muster/ca.crt'] : [])], 'muster.yaml'),
     },
+  ]
+}
+
+function withOperator(connection: Connection): Step[] {
+  return [
+    ...forPods(connection, 'a patch for your OpenTelemetryCollector resource', '--for operator -f collector.yaml'),
     {
-      text: 'Add them to your release of otelcol-contrib. The pods restart, and keep their config.',
+      text: 'Apply it, with Operator 0.153 or newer. Restart the pods that have a sidecar yourself.',
+      label: 'patch command',
+      command: 'kubectl -n otel patch -f collector.yaml --type merge --patch-file muster.yaml',
+    },
+  ]
+}
+
+function inKubernetes(connection: Connection): Step[] {
+  return [
+    ...forPods(connection, "values for upstream's chart", '--for helm -f values.yaml'),
+    {
+      text: 'Add them to your release. The pods restart, and keep their config.',
       label: 'Helm command',
       command:
         'helm upgrade otel open-telemetry/opentelemetry-collector -n otel \\\n    -f values.yaml -f muster.yaml --wait',
@@ -104,4 +127,4 @@ export const TEST_LOG = `curl -fsS http://localhost:4318/v1/logs -H 'Content-Typ
     {"body": {"stringValue": "login by jane@example.com"}}]}]}]}'`
 
 export const connectSteps = (platform: Platform, connection: Connection): Step[] =>
-  ({ host: onOneHost, kubernetes: inKubernetes, linux: fromPackage })[platform](connection)
+  ({ host: onOneHost, kubernetes: inKubernetes, operator: withOperator, linux: fromPackage })[platform](connection)

@@ -10,7 +10,7 @@ use proto::store;
 
 use super::caveats::NOT_VERIFIED;
 use super::survey::ACCEPTED;
-use super::{second, timestamp};
+use super::{elsewhere, second, timestamp};
 use crate::Context;
 use crate::leaks::{self, Leaks, Request};
 
@@ -32,6 +32,9 @@ pub(super) fn add_to_lines(leaks: &Leaks, lines: &mut [Line]) {
     let agents = leaks.report.agents.iter();
     let agents: BTreeMap<String, _> = agents.map(|it| (it.uid.to_string(), it)).collect();
     for line in lines {
+        if line.status == elsewhere::DELIVERED {
+            elsewhere::judge(line, agents.get(&line.uid).copied());
+        }
         let Some(agent) = agents.get(&line.uid) else {
             continue;
         };

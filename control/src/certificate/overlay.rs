@@ -53,6 +53,7 @@ pub(super) fn complete(
     };
     let mut found = Vec::from_iter(leaks.and_then(counts::last_match));
     found.extend(family_caveats(&overlay, planned));
+    found.extend(super::elsewhere::caveat(lines));
     found.extend(leaks.into_iter().flat_map(counts::caveats));
     let exceptions = fleet::exception::live(&spec.exceptions, now_ms());
     found.extend(

@@ -12,7 +12,7 @@ use proto::store::{self, Link};
 use state::inventory::Row;
 
 use super::record::{NOT_APPLIED, Observed, line, position};
-use super::timestamp;
+use super::{elsewhere, timestamp};
 use crate::survey::scope::{Agent, Check, Scope, Stage, runs_no_collector};
 use crate::survey::short;
 
@@ -115,7 +115,12 @@ impl Survey {
             }
             // No other cause applies, so the effective config decides.
             (Cause::LocalPipeline, Verdict::Met) => (Kind::Member, APPLIED),
-            (Cause::LocalPipeline, Verdict::Unaffected) => (Kind::LeftOut, "no selected pipeline"),
+            (Cause::ReportOnly, Verdict::Met) if !self.overlay.is_removal() => {
+                return (Kind::Member, elsewhere::DELIVERED, elsewhere::workload(row));
+            }
+            (Cause::LocalPipeline | Cause::ReportOnly, Verdict::Unaffected) => {
+                (Kind::LeftOut, "no selected pipeline")
+            }
             (Cause::LocalPipeline, Verdict::Unknown(_)) => {
                 (Kind::Exception, Cause::UnknownConfig.name())
             }

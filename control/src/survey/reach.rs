@@ -292,10 +292,11 @@ struct Counted {
 partition::client::register!(Survey, "overlay_reach");
 
 impl Survey {
-    fn without_family(&self, row: &Row) -> (Cause, String) {
+    fn without_family(&self, row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
         match self.knows_report_only && row.is_report_only() {
-            true => (Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned()),
-            false => (Cause::Unassigned, "no active family manages it".to_owned()),
+            true if *verdict <= Verdict::Met => None,
+            true => Some((Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned())),
+            false => Some((Cause::Unassigned, "no active family manages it".to_owned())),
         }
     }
 }
@@ -319,7 +320,8 @@ impl Query for Survey {
         let is_there =
             |row: &Row| !row.alias && (row.link == Link::Connected || has_local_settings(row));
         let judge = Judge::new([&demand].into_iter().chain(&lists).collect());
-        let is_judged = |row: &Row| !self.targets.is_empty() && is_there(row);
+        let is_judged =
+            |row: &Row| (!self.targets.is_empty() || row.is_report_only()) && is_there(row);
         judge.scan(partition, is_judged, |columns, verdicts| {
             let mut families: BTreeMap<&String, FamilyReach> = BTreeMap::new();
             let mut escapes = Groups::default();
@@ -346,7 +348,7 @@ impl Query for Survey {
                     {
                         None
                     }
-                    None => Some(self.without_family(row)),
+                    None => self.without_family(row, &verdicts.of(row)[0]),
                 };
                 if let Some((cause, detail)) = escape.filter(|_| !runs_no_collector(row)) {
                     escapes.add(&rule, cause, &owner.family, row, &detail);

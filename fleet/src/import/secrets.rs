@@ -1,11 +1,12 @@
-//! Replaces redaction marks with references to environment variables.
+//! Replaces redaction marks with marks that `apply` refuses. An invented reference would blank the secret on a host without that variable.
 
 use std::collections::BTreeMap;
 
 use crate::redact::{FOREIGN_MARKER, HIDDEN, REDACTED, is_marked, rewrites_data};
+use crate::validate::marks::SECRET;
 use crate::value::{Path, Segment, Value};
 
-/// An environment variable that the operator must set on every host.
+/// A secret that the operator must put back, with a name for a variable in case the hosts have none.
 #[derive(Debug)]
 pub struct Variable {
     pub name: String,
@@ -60,7 +61,7 @@ impl Secrets {
                 let mut parts = marked.split(HIDDEN);
                 *text = parts.next().unwrap_or_default().to_owned();
                 for part in parts {
-                    *text += &format!("${{env:{}}}{part}", self.variable(path, label));
+                    *text += &format!("{SECRET}{}>{part}", self.variable(path, label));
                 }
                 if is_marked(text) {
                     self.warn(path);

@@ -59,6 +59,9 @@ impl Sensitive {
             ""
         };
         let mut text = self.unseen(&format!("span links, bytes values, profiles{exemplars}"));
+        if release < DEFAULT_RELEASE {
+            text += "; older collectors, such as 0.146, also miss a resource's schema URL";
+        }
         if self.masks && release < FIRST_WITH_STRINGIFY {
             text += "; counted but not masked: the third and later matching numbers of one set of attributes";
         }

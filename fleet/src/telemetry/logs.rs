@@ -1,6 +1,6 @@
 //! The log processor that `telemetry.errors` adds, which sends a collector's own log to Muster.
 
-use super::{Error, Telemetry, at_mut, map, with_header_list};
+use super::{Error, Telemetry, map, with_header_list};
 use crate::validate::Finding;
 use crate::value::{Path, Value};
 
@@ -56,7 +56,7 @@ impl Telemetry {
 
 /// Takes what [`Telemetry::logs`] adds out of a merged config. Returns whether it was there.
 pub fn remove_log_exporter(config: &mut Value) -> bool {
-    let Some(Value::Map(logs)) = at_mut(config, &LOGS) else {
+    let Some(Value::Map(logs)) = Value::at_mut(config, &LOGS) else {
         return false;
     };
     let Some(Value::List(processors)) = logs.get_mut("processors") else {

@@ -10,6 +10,9 @@ pub(crate) const NOT_REPORTED: &str = "<not reported>";
 /// Begins what an import writes for a value that belongs to one host. A description and `>` follow.
 pub(crate) const OF_ONE_HOST: &str = "<differs by host: ";
 
+/// Begins what an import writes for a secret. A name and `>` follow.
+pub(crate) const SECRET: &str = "<secret: ";
+
 pub(crate) fn check(config: &Value) -> Vec<Finding> {
     let finding = |(path, leaf): (Path, &Value)| {
         let text = leaf.as_str().unwrap_or_default();
@@ -17,7 +20,13 @@ pub(crate) fn check(config: &Value) -> Vec<Finding> {
             |segment: &Segment| matches!(segment, Segment::Key(key) if is_marked(key));
         let has_marked_key = path.segments().iter().any(is_marked_key);
         let message = if text == NOT_REPORTED {
-            format!("{path} could not be imported: copy it from the host's config")
+            format!(
+                "{path} could not be imported: copy it from the host's config, or delete it if that has none"
+            )
+        } else if text.contains(SECRET) {
+            format!(
+                "{path} had a secret: put the reference that the host's config has, such as ${{env:NAME}}, in place of the mark"
+            )
         } else if text.contains(OF_ONE_HOST) {
             format!(
                 "{path} had a value that belongs to one host: put a reference such as ${{env:NAME}} in place of the mark"

@@ -86,7 +86,7 @@ pub struct Caveat {
     /// The cause, or the operator's reason.
     pub detail: String,
     /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`,
-    /// `matched`, `leaked`, `data lost` or `restart risk`.
+    /// `matched`, `leaked`, `delivered elsewhere`, `data lost` or `restart risk`.
     pub kind: String,
     pub subject: String,
 }
@@ -166,7 +166,7 @@ pub struct Line {
     /// In the certificate of an overlay that counts, unless the agent is out of its scope.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub counts: Option<AgentCounts>,
-    /// In an overlay's certificate: what is wrong with an exception.
+    /// In an overlay's certificate: what is wrong with an exception, or the workload of a member that only reports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
     /// In an overlay's certificate: the agent's family, if it has one.

@@ -30,7 +30,7 @@ pub fn settings(processor: &str) -> Option<&'static str> {
 
 /// Whether the processor never changes a record, so that leaving it out cannot change a result.
 pub fn only_delays(processor: &str) -> bool {
-    matches!(processor, "batch" | "memory_limiter")
+    matches!(processor, "batch" | "queue_batch" | "memory_limiter")
 }
 
 /// Whether the setting only regroups records. It needs a feature gate, so a test leaves it out.

@@ -1,3 +1,4 @@
+image: {repository: otel/opentelemetry-collector-contrib}
 command: {name: "", extraArgs: []}
 config:
   extensions:

@@ -31,7 +31,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         ListCompletions GetUpgradeReadiness",
+         RenderOverlays ListCompletions GetUpgradeReadiness",
     ),
     (
         ALL,

@@ -61,7 +61,7 @@ fn with_local_pipeline(config: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn masking_rules_are_imported_as_written_and_their_secrets_become_variables() {
+async fn masking_rules_are_imported_as_written_and_their_secrets_are_marked() {
     let server = Server::start(&[]);
     let cli = server.cli();
     let secret = uuid::Uuid::now_v7().simple().to_string();
@@ -86,11 +86,14 @@ async fn masking_rules_are_imported_as_written_and_their_secrets_become_variable
 
     let imported = cli.json(&["families", "import", "web"]);
     assert_eq!(imported["warnings"], serde_json::json!([]), "{imported}");
-    let manifest = imported["manifest"].as_str().unwrap();
+    let manifest = &imported["manifest"]
+        .as_str()
+        .unwrap()
+        .replace("<secret: TRANSFORM_LOG_STATEMENTS>", "${env:KEY}");
     let parsed = proto::yaml::parse(manifest).unwrap();
     let role = &parsed.at(&["spec", "roles"]).unwrap().as_list().unwrap()[0];
     let config = role.at(&["config"]).unwrap().as_str().unwrap();
-    let expected = with(&[masks, &holds_one("${env:TRANSFORM_LOG_STATEMENTS}")]);
+    let expected = with(&[masks, &holds_one("${env:KEY}")]);
     assert_eq!(
         proto::yaml::parse(config).unwrap(),
         proto::yaml::parse(&expected).unwrap()
@@ -256,4 +259,39 @@ async fn a_preview_ignores_the_raw_entry() {
         preview.contains("nothing differs that it reports"),
         "{preview}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_imported_file_is_compared_with_the_selected_agents() {
+    let (server, written) = (
+        Server::start(&[]),
+        config("one").replace("batch: {}", "batch: {timeout: 1s}"),
+    );
+    for (name, running) in [
+        ("same", written.clone()),
+        ("slow", written.replace("1s", "9s")),
+        ("more", with_local_pipeline(&written)),
+    ] {
+        reports(&server, &mut Script::new(name), effective(&running)).await;
+    }
+    let file = server.write("config.yaml", &written);
+    let imported = server.cli().ok(&[
+        "families",
+        "import",
+        "--from",
+        file.to_str().unwrap(),
+        "-l",
+        "*",
+    ]);
+    for said in [
+        "Compared with 3 of 3",
+        r#"on slow, processors.batch.timeout is "9s""#,
+        "on more, service.pipelines.logs/site",
+        "telemetry: {",
+    ] {
+        assert!(
+            imported.contains(said) && !imported.contains("on same"),
+            "{imported}"
+        );
+    }
 }

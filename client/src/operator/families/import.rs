@@ -1,71 +1,116 @@
-//! `muster families import`: a family manifest from an agent's effective config. Changes nothing on the server.
+//! `muster families import`: a family manifest from config files or an agent. Changes nothing on the server.
 
 use fleet::selector::Selector;
 use formats::import::{
-    DEFAULT_NAME, candidates, family_name, imported, manifest, next_precedence, notes,
-    own_selector, peers,
+    DEFAULT_NAME, Import, candidates, family_name, from_files, imported, manifest, next_precedence,
+    notes, others, own_selector,
 };
 use proto::api;
 use serde_json::json;
 
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Agents, Client, Families};
+use crate::operator::files::read_text;
 use crate::output::{Output, notice};
 use crate::render::text::clean;
 
 const HELP: &str = "\
-The manifest leaves out the Supervisor's own keys and has ${env:NAME} in place of secrets. Its
-first lines list the variables to set in the Supervisor's environment before a rollout.
+With --from, the family has the config as you wrote it, with its comments and references. It is
+compared with up to 20 selected agents, and the manifest's first lines name the differences.
 
-A value that belongs to one host, such as its address, becomes a reference, or a mark that `apply`
-refuses. With --selector, other agents that match are compared, to find more such values.
-
-Review it: a collector reports its defaults too, resolves references, and omits a few settings.
+Without --from, the config comes from the agent's report. That is the last resort: unless the report
+is raw, it is tied to the collector's version. Secrets, values of one host and settings that are not
+reported become marks that `apply` refuses.
 
 Examples:
-  muster families import web-01 > family.yaml
-  muster families import web-01 --name web --selector 'role = web' > family.yaml";
+  muster families import --from config.yaml --name web --selector 'role = web' > family.yaml
+  helm get manifest otel | muster families import --from - --name otel -l 'role = agent' > family.yaml
+  muster families import web-01 > family.yaml";
 
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
 pub struct ImportArgs {
     /// Agent UID, UID prefix or unique name
-    agent: String,
+    #[arg(required_unless_present = "from")]
+    agent: Option<String>,
+    /// Collector config, ConfigMap or OpenTelemetryCollector resource; - for stdin (repeatable, in merge order)
+    #[arg(long, value_name = "FILE")]
+    from: Vec<std::path::PathBuf>,
+    /// Name or key of the config, if the file has several
+    #[arg(long, value_name = "NAME", requires = "from")]
+    select: Option<String>,
     /// Name of the family
     #[arg(long, default_value = DEFAULT_NAME, value_parser = family_name)]
     name: String,
     /// Agents that the family selects [default: this agent's host]
-    #[arg(long, short = 'l', value_parser = Selector::parse)]
+    #[arg(long, short = 'l', value_parser = Selector::parse, required_unless_present = "agent")]
     selector: Option<Selector>,
     /// Precedence of the family [default: 10 above the highest]
     #[arg(long, value_name = "N", allow_negative_numbers = true)]
     precedence: Option<i64>,
 }
 
-pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let action = format!("import agent {}", args.agent);
-    let request = api::GetAgentRequest {
-        uid: args.agent.clone(),
-        ..Default::default()
-    };
-    let detail = client.call(&action, Agents::get_agent, &request).await?;
-    let failure = |why: &str| Failure::new(Code::Conflict, format!("cannot {action}: {why}"));
-    let mut others = Vec::new();
-    if let Some(selector) = &args.selector {
-        let request = candidates(&selector.to_string());
-        let listed = client.call(&action, Agents::list_agents, &request).await?;
-        for request in peers(&detail, &listed.agents) {
-            others.push(client.call(&action, Agents::get_agent, &request).await?);
-        }
+/// The config, and the selector of the family.
+async fn read(
+    args: &ImportArgs,
+    client: &Client,
+    action: &str,
+) -> Result<(Import, String), Failure> {
+    let failure = |code, why: &str| Failure::new(code, format!("cannot {action}: {}", clean(why)));
+    let files: Vec<_> = args
+        .from
+        .iter()
+        .map(|it| read_text(it))
+        .collect::<Result<_, _>>()?;
+    let mut agents = Vec::new();
+    if let Some(uid) = args.agent.clone() {
+        let request = api::GetAgentRequest {
+            uid,
+            ..Default::default()
+        };
+        agents.push(client.call(action, Agents::get_agent, &request).await?);
     }
-    let import = imported(&detail, &others).map_err(failure)?;
-    let selector = args
-        .selector
-        .map(|selector| selector.to_string())
-        .or_else(|| own_selector(&detail));
-    let selector = selector.ok_or_else(|| {
-        failure("it reports no host.name or service.instance.id; pass --selector")
-    })?;
+    let selector = args.selector.as_ref().map(Selector::to_string);
+    let mut listed = api::ListAgentsResponse::default();
+    if let Some(selector) = &selector {
+        listed = client
+            .call(action, Agents::list_agents, &candidates(selector))
+            .await?;
+    }
+    let selector = selector.or_else(|| own_selector(agents.first()?));
+    for request in others(agents.first(), &files, &listed.agents) {
+        agents.push(client.call(action, Agents::get_agent, &request).await?);
+    }
+    let import = match (&agents[..], &files[..]) {
+        ([agent, peers @ ..], []) => {
+            imported(agent, peers).map_err(|why| failure(Code::Conflict, why))?
+        }
+        _ => from_files(
+            &files,
+            args.select.as_deref().unwrap_or_default(),
+            &agents,
+            listed.total,
+        )
+        .map_err(|why| failure(Code::Failed, &why))?,
+    };
+    let unnamed = || {
+        failure(
+            Code::Conflict,
+            "the agent reports no host.name or service.instance.id; pass --selector",
+        )
+    };
+    Ok((import, selector.ok_or_else(unnamed)?))
+}
+
+pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let action = match (&args.agent, &args.from[..]) {
+        (Some(agent), []) => format!("import agent {agent}"),
+        (_, files) => format!(
+            "import {}",
+            Vec::from_iter(files.iter().map(|it| it.display().to_string())).join(", ")
+        ),
+    };
+    let (import, selector) = read(&args, client, &action).await?;
     let precedence = match args.precedence {
         Some(precedence) => precedence,
         None => {
@@ -84,7 +129,7 @@ pub async fn run(args: ImportArgs, client: &Client, out: Output) -> Result<(), F
             .map(|v| json!({"name": v.name, "path": v.path.to_string()}))
             .collect();
         return out.item(
-            &json!({"manifest": manifest, "variables": variables, "warnings": import.warnings}),
+            &json!({"manifest": manifest, "origin": import.origin, "variables": variables, "warnings": import.warnings}),
         );
     }
     out.text(&manifest)?;

@@ -92,6 +92,9 @@ export default function FamiliesPage() {
             <TextField label="Agent" name="agent" hint="A name or uid." required autoFocus />
             <TextField label="Family name" name="name" placeholder="imported" />
           </Action>
+          <LinkButton to={paths.importFamily()} disabledReason={useDenial(Permission.EDIT)}>
+            Import a file
+          </LinkButton>
           <LinkButton variant="primary" to={paths.newFamily()} disabledReason={useDenial(Permission.EDIT)}>
             New family
           </LinkButton>

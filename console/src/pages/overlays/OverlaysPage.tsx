@@ -1,3 +1,4 @@
+import { useState } from 'react'
 import { Link } from 'react-router'
 import { useFleetEditDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
@@ -12,8 +13,9 @@ import { LinkButton } from '../../ui/Button'
 import type { Column } from '../../ui/DataTable'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
-import { Empty } from '../../ui/Notice'
+import { Empty, Notice } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
+import { RenderAction } from './RenderAction'
 
 const COLUMNS: Column<Overlay>[] = [
   { header: 'Overlay', cell: ({ name }) => <Link to={paths.overlay(name)}>{name}</Link> },
@@ -35,16 +37,25 @@ const COLUMNS: Column<Overlay>[] = [
 
 export default function OverlaysPage() {
   const query = useApi(rpc.listOverlays, {})
+  const [notes, setNotes] = useState<string[]>([])
   return (
     <Page
       title="Overlays"
       description="An overlay adds components to many families. Their teams cannot remove it."
       actions={
-        <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={useFleetEditDenial()}>
-          New overlay
-        </LinkButton>
+        <>
+          <RenderAction onNotes={setNotes} />
+          <LinkButton variant="primary" to={paths.newOverlay()} disabledReason={useFleetEditDenial()}>
+            New overlay
+          </LinkButton>
+        </>
       }
     >
+      {notes.length > 0 && (
+        <Notice tone="warn" title="About the rendered file">
+          {notes.join('\n')}
+        </Notice>
+      )}
       <div className="card">
         <Loaded query={query}>
           {({ overlays }) => (

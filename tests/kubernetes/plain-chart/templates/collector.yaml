@@ -30,7 +30,7 @@ spec:
       initContainers: {{ toJson .Values.initContainers }}
       containers:
         - name: collector
-          image: otel/opentelemetry-collector-contrib:0.158.0
+          image: {{ .Values.image.repository }}:0.158.0
           {{- with .Values.command.name }}
           command: [/{{ . }}]
           {{- end }}

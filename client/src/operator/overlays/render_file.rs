@@ -1,0 +1,103 @@
+//! `muster overlays render`: writes the stable overlays into a file that another tool delivers.
+
+use std::path::PathBuf;
+
+use proto::api;
+
+use crate::exit::{Code, Failure};
+use crate::operator::client::{Client, Overlays};
+use crate::operator::files::{self, Replacement};
+use crate::output::{Output, notice};
+use crate::render::text::clean;
+
+const HELP: &str = "\
+For collectors that Argo CD, Flux or another tool configures. An earlier rendering is replaced, and
+the rest of the file stays as it is. The file is sent to the server, which stores nothing.
+
+Examples:
+  muster overlays render -f configmap.yaml --write
+  muster overlays render -f configmap.yaml --check";
+
+#[derive(clap::Args)]
+#[command(after_help = HELP)]
+pub struct RenderArgs {
+    /// Collector config, ConfigMap, OpenTelemetryCollector resource or Helm values; - for stdin
+    #[arg(long, short = 'f', value_name = "FILE")]
+    file: PathBuf,
+    /// Name or key of the config, if the file has several
+    #[arg(long, value_name = "NAME")]
+    select: Option<String>,
+    /// Also add this overlay, which selects only some families or roles (repeatable)
+    #[arg(long, value_name = "NAME")]
+    overlay: Vec<String>,
+    /// Count matches, for proof [default: if the config has the opamp extension]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    counts: Option<bool>,
+    /// The collector has Muster's processor: use the native engine where an overlay has it
+    #[arg(long)]
+    native: bool,
+    /// Print no file, and exit with 9 if rendering would change it
+    #[arg(long, conflicts_with = "write")]
+    check: bool,
+    /// Replace the file instead of printing it
+    #[arg(long)]
+    write: bool,
+}
+
+pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let name = args.file.display().to_string();
+    if args.write && name == "-" {
+        return Err(Failure::usage("--write needs a file, not stdin"));
+    }
+    let request = api::RenderOverlaysRequest {
+        file: files::read_text(&args.file)?,
+        select: args.select.unwrap_or_default(),
+        overlays: args.overlay,
+        counts: args.counts,
+        native: args.native,
+    };
+    let response = client
+        .call(
+            &format!("render {name}"),
+            Overlays::render_overlays,
+            &request,
+        )
+        .await?;
+    if args.write && response.changed {
+        // Through a symbolic link, so that the link stays.
+        let path = args.file.canonicalize()?;
+        let mut file = Replacement::new(&path)?;
+        file.write(response.file.as_bytes())?;
+        file.keep_access()?;
+        file.finish()?;
+    }
+    if out.is_machine_readable() {
+        out.item(&response)?;
+    } else if !args.check && !args.write {
+        out.text(&response.file)?;
+    }
+    response.notes.iter().for_each(|it| notice(clean(it)));
+    let versions = Vec::from_iter(
+        response
+            .overlays
+            .iter()
+            .map(|it| format!("{} r{}", clean(&it.name), it.version)),
+    );
+    let versions = if versions.is_empty() {
+        "no overlay".to_owned()
+    } else {
+        versions.join(", ")
+    };
+    match response.changed {
+        true if args.check => {
+            let stale = Failure::new(
+                Code::NotCovered,
+                format!("{name} is out of date: it should have {versions}"),
+            );
+            return Err(stale.hint("run the same command with --write in place of --check"));
+        }
+        true => notice(format_args!("rendered {name} with {versions}")),
+        false => notice(format_args!("{name} is up to date, with {versions}")),
+    }
+    Ok(())
+}

@@ -1,0 +1,64 @@
+//! Settings that are merged over the user's own. Helm, merge patches and the collector all replace lists, so these repeat the user's entries.
+
+use fleet::value::{Map, Value};
+use serde_json::Value as Json;
+
+/// `additions` is an object. Its empty lists are left out.
+pub(super) fn over(existing: &Value, additions: &Json) -> Map {
+    let mut patch = Map::new();
+    for (key, added) in additions.as_object().into_iter().flatten() {
+        let theirs = existing.at(&[key]).unwrap_or(&Value::Null);
+        let merged = match value(added) {
+            Value::List(ours) if ours.is_empty() => continue,
+            Value::List(ours) => {
+                let identity = |it: &Value| it.at(&["name"]).unwrap_or(it).clone();
+                let kept = theirs.as_list().unwrap_or_default().iter();
+                let kept = kept.filter(|it| ours.iter().all(|own| identity(own) != identity(it)));
+                Value::List(kept.chain(&ours).cloned().collect())
+            }
+            Value::Map(_) => Value::Map(over(theirs, added)),
+            scalar => scalar,
+        };
+        patch.insert(key.clone(), merged);
+    }
+    patch
+}
+
+pub(super) fn value(json: &Json) -> Value {
+    match json {
+        Json::Null => Value::Null,
+        Json::Bool(it) => Value::Bool(*it),
+        Json::Number(it) => it
+            .as_i64()
+            .map_or_else(|| it.to_string().into(), Value::Int),
+        Json::String(it) => it.as_str().into(),
+        Json::Array(items) => Value::List(items.iter().map(value).collect()),
+        Json::Object(map) => Value::Map(
+            map.iter()
+                .map(|(key, it)| (key.clone(), value(it)))
+                .collect(),
+        ),
+    }
+}
+
+/// The string at these keys, or an empty one.
+pub(super) fn text<'v>(existing: &'v Value, keys: &[&str]) -> &'v str {
+    existing
+        .at(keys)
+        .and_then(Value::as_str)
+        .unwrap_or_default()
+}
+
+/// A scalar as a command line has it.
+pub(super) fn word(scalar: &Value) -> String {
+    scalar
+        .as_str()
+        .map_or_else(|| scalar.to_string(), str::to_owned)
+}
+
+pub(super) fn printed(comment: &str, patch: Map) -> String {
+    format!(
+        "{comment}\n{}",
+        formats::yaml_file::write::document(&Value::Map(patch))
+    )
+}

@@ -1,0 +1,80 @@
+//! The scripts that adopt a host. Each value of a Supervisor's config is quoted on one line, so none can end a here-document.
+
+use super::super::{SupervisorArgs, config, quoted};
+use super::with_paths;
+
+pub(super) fn systemd(args: &SupervisorArgs, service: &str) -> String {
+    let mut args = with_paths(args, &format!("/usr/bin/{service}"), &storage(service));
+    // The script writes these two lists, and puts the service's own entries first.
+    let [files, arguments] = [&mut args.config_file, &mut args.collector_arg]
+        .map(|list| String::from_iter(list.drain(..).map(|it| format!("    - {}\n", quoted(&it)))));
+    let config = config(&args);
+    let (head, rest) = config.split_once("\nagent:\n").unwrap_or_default();
+    let literal = |text: &str| format!("'{}'", text.replace('\'', r"'\''"));
+    fill(
+        include_str!("systemd.sh"),
+        &[
+            ("service", &literal(service)),
+            ("executable", &literal(args.executable())),
+            ("storage", &literal(&args.storage)),
+            (
+                "token",
+                &literal(args.token_env.as_deref().unwrap_or_default()),
+            ),
+            ("head", &format!("{head}\n")),
+            ("files", &files),
+            ("rest", &(arguments + rest.trim_end())),
+        ],
+    )
+}
+
+/// Two collectors of one host must not share a UID.
+fn storage(service: &str) -> String {
+    match service {
+        super::SERVICE => "/var/lib/opampsupervisor".to_owned(),
+        other => format!("/var/lib/opampsupervisor-{other}"),
+    }
+}
+
+pub(super) fn windows(args: &SupervisorArgs, service: &str) -> String {
+    let directory = r"C:\Program Files\OpenTelemetry Collector";
+    let mut args = with_paths(
+        args,
+        &format!(r"{directory}\{service}.exe"),
+        r"C:\ProgramData\opampsupervisor",
+    );
+    if args.config_file.is_empty() {
+        args.config_file.push(format!(r"{directory}\config.yaml"));
+    }
+    let files = String::from_iter(args.config_file.iter().map(|it| format!(" --config {it}")));
+    let command = format!(
+        "{}{files} {}",
+        args.executable(),
+        args.collector_arg.join(" ")
+    );
+    // PowerShell takes typographic quotes for plain ones.
+    let literal = |text: &str| format!("'{}'", text.replace(['\'', '‘', '’', '‚', '‛'], "''"));
+    fill(
+        include_str!("windows.ps1"),
+        &[
+            ("service", &literal(service)),
+            ("command", &literal(&command)),
+            (
+                "token",
+                &literal(args.token_env.as_deref().unwrap_or_default()),
+            ),
+            ("config", config(&args).trim_end()),
+        ],
+    )
+}
+
+/// Replaces each `@@name@@` in one pass, so that a value is never searched for names.
+fn fill(template: &str, values: &[(&str, &str)]) -> String {
+    let value = |part| {
+        values
+            .iter()
+            .find(|(name, _)| *name == part)
+            .map_or(part, |it| it.1)
+    };
+    template.split("@@").map(value).collect()
+}

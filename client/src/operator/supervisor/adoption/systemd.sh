@@ -1,0 +1,144 @@
+#!/bin/sh
+# Makes the collector's service start the Supervisor, which starts the collector with the same arguments. The service keeps
+# its user, variables, limits and drop-ins. Install the opampsupervisor package, and run this as root.
+set -eu
+service=@@service@@
+executable=@@executable@@
+storage=@@storage@@
+token_variable=@@token@@
+supervisor=/usr/bin/opampsupervisor
+own=/etc/muster-supervisor/$service
+drop_in=/etc/systemd/system/$service.service.d/zz-muster.conf
+
+stop() {
+    echo "Nothing was changed: $*" >&2
+    exit 1
+}
+property() { TZ=UTC systemctl show --value --property "$1" "$service"; }
+runs() { [ "$(readlink "/proc/$1/exe")" = "$(readlink -f "$2")" ]; }
+# An item of a YAML list. The Supervisor reads $$ as $.
+item() { printf '%s\n' "$1" | sed -e "s/'/''/g" -e 's/[$]/$$/g' -e "s/.*/    - '&'/"; }
+
+[ "$(id -u)" = 0 ] || stop "run this as root"
+[ -x $supervisor ] || stop "$supervisor is missing: install the opampsupervisor package"
+[ -z "$token_variable" ] || printenv "$token_variable" | grep -q . || stop "set $token_variable to an agent token"
+! systemctl is-active --quiet opampsupervisor || stop "the opampsupervisor service is running: disable it, remove /etc/opampsupervisor/config.yaml and start $service"
+pid=$(property MainPID)
+[ "${pid:-0}" != 0 ] || stop "$service is not running, so its arguments are unknown: start it, or pass --service"
+[ "$(property NeedDaemonReload)" = no ] || stop "the unit of $service has changed: run systemctl daemon-reload, and restart it"
+case $(property Type),$(property DynamicUser),$(property RootDirectory)$(property RootImage) in
+    simple,no, | exec,no,) ;;
+    *) stop "$service needs Type=simple or exec, and no DynamicUser, RootDirectory or RootImage" ;;
+esac
+
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+mkdir "$work/new"
+if [ -e "$drop_in" ]; then
+    cp "$own/arguments" "$work/new/"
+else
+    started=$(property ExecStart | sed 's/^{ path=\([^;]*\) ;.*/\1/')
+    { runs "$pid" "$executable" && runs "$pid" "$started"; } ||
+        stop "$service does not start $executable directly: pass --executable, remove its wrapper, or restart it after an upgrade"
+    [ "$(wc -l <"/proc/$pid/cmdline")" = 0 ] || stop "an argument of $service has several lines: move it into a config file"
+    tr '\0' '\n' <"/proc/$pid/cmdline" | sed 1d >"$work/new/arguments"
+fi
+
+# A file that has changed since the start may be broken, and then not even the old service would start again.
+touch -d "$(property ExecMainStartTimestamp) + 1 second" "$work/started"
+check_file() {
+    (cd "/proc/$pid/cwd" && [ -f "$1" ]) || stop "a --config of $service is not a file or a variable, so the Supervisor cannot read it"
+    [ -z "$(cd "/proc/$pid/cwd" && find -L "$1" -newer "$work/started")" ] || stop "$1 has changed since $service started: restart it first"
+    ! (cd "/proc/$pid/cwd" && grep -q '^[^#]*muster\.own_reader' "$1") || stop "$1 has the report-only settings: remove them, and restart $service"
+}
+touch "$work/files" "$work/args"
+while IFS= read -r argument; do
+    case $argument in
+        --config) IFS= read -r uri ;;
+        --config=*) uri=${argument#*=} ;;
+        *) item "$argument" >>"$work/args" && continue ;;
+    esac
+    case $uri in
+        env:*) ;;
+        *) check_file "${uri#file:}" ;;
+    esac
+    item "$uri" >>"$work/files"
+done <"$work/new/arguments"
+[ -s "$work/files" ] || stop "$service has no --config argument"
+
+{
+    cat - "$work/files" <<'END'
+@@head@@agent:
+  config_files:
+END
+    cat - "$work/args" <<'END'
+@@files@@  args:
+END
+    cat <<'END'
+@@rest@@
+END
+} >"$work/new/config.yaml"
+[ -z "$token_variable" ] || printf '%s=%s\n' "$token_variable" "$(printenv "$token_variable")" >"$work/new/environment"
+uid=$(awk '/^Uid:/ { print $2 }' "/proc/$pid/status")
+gid=$(awk '/^Gid:/ { print $2 }' "/proc/$pid/status")
+chmod 600 "$work"/new/*
+chgrp "$gid" "$work/new/config.yaml"
+chmod 640 "$work/new/config.yaml"
+
+# shellcheck disable=SC2317  # a trap calls it
+restore() {
+    set +e
+    trap '' HUP INT TERM PIPE
+    rm -rf "$own" "$drop_in"
+    [ ! -e "$work/old" ] || cp -Rp "$work/old" "$own"
+    [ ! -e "$work/drop-in" ] || cp "$work/drop-in" "$drop_in"
+    systemctl daemon-reload
+    systemctl reset-failed "$service"
+    state="runs as before"
+    { systemctl restart "$service" && sleep 2 && systemctl is-active --quiet "$service"; } || state="HAS NOT STARTED AGAIN"
+    echo "The collector did not come up under the Supervisor, so the change was undone. $service $state. See journalctl -u $service" >&2
+    rm -rf "$work"
+    exit 1
+}
+[ ! -e "$own" ] || cp -Rp "$own" "$work/old"
+[ ! -e "$drop_in" ] || cp "$drop_in" "$work/drop-in"
+trap restore EXIT
+trap 'exit 1' HUP INT TERM
+
+umask 022
+mkdir -p "$own" "${drop_in%/*}"
+cp -p "$work"/new/* "$own/"
+install -d -m 700 -o "$uid" -g "$gid" "$storage"
+cat >"$drop_in" <<END
+# To back out, remove this file, run systemctl daemon-reload, and restart $service.
+[Service]
+ExecStart=
+ExecStart=$supervisor --config=$own/config.yaml
+# SIGHUP would end the Supervisor.
+ExecReload=
+EnvironmentFile=-$own/environment
+ReadWritePaths="$storage"
+KillMode=mixed
+END
+systemctl daemon-reload
+systemctl restart "$service"
+
+# The Supervisor first probes the collector with an empty config. Only the real one has its log settings.
+pid=$(property MainPID) steady=0 previous=
+for _ in $(seq 50); do
+    sleep 1
+    runs "$pid" $supervisor || break
+    child=$(grep -ls "^PPid:[[:space:]]*$pid\$" /proc/[0-9]*/status || true)
+    if [ -n "$child" ] && [ "$child" = "$previous" ] && grep -qs output_paths "$storage/effective.yaml"; then
+        steady=$((steady + 1))
+    else
+        steady=0
+    fi
+    previous=$child
+    if [ $steady = 10 ]; then
+        trap 'rm -rf "$work"' EXIT
+        echo "$service now runs under the Supervisor. The collector's arguments are in $own/config.yaml."
+        exit 0
+    fi
+done
+exit 1

@@ -1,0 +1,225 @@
+use clap::Parser;
+use serde_json::{Value, json};
+
+use super::*;
+
+#[derive(Parser)]
+#[command(args_override_self = true)]
+struct Cli {
+    #[command(flatten)]
+    args: ConfigArgs,
+}
+
+fn attempt(options: &str, file: &str) -> Result<String, Failure> {
+    let path = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&path, file).unwrap();
+    let line = format!(
+        "muster --version=0.158 --endpoint=wss://muster:4320/v1/opamp --token-env=TOKEN --ca-file=/etc/muster/ca.pem {options}"
+    );
+    let mut args = Cli::parse_from(
+        line.split(' ')
+            .chain(["--attribute=note=a\nEND\n'@ $(b) @@token@@"]),
+    )
+    .args;
+    args.file = (!file.is_empty()).then(|| path.path().to_owned());
+    printed(&args)
+}
+
+fn yaml(options: &str, file: &str) -> Value {
+    serde_saphyr::from_str(&attempt(options, file).unwrap()).unwrap()
+}
+
+/// The Supervisor's `agent`, as it comes out of the kubelet.
+fn agent(env: &Value) -> Value {
+    let variable = env
+        .as_array()
+        .unwrap()
+        .iter()
+        .find(|it| it["name"] == "SUPERVISOR_CONFIG");
+    let escaped = variable.unwrap()["value"].as_str().unwrap();
+    assert!(escaped.contains("$$(b)"));
+    serde_saphyr::from_str::<Value>(&escaped.replace("$$", "$")).unwrap()["agent"].take()
+}
+
+fn resource(spec: &str) -> String {
+    format!(
+        "{{apiVersion: opentelemetry.io/v1beta1, kind: OpenTelemetryCollector, metadata: {{name: a}}, spec: {{config: {{}}, {spec}}}}}"
+    )
+}
+
+#[test]
+fn no_value_ends_a_scripts_here_document() {
+    for (target, start, end) in [
+        ("--for=systemd", "END'\n", "\nEND\n"),
+        ("--for=windows", "@'\n", "\n'@"),
+    ] {
+        let script = attempt(target, "").unwrap();
+        let parts = script
+            .split(start)
+            .skip(1)
+            .map(|it| it.split_once(end).unwrap().0);
+        let config: Value = serde_saphyr::from_str(&Vec::from_iter(parts).join("\n")).unwrap();
+        assert_eq!(
+            config["agent"]["description"]["non_identifying_attributes"]["note"],
+            "a\nEND\n'@ $(b) @@token@@"
+        );
+        assert!(
+            config["storage"]["directory"]
+                .as_str()
+                .unwrap()
+                .ends_with("opampsupervisor")
+        );
+    }
+}
+
+#[test]
+fn helm_values_keep_the_users_arguments_lists_image_and_registry() {
+    let own = "{image: {repository: otel/opentelemetry-collector-k8s}, global: {imageRegistry: r.example}, extraEnvs: [{name: KEY}],
+        command: {extraArgs: [--config, /b.yaml, --feature-gates=x]}}";
+    let values = yaml(
+        "--for=helm --version=0.164.1 --client-cert=/etc/muster/c --client-key=/etc/muster/k",
+        own,
+    );
+    let (agent, init) = (agent(&values["extraEnvs"]), &values["initContainers"][0]);
+    assert_eq!(
+        agent["config_files"],
+        json!(["/conf/relay.yaml", "/b.yaml"])
+    );
+    assert_eq!(agent["args"], json!(["--feature-gates=x"]));
+    assert_eq!(agent["executable"], "/otelcol-k8s");
+    assert_eq!(values["extraEnvs"][0]["name"], "KEY");
+    assert_eq!(
+        agent["description"]["non_identifying_attributes"]["k8s.namespace.name"],
+        "${env:MUSTER_NAMESPACE}"
+    );
+    assert_eq!(values["extraEnvs"][2]["name"], "MUSTER_NAMESPACE");
+    assert_eq!(
+        init["image"],
+        "r.example/otel/opentelemetry-collector-opampsupervisor:0.164.1"
+    );
+    assert_eq!(init["resources"]["limits"]["memory"], "64Mi");
+    assert_eq!(
+        values["extraVolumes"][0]["secret"]["items"][2],
+        json!({"key": "tls.key", "path": "k"})
+    );
+}
+
+#[test]
+fn the_operators_patch_keeps_arguments_and_lists_and_can_be_printed_again() {
+    for (mode, file) in [
+        ("daemonset", "/conf/collector.yaml"),
+        ("sidecar", "env:OTEL_CONFIG"),
+    ] {
+        let own = format!(
+            "mode: {mode}, image: 'r:1/opentelemetry-collector-k8s:1', args: {{feature-gates: x}}"
+        );
+        let spec = yaml(
+            "--for=operator",
+            &resource(&format!("{own}, env: [{{name: KEY}}]")),
+        )["spec"]
+            .take();
+        assert_eq!(spec["env"][0]["name"], "KEY");
+        assert_eq!(agent(&spec["env"])["config_files"], json!([file]));
+        assert_eq!(agent(&spec["env"])["args"], json!(["--feature-gates=x"]));
+        let patched = resource(&format!(
+            "{own}, env: {}, command: {}",
+            spec["env"], spec["command"]
+        ));
+        assert_eq!(yaml("--for=operator", &patched)["spec"], spec);
+    }
+}
+
+#[test]
+fn what_cannot_be_carried_over_is_refused() {
+    for (options, file, said) in [
+        ("--for=operator", "", "needs -f"),
+        ("--for=operator", &*resource("image: own"), "--executable"),
+        (
+            "--for=operator",
+            &resource("command: [sh, -c, x]"),
+            "spec.command",
+        ),
+        (
+            "--for=helm",
+            "command: {extraArgs: ['--config=https://a']}",
+            "not a file",
+        ),
+        ("--for=helm", "receivers: {}", "Helm values"),
+        (
+            "--for=helm --endpoint=ws://[::1]:4320/v1/opamp",
+            "",
+            "loopback",
+        ),
+        (
+            "--for=operator --endpoint=ws://localhost:4320/v1/opamp",
+            "",
+            "loopback",
+        ),
+    ] {
+        let failure = format!("{:?}", attempt(options, file).unwrap_err());
+        assert!(failure.contains(said), "{failure}");
+    }
+}
+
+#[test]
+fn a_collector_without_a_supervisor_has_one_uid_for_reports_and_metrics() {
+    let of_chart = yaml("--for=helm --report-only", "")["config"].take();
+    let scraped = &of_chart["service"]["telemetry"]["metrics"]["readers"][0]["pull"]["exporter"]["prometheus"];
+    assert_eq!(*scraped, json!({"host": "${env:MY_POD_IP}", "port": 8888}));
+    assert_eq!(
+        of_chart["service"]["extensions"],
+        json!(["health_check", "opamp"])
+    );
+    for config in [yaml("--for=extension", ""), of_chart] {
+        let (opamp, telemetry) = (
+            &config["extensions"]["opamp"],
+            &config["service"]["telemetry"],
+        );
+        assert_eq!(
+            opamp["instance_uid"],
+            telemetry["resource"]["service.instance.id"]
+        );
+        assert_eq!(
+            opamp["server"]["ws"]["tls"]["ca_file"],
+            "/etc/muster/ca.pem"
+        );
+        assert_eq!(opamp["reports_raw_config"], Value::Null);
+        assert_eq!(
+            telemetry["metrics"]["readers"][1]["periodic"]["exporter"]["otlp"]["endpoint"],
+            "https://muster:4320/v1/metrics"
+        );
+    }
+}
+
+#[test]
+fn the_extension_joins_a_config_in_the_form_that_its_resource_has() {
+    let own = "# ours\nservice:\n  extensions: [pprof]\n  telemetry: {resource: {attributes: [{name: team, value: pay}]}}\n";
+    let options = "--for=extension --version=0.165";
+    let (text, config) = (attempt(options, own).unwrap(), yaml(options, own));
+    let attributes = json!([{"name": "team", "value": "pay"}, {"name": "service.instance.id", "value": "${env:COLLECTOR_UID}"}]);
+    assert_eq!(
+        config["service"]["telemetry"]["resource"],
+        json!({"attributes": attributes})
+    );
+    assert_eq!(config["service"]["extensions"], json!(["pprof", "opamp"]));
+    assert_eq!(config["extensions"]["opamp"]["reports_raw_config"], true);
+    assert!(text.starts_with("# ours\n"));
+    assert_eq!(attempt(options, &text).unwrap(), text);
+}
+
+#[test]
+fn the_builders_lines_are_those_that_a_build_lacks() {
+    let all = attempt("--for=builder", "").unwrap();
+    assert_eq!(all.matches("gomod").count(), 5);
+    let lacking = yaml(
+        "--for=builder",
+        &format!(
+            "dist: {{}}\n{}",
+            all.replace("nopexporter", "debugexporter")
+        ),
+    );
+    assert_eq!(
+        lacking,
+        json!({"exporters": [{"gomod": "go.opentelemetry.io/collector/exporter/nopexporter v0.158.0"}]})
+    );
+}

@@ -1,0 +1,42 @@
+import { call, rpc } from '../../api/client'
+import { ConfigFileFields } from '../../components/ConfigFileFields'
+import { configText } from '../../model/configFile'
+import { Action } from '../../ui/Action'
+import { download } from '../../ui/download'
+import { Checkbox, Select, TextField } from '../../ui/fields'
+
+const COUNTS: [string, string][] = [
+  ['', 'If the config has the opamp extension'],
+  ['true', 'Yes'],
+  ['false', 'No, only mask'],
+]
+
+export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }) {
+  return (
+    <Action
+      label="Render a file"
+      title="Render overlays into a file"
+      description="For collectors that Argo CD or Flux configures. Commit the file that you get."
+      run={async ({ value, file }) => {
+        const rendered = await call(rpc.renderOverlays, {
+          file: await configText(file('file')),
+          select: value('select'),
+          overlays: value('overlays')
+            .split(/[\s,]+/)
+            .filter(Boolean),
+          counts: value('counts') ? value('counts') === 'true' : undefined,
+          native: value('native') !== '',
+        })
+        onNotes(rendered.notes)
+        if (!rendered.changed) return 'The file is up to date.'
+        download(file('file')?.name ?? 'config.yaml', 'application/octet-stream', [rendered.file])
+        return 'Downloaded the rendered file.'
+      }}
+    >
+      <ConfigFileFields hint="A collector config, a ConfigMap, an Operator resource or Helm values." />
+      <TextField label="More overlays" name="overlays" hint="Those that select only some families or roles." />
+      <Select label="Count matches" name="counts" options={COUNTS} />
+      <Checkbox label="The collector has Muster's processor" name="native" />
+    </Action>
+  )
+}
