@@ -238,17 +238,18 @@ fn check_result(own: &Value, config: &Value, form: Form) -> Result<(), String> {
     }
 }
 
+/// An extension alone may be another vendor's, and counts travel with the collector's own metrics.
 fn reports(config: &Value) -> bool {
-    fleet::components::Used::by(config)
-        .of(Kind::Extension)
-        .contains("opamp")
+    let used = fleet::components::Used::by(config);
+    used.of(Kind::Extension).contains("opamp") && fleet::telemetry::why_silent(config).is_none()
 }
 
 fn why_unverified(config: &Value, counts: Option<bool>) -> Option<&'static str> {
     match counts {
-        Some(true) => None,
-        Some(false) => Some("the config gets masking alone, and counts nothing"),
-        None if !reports(config) => Some("the config has no opamp extension, so it gets masking alone. If another file adds the extension, pass --counts"),
-        None => fleet::telemetry::why_silent(config).map(|_| "the config sends no own metrics: add what `muster supervisor-config --for extension` prints"),
+        Some(false) => Some("the config counts no matches"),
+        None if !reports(config) => Some(
+            "the config does not report to Muster, so it counts no matches. If another file has the report-only settings, pass --counts",
+        ),
+        _ => None,
     }
 }

@@ -27,7 +27,9 @@ const VALUES_MAX: usize = 50_000;
 /// Size of a string that is not a file. Errors quote such strings, and each encoding of an error makes a larger copy.
 const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The fields that hold files. Their readers have limits of their own.
-const FILES: [&str; 4] = [
+const FILES: [&str; 6] = [
+    "muster.v1.ImportFamilyRequest.files",
+    "muster.v1.RenderOverlaysRequest.file",
     "muster.v1.Manifest.yaml",
     "muster.v1.Manifest.FilesEntry.value",
     "muster.v1.HostListFile.content",
@@ -161,16 +163,17 @@ pub(crate) fn check_json(mut rest: &[u8]) -> Result<(), Status> {
     while let [byte, tail @ ..] = rest {
         rest = tail;
         match byte {
-            b',' | b'[' => count(&mut values, 1)?,
-            b'{' => {
+            b',' => count(&mut values, 1)?,
+            b'{' | b'[' => {
                 in_files = previous == b"files";
                 count(&mut values, 1)?;
             }
-            b'}' => in_files = false,
+            b'}' | b']' => in_files = false,
             b'"' => {
                 let (text, characters) = json_string(rest);
                 // The parser quotes a string of the wrong type in full, at up to six times its size.
-                let is_file = in_files || matches!(previous, b"yaml" | b"content" | b"input");
+                let is_file =
+                    in_files || matches!(previous, b"yaml" | b"file" | b"content" | b"input");
                 if characters > TEXT_BYTES_MAX && !is_file {
                     return Err(Status::out_of_range(format!(
                         "the request has a string of {} bytes, but the limit is {} KiB: shorten it",
@@ -315,6 +318,8 @@ mod tests {
         let passes = |json: &str| check_json(json.replace("LONG", &long).as_bytes()).is_ok();
         assert!(passes(r#"{"yaml":"LONG","files":{"a":"LONG","b":"LONG"}}"#));
         assert!(passes(r#"{"hosts":{"content":"LONG"}}"#));
+        assert!(passes(r#"{"file":"LONG","files":["LONG","LONG"]}"#));
+        assert!(!passes(r#"{"files":[],"name":"LONG"}"#));
         assert!(!passes(r#"{"files":{},"dryRun":"LONG"}"#));
         let escaped = format!(r#""{}""#, r"\u0041".repeat(TEXT_BYTES_MAX));
         assert!(passes(&escaped));

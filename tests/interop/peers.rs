@@ -144,6 +144,10 @@ impl Plain {
         ))
     }
 
+    pub fn has_ended(&mut self) -> bool {
+        self.0.0.try_wait().unwrap().is_some()
+    }
+
     pub fn stop(mut self) {
         signal(self.0.0.id(), Signal::INT);
         self.0.ended("the collector");

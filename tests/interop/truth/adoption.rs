@@ -10,11 +10,12 @@ use serde_json::{Value, json};
 use system_tests::network::in_own_network;
 use system_tests::wait::{eventually_blocking, holds};
 
-use crate::fleet::{ARRIVAL, watch};
+use crate::fleet::{ARRIVAL, ROLLOUT, watch};
 use crate::logs::{export, listens, send_records};
 use crate::peers::{Plain, QUICK, programs, source};
 use crate::site::Site;
 
+const OTLP: &str = "127.0.0.1:4318";
 const SELECTOR: &str = "--selector=role = web";
 
 fn built(option: &str) -> PathBuf {
@@ -60,6 +61,10 @@ impl Host {
         let record = move |uri: Uri, headers: HeaderMap, body: String| async move {
             let mut body = serde_json::from_str(&body).unwrap();
             without_times(&mut body);
+            // The span metrics connector also flushes when it has nothing.
+            if body == json!({}) {
+                return;
+            }
             seen.lock()
                 .unwrap()
                 .push(format!("{uri} {:?} {body}", headers.get("authorization")));
@@ -78,16 +83,22 @@ impl Host {
         }
     }
 
+    /// A Supervisor can miss the collector's feature gates, and then exits for lack of `nop`. A service manager starts it again, too.
     fn start(&self, program: &Path, config: &str) -> Plain {
-        Plain::start(program, &self.site.file("running.yaml", config), &self.env)
+        let start = || Plain::start(program, &self.site.file("running.yaml", config), &self.env);
+        let mut running = start();
+        eventually_blocking(ROLLOUT, "the collector", || {
+            if running.has_ended() {
+                running = start();
+            }
+            holds(listens(OTLP.parse().unwrap()), "no listener")
+        });
+        running
     }
 
     /// Sends the same data each time, and returns the backend's requests.
     fn delivered(&self) -> Vec<String> {
-        let otlp = "127.0.0.1:4318".parse().unwrap();
-        eventually_blocking(ARRIVAL, "the collector", || {
-            holds(listens(otlp), "no listener")
-        });
+        let otlp = OTLP.parse().unwrap();
         // A receiver remembers a file by its first bytes, so it must see it empty first.
         std::thread::sleep(Duration::from_secs(2));
         self.site
@@ -151,6 +162,13 @@ fn case(name: &str) -> (String, Vec<String>) {
 }
 
 async fn adopt(name: &str, collector: &str, supervisors: &Path, version: &str) {
+    assert!(
+        Command::new("ip")
+            .args(["link", "set", "lo", "up"])
+            .status()
+            .unwrap()
+            .success()
+    );
     let (config, shows) = case(name);
     let (host, collector) = (Host::new(shows).await, built("--adopted").join(collector));
     let (site, supervisor) = (&host.site, supervisors.join("opampsupervisor"));

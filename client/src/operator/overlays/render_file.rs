@@ -30,7 +30,7 @@ pub struct RenderArgs {
     /// Also add this overlay, which selects only some families or roles (repeatable)
     #[arg(long, value_name = "NAME")]
     overlay: Vec<String>,
-    /// Count matches, for proof [default: if the config has the opamp extension]
+    /// Count matches, for proof [default: if the config reports to Muster]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     counts: Option<bool>,
     /// The collector has Muster's processor: use the native engine where an overlay has it

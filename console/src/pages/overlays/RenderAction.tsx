@@ -6,7 +6,7 @@ import { download } from '../../ui/download'
 import { Checkbox, Select, TextField } from '../../ui/fields'
 
 const COUNTS: [string, string][] = [
-  ['', 'If the config has the opamp extension'],
+  ['', 'If the config reports to Muster'],
   ['true', 'Yes'],
   ['false', 'No, only mask'],
 ]

@@ -52,9 +52,8 @@ pub(super) fn settings(args: &SupervisorArgs, own: &Value) -> Result<Map, Failur
     let mut own = own.clone();
     remove_reporting(&mut own);
     if own.at(&["extensions", "opamp"]).is_some() {
-        return Err(
-            Failure::usage("the config already has an opamp extension").hint("remove it first")
-        );
+        return Err(Failure::usage("the config already has an opamp extension")
+            .hint("remove it, or rename it to opamp/NAME"));
     }
     let telemetry = telemetry(args)?;
     let readers = telemetry.overlay(&own).map_err(|why| {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use fleet::host::PORTS_ATTRIBUTE;
-use fleet::import::{REFERENCES_ATTRIBUTE, remove_reporting};
+use fleet::import::REFERENCES_ATTRIBUTE;
 use fleet::value::Value;
 use serde_json::{Value as Json, json};
 
@@ -73,11 +73,11 @@ pub(super) fn supervised(
     args: &ConfigArgs,
     collector: &Collector<'_>,
 ) -> Result<Additions, Failure> {
-    if remove_reporting(&mut collector.config.clone()) {
+    if collector.config.at(&["extensions", "opamp"]).is_some() {
         return Err(Failure::usage(
-            "the config has the report-only settings, which conflict with the Supervisor's",
+            "the config has an opamp extension, which conflicts with the Supervisor's",
         )
-        .hint("remove them first"));
+        .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
     }
     let Some(executable) = args
         .supervisor

@@ -49,7 +49,8 @@ touch -d "$(property ExecMainStartTimestamp) + 1 second" "$work/started"
 check_file() {
     (cd "/proc/$pid/cwd" && [ -f "$1" ]) || stop "a --config of $service is not a file or a variable, so the Supervisor cannot read it"
     [ -z "$(cd "/proc/$pid/cwd" && find -L "$1" -newer "$work/started")" ] || stop "$1 has changed since $service started: restart it first"
-    ! (cd "/proc/$pid/cwd" && grep -q '^[^#]*muster\.own_reader' "$1") || stop "$1 has the report-only settings: remove them, and restart $service"
+    ! (cd "/proc/$pid/cwd" && grep -Eq '^[^#]*[ {,"]opamp"?:( |\{|.?$)' "$1") ||
+        stop "$1 has an opamp extension: remove the report-only settings, or rename it to opamp/NAME, and restart $service"
 }
 touch "$work/files" "$work/args"
 while IFS= read -r argument; do
