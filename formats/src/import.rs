@@ -12,10 +12,10 @@ use fleet::value::Value;
 use proto::api;
 
 pub use self::file::from_files;
+use crate::render::generated_masking;
 use crate::yaml_file::write;
 
-const OVERLAYS_LEFT_OUT: &str =
-    "the components of overlays are left out: check in the preview that the family gets them again";
+const OVERLAYS_LEFT_OUT: &str = "generated masking and other recognised parts of overlays are left out: check in the preview that the family gets its overlays";
 
 pub const DEFAULT_NAME: &str = "imported";
 
@@ -95,9 +95,10 @@ pub fn imported(
     let peers = peers.iter().filter_map(|it| Some(source(it)?.0));
     let peers: Vec<_> = peers.filter(|it| it.is_raw == agent.is_raw).collect();
     let mut import = import(&agent, &peers, &delivered);
-    import
-        .warnings
-        .extend(overlay_file(detail).map(|_| OVERLAYS_LEFT_OUT.to_owned()));
+    let whole = merged(&in_effect(&detail.effective)).unwrap_or_default();
+    if without_overlays(&whole, detail) != whole {
+        import.warnings.push(OVERLAYS_LEFT_OUT.to_owned());
+    }
     // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
     if has_counter || (detail.delivered.iter()).any(|file| file.name == telemetry::FILE) {
         import.telemetry_interval_ms = telemetry::remove_reader(&mut import.config);
@@ -173,7 +174,8 @@ fn overlay_file(detail: &api::AgentDetail) -> Option<&api::ConfigFile> {
 /// A family gets its overlays by composition, which refuses another definition of their components.
 fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
     let added = overlay_file(detail).and_then(|it| proto::yaml::parse(&it.body).ok());
-    fleet::overlay::without(config, &fleet::overlay::defined(&added.unwrap_or_default()))
+    let added = fleet::overlay::defined(&added.unwrap_or_default());
+    fleet::overlay::without(config, &(&added | &generated_masking(config)))
 }
 
 fn is_version_drift(drift: &api::Drift) -> bool {

@@ -1,6 +1,8 @@
 //! Writes overlays into a config that another tool delivers, such as Argo CD or Flux.
 
-use fleet::components::Kind;
+use std::collections::BTreeSet;
+
+use fleet::components::{Kind, type_of};
 use fleet::merge;
 use fleet::overlay::{self, Overlay};
 use fleet::sensitive::branch;
@@ -11,6 +13,8 @@ use crate::config_file::{ConfigFile, Form};
 
 /// Linux refuses to start a process with a variable above 128 KiB. The rest is room for the Operator's own formatting.
 const SIDECAR_BYTES_MAX: usize = 100 << 10;
+
+const EXTENSIONS: [&str; 2] = ["service", "extensions"];
 
 /// The stable overlays that a file gets, in the order of composition, with a note for each one that is left out.
 pub fn choose(
@@ -32,7 +36,7 @@ pub fn choose(
         ));
     }
     let mut chosen = Chosen::default();
-    for (version, overlay) in stable {
+    for (version, overlay) in stable.into_iter().filter(|_| !request.remove) {
         let name = &overlay.name;
         let is_for_all = overlay.families.iter().any(|it| it == "*")
             && overlay.owners.is_empty()
@@ -42,7 +46,7 @@ pub fn choose(
                 .overlays
                 .push((version, form(&overlay, request.native)?));
         } else {
-            chosen.notes.push(format!("overlay {name} is left out, because it selects only some families or roles: add it with --overlay {name}"));
+            chosen.notes.push(format!("overlay {name} is left out, because it selects only some families, teams or roles: add it with --overlay {name}. If `muster compliance` expects it wrongly, give the overlay an exception"));
         }
     }
     chosen
@@ -58,6 +62,54 @@ pub struct Chosen {
     notes: Vec<String>,
 }
 
+impl Chosen {
+    /// The config with the overlays. One that would add nothing is dropped from the list.
+    fn add_to(&mut self, own: &Value, form: Form, counts: Option<bool>) -> Result<Value, String> {
+        if self.overlays.iter().any(|(_, it)| it.sensitive.is_some()) {
+            self.notes
+                .extend(why_unverified(own, counts).map(|why| format!("not verified: {why}")));
+        }
+        let (running, counts) = (
+            running_config(own, form)?,
+            counts.unwrap_or_else(|| reports(own)),
+        );
+        let mut generated = Map::new();
+        for (version, mut overlay) in std::mem::take(&mut self.overlays) {
+            let name = &overlay.name;
+            overlay.sensitive.take_if(|_| !counts);
+            let next = overlay::compose(
+                &running,
+                generated.clone(),
+                &overlay,
+                &components(&overlay, form),
+            )
+            .map_err(|why| format!("overlay {name} cannot be added: {why}"))?;
+            if next == generated {
+                let why = if overlay.insert.is_empty() {
+                    "only counts"
+                } else {
+                    "selects none of the pipelines"
+                };
+                self.notes
+                    .push(format!("overlay {name} is left out, because it {why}"));
+                continue;
+            }
+            self.notes.extend(
+                overlay
+                    .min_version
+                    .iter()
+                    .map(|it| format!("overlay {name} needs collector {it} or newer")),
+            );
+            self.overlays.push((version, overlay));
+            generated = next;
+        }
+        Ok(Value::Map(merge::over(
+            own.as_map().cloned().unwrap_or_default(),
+            &generated,
+        )))
+    }
+}
+
 /// Only the caller knows whether the build has Muster's processor.
 fn form(overlay: &Overlay, has_processor: bool) -> Result<Overlay, String> {
     let fits =
@@ -68,50 +120,21 @@ fn form(overlay: &Overlay, has_processor: bool) -> Result<Overlay, String> {
 
 pub fn render(
     request: &api::RenderOverlaysRequest,
-    Chosen {
-        overlays,
-        mut notes,
-    }: Chosen,
+    mut chosen: Chosen,
 ) -> Result<api::RenderOverlaysResponse, String> {
     let file = ConfigFile::read(&request.file, &request.select)?;
-    let own = own_config(&file, &overlays);
-    let running = running_config(&own, file.form())?;
-    let counts = request.counts.unwrap_or_else(|| reports(&own));
-    let mut generated = Map::new();
-    for (_, overlay) in &overlays {
-        let sensitive = overlay.sensitive.clone().filter(|_| counts);
-        let used = Overlay {
-            sensitive,
-            ..overlay.clone()
-        };
-        generated = overlay::compose(
-            &running,
-            generated,
-            &used,
-            &components(overlay, file.form()),
-        )
-        .map_err(|why| format!("overlay {} cannot be added: {why}", overlay.name))?;
-        notes.extend(
-            overlay
-                .min_version
-                .iter()
-                .map(|it| format!("overlay {} needs collector {it} or newer", overlay.name)),
-        );
-    }
-    let config = Value::Map(merge::over(
-        own.as_map().cloned().unwrap_or_default(),
-        &generated,
-    ));
+    let own = own_config(&file, &chosen.overlays, request.remove);
+    let config = chosen.add_to(&own, file.form(), request.counts)?;
     check_result(&own, &config, file.form())?;
-    if overlays.iter().any(|(_, it)| it.sensitive.is_some()) {
-        notes
-            .extend(why_unverified(&own, request.counts).map(|why| format!("not verified: {why}")));
+    let Chosen {
+        overlays,
+        mut notes,
+    } = chosen;
+    if matches!(file.form(), Form::Helm { .. })
+        && config.at(&EXTENSIONS) != file.config().at(&EXTENSIONS)
+    {
+        notes.push("service.extensions has changed: print Muster's report-only values again, because their list replaces it".to_owned());
     }
-    notes.extend(
-        overlays
-            .is_empty()
-            .then(|| "no stable overlay applies, so the config gets none".to_owned()),
-    );
     let changed = config != *file.config();
     let added = &overlay::defined(&config) - &overlay::defined(&own);
     let marked = Vec::from_iter(
@@ -140,17 +163,29 @@ pub fn render(
     })
 }
 
-/// Where comments were lost, a counting branch still shows that the masking processor is from an earlier rendering.
-fn own_config(file: &ConfigFile, overlays: &[(u64, Overlay)]) -> Value {
-    let had_branch = *branch::without(file.config()) != *file.config();
-    let masking = overlays
-        .iter()
-        .filter(|(_, it)| had_branch && it.sensitive.is_some());
-    let inserted = masking.flat_map(|(_, it)| &it.insert);
-    overlay::without(
-        &file.unrendered(),
-        &inserted.map(|it| (it.kind, it.id.clone())).collect(),
-    )
+/// Where comments were lost, generated masking is known by its content. A copy under another name is the team's own.
+fn own_config(file: &ConfigFile, overlays: &[(u64, Overlay)], removes_all: bool) -> Value {
+    let mut generated = generated_masking(file.config());
+    generated.retain(|(_, id)| {
+        removes_all
+            || overlays
+                .iter()
+                .any(|(_, it)| id.split(['/', '.']).nth(1) == Some(&it.name))
+    });
+    overlay::without(&file.unrendered(), &generated)
+}
+
+/// The processors of a config that `spec.sensitive` has generated.
+pub fn generated_masking(config: &Value) -> BTreeSet<(Kind, String)> {
+    let mut found = overlay::defined(config);
+    found.retain(|(_, id)| match type_of(id) {
+        // Every version of the stock statements has this attribute.
+        "transform" => config
+            .at(&["processors", id])
+            .is_some_and(|it| it.to_string().contains("muster.suspect")),
+        name => name == branch::NATIVE && branch::native_counter(id).is_some(),
+    });
+    found
 }
 
 /// The config with the pipelines that will run. It is refused if some of them are defined elsewhere.
@@ -225,7 +260,7 @@ pub fn for_kubelet(text: &str) -> String {
 }
 
 fn check_result(own: &Value, config: &Value, form: Form) -> Result<(), String> {
-    let lists_extensions = |it: &Value| it.at(&["service", "extensions"]).is_some();
+    let lists_extensions = |it: &Value| it.at(&EXTENSIONS).is_some();
     match form {
         Form::Helm { has_defaults: true } if lists_extensions(config) && !lists_extensions(own) => {
             Err("an overlay adds an extension, which would replace the chart's: write out config.service.extensions".to_owned())

@@ -141,7 +141,7 @@ async fn delete(
     // Without a new version, no family had the overlay and it is gone already.
     if response.results.iter().any(|result| result.revision != 0) {
         notice(format_args!(
-            "families keep it until the removal is rolled out; next: muster rollout start {PREFIX}{}",
+            "families keep it until the removal is rolled out, and rendered files until you render them again; next: muster rollout start {PREFIX}{}",
             clean(&request.name)
         ));
     }

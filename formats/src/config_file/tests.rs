@@ -255,3 +255,43 @@ fn text_is_escaped_for_helm_and_the_kubelet_and_a_sidecars_size_is_checked() {
             .contains("too large for a sidecar")
     );
 }
+
+#[test]
+fn masking_is_recognised_after_a_tool_has_dropped_the_comments() {
+    let file = rendered(CONFIG, Some(&masking("email")), None)
+        .unwrap()
+        .file
+        .replace(RENDERED, "");
+    assert!(
+        rendered(&file, Some(&masking("card")), None)
+            .unwrap()
+            .changed
+    );
+    assert_eq!(config(&imported(&file, "").unwrap()), config(CONFIG));
+    let request = RenderOverlaysRequest {
+        file,
+        remove: true,
+        ..Default::default()
+    };
+    let removed = render(
+        &request,
+        choose(vec![(1, masking("email"))], &request).unwrap(),
+    )
+    .unwrap();
+    assert_eq!(config(&removed.file), config(CONFIG));
+}
+
+#[test]
+fn an_overlay_that_only_counts_is_not_claimed_for_a_config_without_counts() {
+    let response = rendered(
+        CONFIG,
+        Some(&overlay("sensitive: {action: count, patterns: [email]}")),
+        None,
+    )
+    .unwrap();
+    assert!(!response.changed && response.overlays.is_empty());
+    assert_eq!(
+        response.notes[1],
+        "overlay pii is left out, because it only counts"
+    );
+}

@@ -9,6 +9,7 @@ use proto::api;
 
 use super::{source, turn_telemetry_on};
 use crate::config_file::{ConfigFile, Form};
+use crate::render::generated_masking;
 
 const FILES_MAX: usize = 9;
 const DIFFERENCES_MAX: usize = 30;
@@ -74,9 +75,10 @@ fn config_text(text: &str, select: &str) -> Result<String, String> {
 
 fn without_musters_parts(text: &str, warnings: &mut Vec<String>) -> Result<String, String> {
     let file = ConfigFile::read(text, "")?;
-    let mut config = file.unrendered();
+    let mut config = fleet::overlay::without(&file.unrendered(), &generated_masking(file.config()));
     if config != *file.config() {
         warnings.push(super::OVERLAYS_LEFT_OUT.to_owned());
+        warnings.push("the file has rendered overlays, which would conflict with the family's: run `muster overlays render --remove` on it before a Supervisor reads it".to_owned());
     }
     if remove_reporting(&mut config) {
         warnings.push(
@@ -106,6 +108,7 @@ fn compare(
     selected: u64,
 ) {
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
+    let written = &fleet::overlay::without(written, &generated_masking(written));
     let mut compared = 0;
     for (name, all) in agents
         .iter()

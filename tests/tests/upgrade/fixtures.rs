@@ -9,6 +9,7 @@ use super::*;
 
 use super::storage;
 
+const FORMAT_2: &str = "97fe0a18";
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 /// Each list command, the key of its items, and their fields that neither time nor a restore changes.
@@ -114,7 +115,10 @@ fn assert_certificate_verifies(server: &Server) {
 }
 
 /// Starts the server, and again once its revisions are in format 2. They must read as they did in format 1.
-fn migrate(server: &mut Server) {
+fn migrate(server: &mut Server, commit: &str) {
+    if commit == FORMAT_2 {
+        return server.again();
+    }
     let copy = Server::start(&["--keep-storage-format"]);
     let before = storage::revisions(&on_copy_of(copy, &server.data).cli());
     server.again();
@@ -138,7 +142,7 @@ fn on_copy_of(mut server: Server, data: &Path) -> Server {
 fn opened(commit: &str) -> Server {
     let (mut server, fixture) = unpack(commit);
     std::fs::rename(fixture.path().join("data"), &server.data).unwrap();
-    migrate(&mut server);
+    migrate(&mut server, commit);
     assert_whole(&server.cli(), &fixture.path().join("single"));
     server
 }
@@ -148,7 +152,7 @@ fn restored(commit: &str, name: &str) -> Server {
     let backup = fixture.path().join(format!("{name}.bak"));
     let [backup, data] = [&backup, &server.data].map(|path| path.to_str().unwrap());
     server.cli().ok(&["restore", backup, "--data-dir", data]);
-    migrate(&mut server);
+    migrate(&mut server, commit);
     assert_whole(&server.cli(), &fixture.path().join(name));
     server
 }
@@ -204,6 +208,22 @@ fn the_data_and_the_backups_of_4b617ce7_open_with_their_patterns_exceptions_and_
         );
         let overlay = cli.ok(&["overlays", "export", "personal-data"]);
         assert!(overlay.contains("masked upstream"), "{overlay}");
+        assert_pods_have_their_own_configs(&cli);
+    }
+}
+
+#[test]
+fn the_data_and_the_backups_of_97fe0a18_open_in_format_2() {
+    let commit = FORMAT_2;
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        assert_unchanged(&cli, "sites.yaml");
+        assert_unchanged(&cli, "pods.yaml");
         assert_pods_have_their_own_configs(&cli);
     }
 }

@@ -36,6 +36,9 @@ pub struct RenderArgs {
     /// The collector has Muster's processor: use the native engine where an overlay has it
     #[arg(long)]
     native: bool,
+    /// Take an earlier rendering out, and add nothing
+    #[arg(long, conflicts_with_all = ["overlay", "counts", "native"])]
+    remove: bool,
     /// Print no file, and exit with 9 if rendering would change it
     #[arg(long, conflicts_with = "write")]
     check: bool,
@@ -55,6 +58,7 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
         overlays: args.overlay,
         counts: args.counts,
         native: args.native,
+        remove: args.remove,
     };
     let response = client
         .call(

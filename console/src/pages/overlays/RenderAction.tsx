@@ -26,6 +26,7 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
             .filter(Boolean),
           counts: value('counts') ? value('counts') === 'true' : undefined,
           native: value('native') !== '',
+          remove: value('remove') !== '',
         })
         onNotes(rendered.notes)
         if (!rendered.changed) return 'The file is up to date.'
@@ -37,6 +38,7 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
       <TextField label="More overlays" name="overlays" hint="Those that select only some families or roles." />
       <Select label="Count matches" name="counts" options={COUNTS} />
       <Checkbox label="The collector has Muster's processor" name="native" />
+      <Checkbox label="Only remove an earlier rendering" name="remove" />
     </Action>
   )
 }

@@ -242,6 +242,7 @@ fn summaries_have_the_fields_of_their_documents() {
         precedence: -4,
         rejected: "no".into(),
         baseline_of: 5,
+        variables: Some(Default::default()),
         composition: Some(store::Composition {
             original: 6,
             ..Default::default()
@@ -253,6 +254,7 @@ fn summaries_have_the_fields_of_their_documents() {
         ..revision("web", 9)
     });
     let expected = RevisionSummary {
+        has_variables: true,
         number: 9,
         version: 2,
         original: 6,

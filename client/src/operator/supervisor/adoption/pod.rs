@@ -73,12 +73,7 @@ pub(super) fn supervised(
     args: &ConfigArgs,
     collector: &Collector<'_>,
 ) -> Result<Additions, Failure> {
-    if collector.config.at(&["extensions", "opamp"]).is_some() {
-        return Err(Failure::usage(
-            "the config has an opamp extension, which conflicts with the Supervisor's",
-        )
-        .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
-    }
+    check_local_file(collector.config)?;
     let Some(executable) = args
         .supervisor
         .executable
@@ -124,6 +119,22 @@ pub(super) fn supervised(
     }));
     pod.mounts.push(mount);
     Ok(pod)
+}
+
+fn check_local_file(config: &Value) -> Result<(), Failure> {
+    if config.at(&["extensions", "opamp"]).is_some() {
+        return Err(Failure::usage(
+            "the config has an opamp extension, which conflicts with the Supervisor's",
+        )
+        .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
+    }
+    if !formats::render::generated_masking(config).is_empty() {
+        return Err(Failure::usage(
+            "the config has rendered overlays, which would conflict with a family's",
+        )
+        .hint("run `muster overlays render --remove` on it first"));
+    }
+    Ok(())
 }
 
 /// The collector's config files become local files, unless `--config-file` names others.

@@ -51,6 +51,8 @@ check_file() {
     [ -z "$(cd "/proc/$pid/cwd" && find -L "$1" -newer "$work/started")" ] || stop "$1 has changed since $service started: restart it first"
     ! (cd "/proc/$pid/cwd" && grep -Eq '^[^#]*[ {,"]opamp"?:( |\{|.?$)' "$1") ||
         stop "$1 has an opamp extension: remove the report-only settings, or rename it to opamp/NAME, and restart $service"
+    ! (cd "/proc/$pid/cwd" && grep -Eq 'muster[.](count|suspect)|added by muster overlays render' "$1") ||
+        stop "$1 has rendered overlays: run muster overlays render --remove on it, and restart $service"
 }
 touch "$work/files" "$work/args"
 while IFS= read -r argument; do

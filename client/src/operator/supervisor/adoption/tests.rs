@@ -144,6 +144,16 @@ fn what_cannot_be_carried_over_is_refused() {
             "command: {extraArgs: ['--config=https://a']}",
             "not a file",
         ),
+        (
+            "--for=helm",
+            "config: {extensions: {opamp: {}}}",
+            "opamp extension",
+        ),
+        (
+            "--for=helm",
+            "config: {processors: {sensitive_data/pii.0123abcd: {}}}",
+            "--remove",
+        ),
         ("--for=helm", "receivers: {}", "Helm values"),
         (
             "--for=helm --endpoint=ws://[::1]:4320/v1/opamp",

@@ -1,0 +1,267 @@
+//! Composes overlays into a family's roles.
+
+use std::collections::BTreeMap;
+
+use fleet::components::Kind;
+use fleet::digest::Digest;
+use fleet::family::{ConfigFile, ConfigMap, Role, delivery_hash};
+use fleet::leak_test::Signal;
+use fleet::memo::Memo;
+use fleet::overlay::{self, FILE, Insertion, Overlay};
+use fleet::sensitive::branch;
+use fleet::telemetry::{self, Telemetry};
+use fleet::value::{Map, Value};
+use state::control::files;
+use state::partition::merged_config;
+
+use crate::durability;
+use crate::family::{CONFIG_NAME, CONTENT_TYPE};
+use crate::write::{map, text};
+
+use super::{INSERTABLE, components};
+
+/// Displays as one sentence that names the overlay, the family, the role and the cause.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "overlay {overlay} cannot be composed into the {field} of family {family}, role {role}: {cause}"
+)]
+pub struct ComposeError {
+    pub overlay: String,
+    pub family: String,
+    pub role: String,
+    /// `config` or `baseline`.
+    pub field: &'static str,
+    pub cause: Box<overlay::Error>,
+}
+
+/// Returns the roles with these overlays, in place of any that they had. Each overlay comes with the roles that are
+/// exempt from it, and they apply in the order given, except that masking comes last.
+pub fn compose(
+    family: &str,
+    roles: &[Role],
+    overlays: &[(&Overlay, &[String])],
+) -> Result<Vec<Role>, ComposeError> {
+    let forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
+        let form = overlay.for_family(family);
+        form.map(|it| {
+            (
+                Digest::of(
+                    "muster.form.v1",
+                    &[
+                        it.hash().as_bytes(),
+                        it.name.as_bytes(),
+                        it.config.as_bytes(),
+                    ],
+                ),
+                it,
+            )
+        })
+    }));
+    let mut roles = roles.to_vec();
+    for role in &mut roles {
+        let error = |overlay: &Overlay, field, cause| ComposeError {
+            overlay: overlay.name.clone(),
+            family: family.to_owned(),
+            role: role.name.clone(),
+            field,
+            cause: Box::new(cause),
+        };
+        let mut applying = vec![];
+        for ((overlay, exempt), form) in overlays.iter().zip(&forms) {
+            match form {
+                _ if exempt.contains(&role.name) => {}
+                Ok((hash, form)) => applying.push((&**form, *hash)),
+                Err(what) => {
+                    return Err(error(
+                        overlay,
+                        "config",
+                        overlay::Error::NeedsNative(what.clone()),
+                    ));
+                }
+            }
+        }
+        applying.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
+        for (field, config) in [
+            ("config", &mut role.config),
+            ("baseline", &mut role.baseline),
+        ] {
+            config.remove(FILE);
+            add_cached_file(config, &applying)
+                .map_err(|(overlay, cause)| error(overlay, field, cause))?;
+        }
+    }
+    Ok(roles)
+}
+
+/// The roles that an overlay does not select.
+pub fn exempt_roles(overlay: &Overlay, roles: &[Role]) -> Vec<String> {
+    let names = roles.iter().map(|role| role.name.clone());
+    names.filter(|name| !overlay.selects_role(name)).collect()
+}
+
+/// An apply, a preview and a start each compose the same config several times. Each overlay comes with its hash.
+fn add_cached_file<'o>(
+    config: &mut ConfigMap,
+    overlays: &[(&'o Overlay, Digest)],
+) -> Result<(), (&'o Overlay, overlay::Error)> {
+    /// The files share their large parts, so each is weighted by the team's config.
+    static COMPOSED: Memo<proto::store::ConfigFile> = Memo::new(32 << 20);
+    let hashes = overlays.iter().flat_map(|(_, hash)| *hash.as_bytes());
+    let key = Digest::of(
+        "muster.composition.v1",
+        &[delivery_hash(config).as_bytes(), &Vec::from_iter(hashes)],
+    );
+    if let Some(file) = COMPOSED.get(&key) {
+        let (body, content_type) = (files::text(&file).into_owned(), file.content_type);
+        config.insert(FILE.to_owned(), ConfigFile { body, content_type });
+        return Ok(());
+    }
+    let weight = config
+        .values()
+        .map(|it| it.body.len())
+        .sum::<usize>()
+        .max(4 << 10);
+    let forms = Vec::from_iter(overlays.iter().map(|(form, _)| *form));
+    add_file(config, &forms)?;
+    if let Some(file) = config.get(FILE) {
+        COMPOSED.get_or(key, weight, || files::of(&file.body, &file.content_type));
+    }
+    Ok(())
+}
+
+fn add_file<'o>(
+    config: &mut ConfigMap,
+    overlays: &[&'o Overlay],
+) -> Result<(), (&'o Overlay, overlay::Error)> {
+    let Some(first) = overlays.first().filter(|_| !config.is_empty()) else {
+        return Ok(());
+    };
+    if state::bridge::resource_keys(config).is_some() {
+        return Err((first, overlay::Error::Bridge));
+    }
+    let Some(Value::Map(authored)) = merged_config(config) else {
+        return Err((first, overlay::Error::Unreadable));
+    };
+    let (mut generated, mut names, mut min_version) = (Map::new(), Vec::new(), None);
+    let base = durability::with_authored_components(config, authored.clone());
+    for overlay in overlays {
+        let components = &components(&overlay.config).unwrap_or_default();
+        let next = overlay::compose(&base, generated.clone(), overlay, components);
+        let next = next.map_err(|cause| (*overlay, cause))?;
+        if next != generated {
+            names.push(overlay.name.as_str());
+            min_version = min_version.max(overlay.min_version.as_ref());
+        }
+        generated = next;
+    }
+    if generated.is_empty() {
+        return Ok(());
+    }
+    generated = durability::protect_added(config, &authored, generated);
+    if !config.contains_key(telemetry::FILE) {
+        generated = with_reader(generated, &authored);
+    }
+    // Delivery hashes cover this text. It names no version, so a version that changes nothing here restarts no collector.
+    let yaml = proto::yaml::to_yaml(&Value::Map(generated.clone()));
+    let needs: String = min_version
+        .iter()
+        .map(|it| format!("{}{it}\n", overlay::NEEDS))
+        .collect();
+    let file = ConfigFile {
+        body: format!(
+            "# Generated by Muster from overlays: {}.\n{needs}{yaml}",
+            names.join(", ")
+        ),
+        content_type: CONTENT_TYPE.to_owned(),
+    };
+    config.insert(FILE.to_owned(), file);
+    let merged = merged_config(config).unwrap_or_default();
+    overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
+}
+
+/// Counts reach Muster with the collector's own metrics. A config that cannot have the reader stays masked, but blind.
+fn with_reader(generated: Map, authored: &Map) -> Map {
+    // Only a counter adds connectors.
+    let reader = generated
+        .contains_key(Kind::Connector.section())
+        .then(|| Telemetry::default().overlay(&Value::Map(authored.clone())));
+    match reader {
+        Some(Ok(Value::Map(reader))) => fleet::merge::over(generated, &reader),
+        _ => generated,
+    }
+}
+
+/// The overlay's components alone, in one pipeline for each signal that has them in a composed config. Many families share
+/// it, so a collector validates it once. `None` if the overlay adds nothing to that config.
+pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap> {
+    let generated = proto::yaml::parse(&composed.get(FILE)?.body).ok()?;
+    if let Some(sensitive) = &overlay.sensitive {
+        return generated_trial(overlay, sensitive.counter);
+    }
+    let mut used: BTreeMap<&str, Vec<&Insertion>> = BTreeMap::new();
+    for (id, pipeline) in generated.at(&["service", "pipelines"])?.as_map()? {
+        let lists = |it: &&Insertion| {
+            let list = pipeline.at(&[it.kind.section()]).and_then(Value::as_list);
+            list.is_some_and(|ids| ids.contains(&text(&it.id)))
+        };
+        used.entry(fleet::components::type_of(id))
+            .or_default()
+            .extend(overlay.insert.iter().filter(lists));
+    }
+    used.retain(|_, insertions| !insertions.is_empty());
+    let pipeline = |insertions: &[&Insertion]| {
+        let list = |kind: Kind| {
+            let ids = overlay
+                .insert
+                .iter()
+                .filter(|it| it.kind == kind && insertions.contains(it));
+            let ids = ids
+                .map(|it| text(&it.id))
+                .chain((kind != Kind::Processor).then(|| text("nop/trial")));
+            (kind.section().to_owned(), Value::List(ids.collect()))
+        };
+        Value::Map(INSERTABLE.map(list).into())
+    };
+    let pipelines = used
+        .iter()
+        .map(|(signal, it)| (signal.to_string(), pipeline(it)));
+    let nop = || Value::Map(map([("nop/trial", Value::Null)]));
+    let service = Value::Map(map([("pipelines", Value::Map(pipelines.collect()))]));
+    let frame = map([
+        ("receivers", nop()),
+        ("exporters", nop()),
+        ("service", service),
+    ]);
+    with_components(frame, overlay).filter(|_| !used.is_empty())
+}
+
+/// What was generated from patterns supports every signal.
+fn generated_trial(overlay: &Overlay, counter: u32) -> Option<ConfigMap> {
+    let list = |ids: Vec<&str>| Value::List(ids.into_iter().map(text).collect());
+    let pipeline = Value::Map(map([
+        ("receivers", list(vec!["nop/trial"])),
+        (
+            "processors",
+            list(overlay.insert.iter().map(|it| &*it.id).collect()),
+        ),
+        ("exporters", list(vec![&branch::entry(counter)])),
+    ]));
+    let pipelines = Signal::ALL.map(|it| (it.name().to_owned(), pipeline.clone()));
+    let frame = map([
+        ("receivers", Value::Map(map([("nop/trial", Value::Null)]))),
+        (
+            "service",
+            Value::Map(map([("pipelines", Value::Map(pipelines.into()))])),
+        ),
+    ]);
+    with_components(frame, overlay)
+}
+
+fn with_components(frame: Map, overlay: &Overlay) -> Option<ConfigMap> {
+    let config = fleet::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
+    let file = ConfigFile {
+        body: proto::yaml::to_yaml(&Value::Map(config)),
+        content_type: CONTENT_TYPE.to_owned(),
+    };
+    Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file)]))
+}
