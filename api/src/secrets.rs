@@ -44,9 +44,9 @@ impl Api {
 /// One warning for each role with literal secrets. It names their paths, never their values.
 pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
     let warn = |role: &fleet::family::Role| {
-        // Skip the generated telemetry file. It holds only references, paths and copies of values from the author's
-        // files.
+        // Skip the generated files: the author cannot change them, and they only copy the author's secrets.
         let mut authored = role.config.clone();
+        authored.remove(fleet::overlay::FILE);
         if family.settings.telemetry.is_some() {
             authored.remove(fleet::telemetry::FILE);
         }

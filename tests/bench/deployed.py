@@ -147,8 +147,10 @@ def large_config(programs: Programs) -> Iterator[Figure]:
             gateways, node = (it.kib_per_further_agent for it in run.of_cluster(cluster))
         yield Figure(f"{name}: both gateways, KiB", [gateways])
         yield Figure(f"{name}: a node, KiB", [node])
-        kib.append(gateways + node)
-    yield Figure("1 MB against 8 KB", [kib[0] / kib[1]], at_most=1.1)
+        kib.append((gateways, gateways + node))
+    # With so few agents, a node's figure is mostly the state of its memtables.
+    for name, large, small in zip(("gateways", "with a node"), *kib, strict=True):
+        yield Figure(f"1 MB against 8 KB, {name}", [large / small], at_most=1.1)
 
 
 def small_gateway(programs: Programs) -> Iterator[Figure]:

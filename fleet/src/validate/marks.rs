@@ -51,6 +51,10 @@ pub(crate) fn check(config: &Value) -> Vec<Finding> {
 
 /// Without quotes, YAML reads `[REDACTED]` as a list. In a URL, a mark may be percent-encoded.
 fn is_mark(path: &Path, text: &str) -> bool {
+    // Generated statements are long and full of `%`, so decoding them is slow.
+    if !text.contains("REDACTED") && !text.contains("secret") {
+        return false;
+    }
     let is_item = matches!(path.segments().last(), Some(Segment::Index(_)));
     let escapes = [("%5B", "["), ("%5D", "]"), ("%3C", "<"), ("%3E", ">")];
     let decoded = escapes.iter().filter(|_| text.contains('%')).fold(
