@@ -99,9 +99,9 @@ gateway:
     minReplicas: 2
     maxReplicas: 10
     targetCPUUtilizationPercentage: 70
-  # For about 10,000 agents on each gateway, between rollouts.
+  # For about 10,000 wss agents on each gateway, with room for a large wave.
   resources:
-    requests: {cpu: 250m, memory: 512Mi}
+    requests: {cpu: 250m, memory: 768Mi}
   extraArgs: []
   extraEnv: []
   extraVolumes: []
