@@ -44,6 +44,7 @@ struct Measured {
     /// Since when the wave has been measured without interruption.
     watched_ms: u64,
     at_ms: u64,
+    was_running: bool,
     /// Members that stand in for departed ones. They are compared with the control group.
     extra: Vec<SampledAgent>,
     topped_up_ms: u64,
@@ -255,7 +256,12 @@ impl Evidence {
                     ..Measured::default()
                 });
                 let decides = is_running && role.judged().contains(&wave);
-                if now >= measured.at_ms + if decides { PASS_MS } else { passed::PASS_MS } {
+                // A pass can run while a resume is being committed. Its verdicts then lack what the operator has accepted.
+                let is_resumed =
+                    !std::mem::replace(&mut measured.was_running, is_running) && is_running;
+                if is_resumed
+                    || now >= measured.at_ms + if decides { PASS_MS } else { passed::PASS_MS }
+                {
                     measured.at_ms = now;
                     let earlier = std::mem::take(&mut measured.shown);
                     let checks = rollout.wave(role, wave).gate.checks;
