@@ -9,7 +9,14 @@ async fn nothing_is_pruned_beside_an_older_node_and_it_runs_on_pruned_data() {
     let (older, new) = (older(), binary());
     let mut cluster = ByHand::new("pruned");
     for number in 1..=NODES {
-        cluster.with(&node(number), &[("MUSTER_KEEP_AUDIT", OsStr::new("1s"))]);
+        // It goes back to the older release at the end.
+        cluster.with(
+            &node(number),
+            &[
+                ("MUSTER_KEEP_AUDIT", OsStr::new("1s")),
+                (super::KEEP_FORMAT, OsStr::new("true")),
+            ],
+        );
     }
     cluster.found(&older, NODES);
     cluster.start_gateways(&new, 1);
