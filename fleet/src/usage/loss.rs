@@ -1,7 +1,8 @@
 //! The rule that says whether a collector is losing data, for lists, notifications, previews and gates.
 //!
 //! Each exporter and receiver is judged alone, for each signal, and without a baseline. It is losing data once it has
-//! dropped, refused or stalled in [`LOSING_INTERVALS`] intervals in a row. Intervals in which it was idle are skipped.
+//! dropped, refused or stalled in [`LOSING_INTERVALS`] intervals in a row. Intervals in which it was idle are skipped,
+//! except that an empty queue ends a stall.
 
 use std::fmt::Display;
 
@@ -125,13 +126,16 @@ impl Streak {
 impl Streaks {
     fn record(&mut self, component: impl Display, activity: Activity, usage: &Usage) {
         let fault = activity.fault();
-        if fault.is_none() && (self.all.is_empty() || activity.passed == 0.0) {
+        if fault.is_none() && self.all.is_empty() {
             return;
         }
         let component = component.to_string();
         let at = self.all.iter().position(|it| it.component == component);
         let Some(fault) = fault else {
-            if let Some(at) = at {
+            // An idle exporter's queue is empty, which ends a stall: a sample can catch a request without records in flight.
+            if let Some(at) =
+                at.filter(|at| activity.passed > 0.0 || self.all[*at].fault == Fault::Stalls)
+            {
                 (self.all[at].intervals, self.all[at].share) = (0, 0.0);
             }
             return;
@@ -194,5 +198,28 @@ impl Losses {
     /// The components that are losing data now.
     pub fn losing(&self) -> impl Iterator<Item = &Streak> {
         self.current.all.iter().filter(|it| it.is_losing())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_empty_queue_ends_a_stall() {
+        for (fills, losing) in [
+            ([0.001, 0.0, 0.001, 0.001], 0),
+            ([0.0, 0.001, 0.001, 0.001], 1),
+        ] {
+            let mut losses = Losses::default();
+            for queue_fill in fills {
+                let activity = Activity {
+                    queue_fill,
+                    ..Activity::default()
+                };
+                losses.record(&Usage::default(), [("exporter", activity)].into_iter());
+            }
+            assert_eq!(losses.losing().count(), losing);
+        }
     }
 }
