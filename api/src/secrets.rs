@@ -44,7 +44,7 @@ impl Api {
 /// One warning for each role with literal secrets. It names their paths, never their values.
 pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
     let warn = |role: &fleet::family::Role| {
-        // Skip the generated files: the author cannot change them, and they only copy the author's secrets.
+        // Skip the generated files, which the family's author cannot change.
         let mut authored = role.config.clone();
         authored.remove(fleet::overlay::FILE);
         if family.settings.telemetry.is_some() {
