@@ -12,16 +12,18 @@ use std::time::Duration;
 use control::Context;
 use control::controller::external_checks;
 use futures::future::BoxFuture;
+use membership::{RegistryError, handover, registry};
 use partition::client::Partitions;
 use partition::control::Control;
 use partition::runtime::Instant;
+use prost::Message;
+use proto::cluster::RegisterRequest;
 use raft::{GroupConfig, GroupId, Holding, NodeId, Store};
 use state::layout::group_name;
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
 use crate::client::Peers;
-use crate::cluster::{handover, members};
 use crate::gateways::Gateways;
 use crate::ledger::Replica;
 use crate::local::{Compared, Node};
@@ -33,9 +35,6 @@ use crate::store::{GroupSettings, StartError, open, start_group};
 
 /// How many batches of notices a gateway may lag. One that lags further is sent all pending work again.
 const NOTICE_BATCHES_MAX: usize = 4096;
-
-/// How long shutdown waits for leadership transfers.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long shutdown waits for background tasks before it aborts them.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
@@ -150,6 +149,7 @@ impl Node {
             started: Instant::now(),
             sync_failing_since_ms: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
+            transfers: Default::default(),
             notices,
             resend_requested: tokio::sync::Notify::new(),
             stop: CancellationToken::new(),
@@ -162,32 +162,24 @@ impl Node {
     }
 
     /// Registers this node with the cluster, retrying until it succeeds. Fails if the cluster rejects its node ID.
-    pub async fn register(self: &Arc<Self>) -> Result<(), String> {
-        members::register_self(self, &self.stop).await
+    pub async fn register(&self) -> Result<(), RegistryError> {
+        let Some(cluster) = &self.cluster else {
+            return Ok(());
+        };
+        let request = RegisterRequest {
+            caller: cluster.caller(NodeId(0)),
+            address: cluster.config.address.clone(),
+            requires_tokens: cluster.config.requires_tokens,
+            placement: Some(cluster.config.placement.encode_to_vec().into()),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+        };
+        registry::register_self(self, request).await
     }
 
     /// Transfers leadership, stops the tasks, saves in-memory sessions, then closes the Raft groups and the store.
     pub async fn stop(&self) {
-        self.is_stopping.store(true, Ordering::Relaxed);
-        // Choose successors from stored state alone, because there is no time to query the other nodes.
-        let has_no_diverged_replica = |to| {
-            let documents = self.control.read();
-            documents
-                .nodes
-                .get(&to)
-                .is_none_or(|known| known.value.differs.is_empty())
-        };
-        if tokio::time::timeout(
-            HANDOVER_TIMEOUT,
-            handover::resign(self, has_no_diverged_replica),
-        )
-        .await
-        .is_err()
-        {
-            tracing::warn!(
-                "leadership transfer was incomplete; the remaining groups will hold elections"
-            );
-        }
+        self.is_stopping.store(true, Ordering::SeqCst);
+        handover::drain(self).await;
         self.stop.cancel();
         let own = std::mem::take(&mut *lock(&self.tasks));
         let mut tasks: Vec<_> = self.replicas.take_tasks().chain([own]).collect();

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use membership::group_of;
 use raft::{Group, GroupConfig, GroupId, NodeId, Store, StoreConfig};
 
 use crate::ledger::{Leaders, Ledger, Machine};
@@ -66,11 +67,6 @@ pub(crate) async fn open_any(dir: PathBuf, replicated: bool) -> Result<Store, St
         .await
         .unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
     opened.map_err(|source| StartError::Open { dir, source })
-}
-
-/// The Raft group of a partition.
-pub fn group_of(partition: usize) -> GroupId {
-    GroupId(u32::try_from(partition + 1).unwrap_or(u32::MAX))
 }
 
 /// The settings with which this node starts a Raft group.

@@ -17,7 +17,6 @@ mod config;
 mod disk;
 mod error;
 mod group;
-mod ids;
 mod log;
 mod machine;
 mod network;
@@ -42,9 +41,9 @@ pub use error::{
 pub use group::{
     Digest, Group, GroupCounts, GroupStatus, Leadership, Progress, Role, quorum_silence,
 };
-pub use ids::{GroupId, NodeId, StoreId};
 pub use machine::StateMachine;
 pub use peers::{Incoming, NoPeers, PeerError, Peers, SnapshotFile};
+pub use raft_ids::{GroupId, NodeId, StoreId};
 pub use store::{DiskUse, Holding, ScratchFile, Store};
 pub use view::{Row, Rows, View, ViewSource};
 

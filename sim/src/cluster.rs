@@ -1,6 +1,7 @@
 //! Nodes with their disks, and the processes that run on them one after another.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, ready};
 
@@ -14,7 +15,7 @@ use tokio_util::sync::CancellationToken;
 use crate::disk::{Disk, End, Open};
 use crate::invariants::Fact;
 use crate::ledger::Ledger;
-use crate::members::{self, FIRST};
+use crate::maintenance;
 use crate::network::{Network, Place};
 use crate::peers::Peers;
 use crate::server::Server;
@@ -25,6 +26,9 @@ use crate::world::Watch;
 
 /// Partitions beside the control group.
 pub const PARTITIONS: u32 = 2;
+
+/// Every group starts with this many voters.
+const FIRST: usize = 3;
 
 /// A proposal or a read that takes longer has no answer.
 pub const ANSWER_MS: u64 = 3_000;
@@ -44,7 +48,7 @@ struct Node {
     server: Mutex<Option<Arc<Server>>>,
 }
 
-/// The groups in which a node votes. Every node replicates the control group.
+/// The groups in which a node votes at first. Every node replicates the control group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Duty {
     All,
@@ -77,6 +81,8 @@ pub struct Group {
     pub raft: Raft<TypeConfig, Machine>,
     /// Its agents and lists, for looks at all of them.
     pub index: Index,
+    /// A node starts a partition's replica only when a leader addresses it, and stops it once it has moved away.
+    is_running: Arc<AtomicBool>,
     view: View,
 }
 
@@ -263,6 +269,7 @@ impl Cluster {
             id: group,
             raft,
             index,
+            is_running: Arc::new((group == CONTROL || vote.is_some()).into()),
             view,
         })
     }
@@ -277,14 +284,15 @@ impl Cluster {
             let first: Vec<u64> = self.node_ids().filter(votes).take(FIRST).collect();
             let members: BTreeMap<_, _> =
                 first.iter().map(|node| (*node, EmptyNode::new())).collect();
+            for process in first.iter().filter_map(|node| self.process(*node)) {
+                process.group(group).set_running(true);
+            }
             // Each group by another node, which then leads it.
             let process = self.process(first[at % FIRST]).expect("it was started");
             let begun = process.group(group).raft.initialize(members);
             begun.await.expect("nobody has begun it before");
         }
-        for node in self.node_ids().skip(FIRST) {
-            let _beside = spawn(members::join(Arc::clone(self), node));
-        }
+        maintenance::bootstrap(self).await;
     }
 
     /// The process dies at once: whatever it is doing ends, and nobody gets an answer from it.
@@ -309,6 +317,12 @@ impl Cluster {
             let raft = group.raft.clone();
             let _beside = spawn(async move { raft.shutdown().await });
         }
+    }
+
+    /// Switches off a node that has left the cluster.
+    pub fn decommission(&self, id: u64) {
+        self.end(id, End::Kill);
+        self.nodes().remove(&id);
     }
 
     /// After the last event: processes and network know each other, and would never be freed.
@@ -400,6 +414,14 @@ impl Group {
         view.clone()
     }
 
+    pub fn is_running(&self) -> bool {
+        self.is_running.load(Ordering::Relaxed)
+    }
+
+    pub fn set_running(&self, is_running: bool) {
+        self.is_running.store(is_running, Ordering::Relaxed);
+    }
+
     pub fn term(&self) -> u64 {
         self.raft.metrics().borrow_watched().current_term
     }
@@ -414,11 +436,8 @@ impl Group {
     pub fn has_member(&self, node: u64) -> bool {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
-        metrics
-            .membership_config
-            .membership()
-            .get_node(&node)
-            .is_some()
+        let members = metrics.membership_config.membership();
+        self.is_running() && members.get_node(&node).is_some()
     }
 
     /// Who leads, as far as this replica knows.

@@ -32,4 +32,8 @@ pub enum Fault {
     MatchesLeaveWithAgent,
     /// A new leader takes the time since its predecessor's last checkpoint as watched.
     OutageUnrecorded,
+    /// A leader's status omits its transfers in progress, so a node can stop just as it gets a group.
+    TransferUnannounced,
+    /// A leader reports every learner as caught up, so a voter is removed before its replacement has the log.
+    LearnerPresumedCaughtUp,
 }

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use gateway::cluster::Table as RoutingTable;
+use gateway::cluster::{Connection as NodeConnection, Disconnect, Table as RoutingTable};
 use gateway::sessions::{AgentLocks, Decision, Heard, Reply, Settled, Table};
 use prost::Message as _;
 use proto::edge::{Answer, Notice, Presence, Report, Session, Transport, notice};
+use proto::edge::{Notices, downward};
 use proto::opamp::ServerToAgent;
 use proto::sequence::is_idle;
 use proto::timing::Timing;
@@ -21,7 +22,7 @@ use crate::line::{StoredOverride, Told};
 use crate::message::{CAPABILITIES, Message};
 use crate::network::{CALL_MS, Network, Place};
 use crate::server::Server;
-use crate::time::{now_ms, sleep_ms, spawn};
+use crate::time::{now, now_ms, sleep_ms, spawn};
 use crate::types::GroupId;
 use crate::world::Watch;
 
@@ -51,7 +52,7 @@ struct Memory {
 struct Line {
     /// Of the stream; another one begins when this one breaks.
     number: u64,
-    stands: bool,
+    connection: NodeConnection,
     heard_ms: u64,
     /// Who spoke since it was told last.
     spoke: Vec<Presence>,
@@ -103,12 +104,16 @@ impl Memory {
 
     fn leader(&self, group: GroupId) -> Option<u64> {
         let node = self.routes.leader(group.0)?;
-        self.lines.get(&node)?.stands.then_some(node)
+        self.lines
+            .get(&node)?
+            .connection
+            .is_established()
+            .then_some(node)
     }
 
     fn in_contact(&self, group: GroupId) -> bool {
         let line = self.leader(group).and_then(|node| self.lines.get(&node));
-        !self.routes.is_alone(group.0)
+        !self.routes.lacks_quorum(group.0)
             && line.is_some_and(|line| {
                 now_ms() - line.heard_ms < state::partition::millis(Timing::DEFAULT.contact)
             })
@@ -372,7 +377,11 @@ async fn gather_presence(gateway: Arc<Gateway>) {
         let mut batch = vec![];
         memory.table.presence(now_ms(), &mut batch);
         let batch: Vec<Presence> = batch.into_iter().map(over_http).collect();
-        for line in memory.lines.values_mut().filter(|line| line.stands) {
+        for line in memory
+            .lines
+            .values_mut()
+            .filter(|line| line.connection.is_established())
+        {
             line.spoke.extend(batch.iter().cloned());
         }
     }
@@ -382,15 +391,16 @@ async fn gather_presence(gateway: Arc<Gateway>) {
 /// stand.
 async fn hold_line(gateway: Arc<Gateway>, node: u64) {
     let cluster = Arc::clone(&gateway.cluster);
+    let mut pause_ms = 0;
     loop {
-        sleep_ms(PRESENCE_MS).await;
+        sleep_ms(pause_ms).await;
         gateway.awake().await;
         let (life, said) = gateway.say(node);
         let (name, there) = (gateway.name(), Arc::clone(&cluster));
         let work = async move { there.server(node)?.hear(&name, &said) };
         let (from, to) = (Place::Gateway(gateway.id), Place::Node(node));
         let told = cluster.network.call(from, to, work).await;
-        gateway.hear(node, life, told);
+        pause_ms = gateway.receive(node, life, told);
     }
 }
 
@@ -399,9 +409,10 @@ impl Gateway {
         let mut memory = self.memory();
         let memory = &mut *memory;
         let line = memory.lines.entry(node).or_default();
-        let introduces = !line.stands;
+        let introduces = !line.connection.is_established();
         if introduces {
             line.number = self.cluster.watch.next_change();
+            line.connection.connect(now(), false, self.jitter());
         }
         let presences = if introduces {
             let mut all: Vec<Presence> = memory
@@ -423,29 +434,58 @@ impl Gateway {
         (memory.life, said)
     }
 
-    fn hear(&self, node: u64, life: u64, told: Option<Told>) {
+    fn jitter(&self) -> f64 {
+        self.cluster.watch.chance().below(1_000) as f64 / 1_000.0
+    }
+
+    /// Passes the result of one exchange to the stream's state machine. Returns the time until the next exchange.
+    fn receive(&self, node: u64, life: u64, told: Option<Told>) -> u64 {
         let mut memory = self.memory();
         if memory.life != life {
-            return;
+            return 0;
         }
-        let Some(told) = told else {
-            let line = memory.lines.insert(node, Line::default());
+        let mut line = memory.lines.remove(&node).unwrap_or_default();
+        let received = told
+            .ok_or(Disconnect::Closed)
+            .and_then(|told| memory.handle(&mut line, told));
+        let mut pause_ms = PRESENCE_MS;
+        if let Err(why) = received {
             let leads = Cluster::groups().any(|group| memory.routes.leader(group.0) == Some(node));
-            drop(memory);
-            if leads && line.is_some_and(|line| line.stands) {
-                let gateway = self.id;
-                self.cluster.watch.note(Fact::Broke { gateway });
+            if leads && line.connection.is_established() {
+                self.cluster.watch.note(Fact::Broke { gateway: self.id });
             }
-            return;
-        };
-        let stood: Vec<Presence> = told
-            .notices
-            .iter()
-            .filter_map(|notice| memory.notice(notice))
-            .collect();
-        memory.routes.take(&told.routes);
-        let line = memory.lines.entry(node).or_default();
-        (line.stands, line.heard_ms) = (true, now_ms());
-        line.spoke.extend(stood);
+            line.spoke.clear();
+            pause_ms = partition::millis(line.connection.disconnect(&why, self.jitter()));
+        }
+        memory.lines.insert(node, line);
+        pause_ms
+    }
+}
+
+impl Memory {
+    fn handle(
+        &mut self,
+        line: &mut Line,
+        Told { routes, notices }: Told,
+    ) -> Result<(), Disconnect> {
+        if !line.connection.is_established() {
+            line.connection.opened(now());
+        }
+        for sent in [
+            downward::What::Notices(Notices { notices }),
+            downward::What::Routes(routes),
+        ] {
+            for message in line.connection.receive(now(), sent)? {
+                line.heard_ms = now_ms();
+                match message {
+                    downward::What::Routes(routes) => _ = self.routes.update(&routes),
+                    downward::What::Notices(batch) => line
+                        .spoke
+                        .extend(batch.notices.iter().filter_map(|it| self.notice(it))),
+                    downward::What::Answers(_) | downward::What::Tokens(_) => {}
+                }
+            }
+        }
+        Ok(())
     }
 }

@@ -1,8 +1,9 @@
 //! Groups, controller, gateways and agents in one simulated world: virtual time, a simulated network and simulated
 //! disks, everything from one seed.
 //!
-//! It runs the server's partition leaders (`partition`), controller (`control`) and session table (`gateway`) on openraft.
-//! `log`, `transport` and `time` implement their traits. After each event the checker verifies the invariants.
+//! It runs the server's partition leaders (`partition`), controller (`control`), `membership`, and the gateway's tables and
+//! connection states on openraft.
+//! `log`, `transport`, `member` and `time` implement their traits. After each event the checker verifies the invariants.
 
 pub mod chance;
 pub mod evidence;
@@ -24,7 +25,8 @@ mod cluster;
 mod families;
 mod line;
 mod log;
-mod members;
+mod maintenance;
+mod member;
 mod server;
 mod transport;
 

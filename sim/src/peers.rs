@@ -17,6 +17,7 @@ use crate::cluster::{Cluster, Group, Process};
 use crate::invariants::Fact;
 use crate::ledger::Ledger;
 use crate::network::Place;
+use crate::time::sleep_ms;
 use crate::types::{GroupId, TypeConfig, Vote};
 
 type RpcError = RPCError<TypeConfig>;
@@ -77,6 +78,7 @@ impl Client {
         let (there, group, to) = (Arc::clone(cluster), *group, self.to);
         let work = async move {
             let process = there.process(to)?;
+            process.require_replica(group)?;
             let answer = work(Arc::clone(&process), process.group(group).clone()).await;
             process.is_alive().then_some(answer)
         };
@@ -155,6 +157,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         let (there, group, to) = (Arc::clone(cluster), *group, self.to);
         let work = async move {
             let process = there.process(to)?;
+            process.require_replica(group)?;
             let installed = process
                 .group(group)
                 .raft
@@ -174,6 +177,22 @@ impl RaftNetworkV2<TypeConfig> for Client {
 }
 
 impl Process {
+    /// Refuses a message for a replica that does not run, and starts it in time for a later retry.
+    fn require_replica(self: &Arc<Self>, group: GroupId) -> Option<()> {
+        if self.group(group).is_running() {
+            return Some(());
+        }
+        let (replica, start_ms) = (
+            self.group(group).clone(),
+            self.watch.chance().between(20, 500),
+        );
+        self.spawn(async move {
+            sleep_ms(start_ms).await;
+            replica.set_running(true);
+        });
+        None
+    }
+
     /// This vote was answered: from now on it stands on the disk.
     fn promised(&self, group: &Group, vote: Vote) {
         if self.is_alive() {

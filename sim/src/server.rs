@@ -25,6 +25,7 @@ use crate::gateway::partition_of;
 use crate::invariants::Fact;
 use crate::line::{Change, Lines, StoredOverride, Told};
 use crate::log::SimLog;
+use crate::member::Member;
 use crate::time::wall_ms;
 use crate::transport::SimTransport;
 use crate::types::{CONTROL, GroupId};
@@ -44,6 +45,7 @@ pub type Hosted = BTreeMap<GroupId, Arc<Partition>>;
 pub struct Server {
     pub process: Arc<Process>,
     pub context: Context,
+    pub member: Arc<Member>,
     partitions: Hosted,
     lines: Lines,
 }
@@ -78,12 +80,14 @@ impl Server {
         let hosted = Cluster::partitions().filter(|group| duty.votes_in(*group));
         let partitions: Hosted = hosted.map(host).collect();
         let transport = SimTransport::new(cluster, &process, partitions.clone());
+        let context = Context::new(
+            Partitions::new(process.documents.clone(), Arc::new(transport)),
+            SimLog::new(cluster, &process, CONTROL),
+            Default::default(),
+        );
         let server = Arc::new(Server {
-            context: Context::new(
-                Partitions::new(process.documents.clone(), Arc::new(transport)),
-                SimLog::new(cluster, &process, CONTROL),
-                Default::default(),
-            ),
+            member: Member::start(cluster, &process, context.clone()),
+            context,
             process: Arc::clone(&process),
             partitions,
             lines: Lines::default(),
@@ -143,6 +147,7 @@ impl Server {
         let (sent, partitions) = (Instant::now(), self.partitions.values());
         let unfenced = self.process.watch.fault() == Some(Fault::FenceForgotten);
         if unfenced || self.context.control_ledger.sync().await.is_ok() {
+            self.member.reached_control_leader();
             futures::future::join_all(partitions.map(|p| p.renew_lease(sent))).await;
         }
     }

@@ -34,6 +34,9 @@ pub fn unsettled(cluster: &Arc<Cluster>) -> Option<String> {
     if let Some(node) = down {
         return Some(format!("node {node} is down"));
     }
+    if !cluster.is_steady() {
+        return Some("a join or a removal has not finished".to_owned());
+    }
     let replica = |group| Some((group, cluster.leader(group)?.process.group(group).clone()));
     let leaders: Option<Leaders> = Cluster::partitions().map(replica).collect();
     let Some((server, leaders)) = cluster.leader(CONTROL).zip(leaders) else {

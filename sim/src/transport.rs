@@ -42,6 +42,7 @@ pub fn layout() -> Arc<Layout> {
     let region = store::Region {
         name: DEFAULT_REGION.to_owned(),
         partitions: PARTITIONS,
+        replication_factor: 3,
         ..store::Region::default()
     };
     let mut documents = Documents::default();

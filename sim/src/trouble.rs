@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use crate::cluster::Cluster;
 use crate::disk::End;
-use crate::fault::Fault;
 use crate::gateway::Gateway;
 use crate::invariants::Fact;
-use crate::members;
+use crate::maintenance;
 use crate::network::Place;
 use crate::time::{now_ms, sleep_ms, spawn};
 use crate::types::{CONTROL, GroupId};
@@ -29,8 +28,12 @@ enum Trouble {
     LeadMoves,
     /// A process stands still, and goes on.
     Freeze,
-    /// A node stops voting in a group, for a while.
-    NoVoter,
+    /// A node stops gracefully, just as it is offered a group, and starts again.
+    Restart,
+    /// A node joins or is removed.
+    Resize,
+    /// A new node takes the place of a running one.
+    Replace,
     /// A node and its disk are gone for good; another one takes its place.
     DiskLost,
     // ---- links ----
@@ -57,7 +60,7 @@ enum Trouble {
 use Trouble::{
     Alone, Apart, Blackout, BlackoutUnderLoad, Deaf, Delay, DiskLost, Freeze, GatewayFreezes,
     GatewayRestarts, GatewaysRestart, Island, Kill, LeadMoves, LeadersApart, Loss, Mute, NoGateway,
-    NoVoter, OneWay, Outage, PowerCut, SlowDisk,
+    OneWay, Outage, PowerCut, Replace, Resize, Restart, SlowDisk,
 };
 
 const NODES: &[Trouble] = &[
@@ -69,7 +72,9 @@ const NODES: &[Trouble] = &[
     SlowDisk,
     LeadMoves,
     Freeze,
-    NoVoter,
+    Restart,
+    Resize,
+    Replace,
     DiskLost,
 ];
 const LINKS: &[Trouble] = &[Mute, Deaf, OneWay, Apart, LeadersApart, Alone, Loss, Delay];
@@ -102,6 +107,8 @@ pub enum Theme {
     Leaders,
     /// A leader that is cut off together with a gateway.
     Islands,
+    /// Planned changes on a healthy cluster.
+    Maintenance,
     /// Nothing at all, but for messages that agents lose.
     Calm,
     Everything,
@@ -109,6 +116,9 @@ pub enum Theme {
 
 /// Makes trouble until then, and mends everything.
 pub async fn run(cluster: Arc<Cluster>, gateways: Vec<Arc<Gateway>>, theme: Theme, until_ms: u64) {
+    if theme == Theme::Maintenance {
+        cluster.watch.note(Fact::Faultless);
+    }
     let kinds = theme.kinds();
     while !kinds.is_empty() {
         let (pause, kind, heals) = {
@@ -143,6 +153,7 @@ impl Theme {
     pub fn of(seed: u64) -> Self {
         match seed % 4 {
             0 => Theme::Everything,
+            1 if seed % 12 == 9 => Theme::Maintenance,
             1 => Theme::Nodes,
             2 => Theme::Leaders,
             _ if seed % 16 == 15 => Theme::Islands,
@@ -155,6 +166,7 @@ impl Theme {
             Theme::Nodes => NODES.to_vec(),
             Theme::Links => LINKS.to_vec(),
             Theme::Islands => vec![Island, LeadMoves, GatewayRestarts, Delay],
+            Theme::Maintenance => vec![Restart, Restart, Resize, Replace, LeadMoves],
             Theme::Calm => vec![],
             Theme::Leaders => vec![
                 LeadersApart,
@@ -209,21 +221,16 @@ async fn happen(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], kind: Trouble
             restart_gateways();
         }
         BlackoutUnderLoad => black_out_under_load(cluster, nodes),
-        LeadMoves => hand_over(cluster, one),
+        LeadMoves => maintenance::move_leader(cluster, one),
         Freeze => {
             let ms = still(cluster);
             network.freeze(here, ms);
             gateways.iter().for_each(|gateway| unheard(gateway, ms));
         }
-        NoVoter => {
-            let group = cluster
-                .watch
-                .chance()
-                .pick(&[CONTROL, GroupId(1), GroupId(2)]);
-            let rests = members::rest(Arc::clone(cluster), group, one, still(cluster));
-            let _beside = spawn(rests);
-        }
-        DiskLost => lose(cluster, gateways, one),
+        Restart => maintenance::restart(cluster, one),
+        Resize => maintenance::resize(cluster, gateways, one),
+        Replace => maintenance::replace(cluster, gateways, one),
+        DiskLost => maintenance::lose_disk(cluster, gateways, one),
         GatewayFreezes => {
             let ms = still(cluster);
             network.freeze(Place::Gateway(gateway.id), ms);
@@ -273,21 +280,6 @@ fn leader(cluster: &Cluster, group: GroupId) -> Option<u64> {
     Some(cluster.leader(group)?.process.node)
 }
 
-fn hand_over(cluster: &Arc<Cluster>, to: u64) {
-    let group = cluster
-        .watch
-        .chance()
-        .pick(&[CONTROL, GroupId(1), GroupId(2)]);
-    let Some(process) = leader(cluster, group).and_then(|node| cluster.process(node)) else {
-        return;
-    };
-    if !cluster.duty(to).is_some_and(|duty| duty.votes_in(group)) {
-        return;
-    }
-    let raft = process.group(group).raft.clone();
-    let _beside = spawn(async move { raft.trigger().transfer_leader(to).await });
-}
-
 fn black_out_under_load(cluster: &Arc<Cluster>, nodes: Vec<u64>) {
     for node in &nodes {
         cluster.slow_down(*node, SLOWNESS);
@@ -300,29 +292,6 @@ fn black_out_under_load(cluster: &Arc<Cluster>, nodes: Vec<u64>) {
             fall(&cluster, node, End::PowerCut);
             cluster.slow_down(node, 1);
         }
-    });
-}
-
-/// One at a time: what stood on one disk stands on others, and what stood on two may not.
-fn lose(cluster: &Arc<Cluster>, gateways: &[Arc<Gateway>], node: u64) {
-    let Some(duty) = cluster.duty(node).filter(|_| cluster.is_steady()) else {
-        return;
-    };
-    let changing = cluster.changing();
-    let by = match cluster.watch.fault() {
-        Some(Fault::IdReused) => node,
-        _ => 1 + cluster.node_ids().max().unwrap_or(0),
-    };
-    cluster.end(node, End::DiskLost);
-    let after = cluster.watch.chance().between(100, DOWN_MS);
-    let (cluster, gateways) = (Arc::clone(cluster), gateways.to_vec());
-    let _beside = spawn(async move {
-        sleep_ms(after).await;
-        cluster.add(by, duty);
-        cluster.start(by).await;
-        gateways.iter().for_each(|gateway| gateway.hold_line(by));
-        members::replace(cluster, node, by).await;
-        drop(changing);
     });
 }
 

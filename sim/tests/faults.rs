@@ -68,6 +68,24 @@ fn an_acknowledgement_before_the_flush_is_caught() {
 }
 
 #[test]
+fn leadership_left_on_a_stopping_node_is_caught() {
+    is_caught_by(
+        Fault::TransferUnannounced,
+        Theme::Maintenance,
+        Invariant::Handover,
+    );
+}
+
+#[test]
+fn a_voter_removed_before_its_replacement_has_caught_up_is_caught() {
+    is_caught_by(
+        Fault::LearnerPresumedCaughtUp,
+        Theme::Maintenance,
+        Invariant::CaughtUp,
+    );
+}
+
+#[test]
 fn state_without_its_index_is_caught() {
     is_caught_by(Fault::ApplyWithoutIndex, Theme::Nodes, Invariant::SameState);
 }

@@ -9,7 +9,10 @@ use sim::trouble::Theme;
 use sim::world::{Plan, Report, run};
 
 /// What happens in some worlds and not in others.
-const SOMETIMES: [&str; 18] = [
+const SOMETIMES: [&str; 21] = [
+    "joins",
+    "removals",
+    "graceful stops",
     "approved",
     "superseded",
     "begun",

@@ -10,10 +10,11 @@ use std::time::{Duration, Instant};
 use fleet::digest::Digest;
 use fleet::governance::actor::Act;
 use fleet::wording::plural;
+use membership::observe::{self, Observed};
+use membership::{GroupState, Topology, plan, reconcile, registry};
 use node::Node;
 use node::backup::{self, send};
-use node::cluster::members::{self, Found};
-use node::cluster::{abandon, lost_members, plan};
+use node::cluster::{abandon, lost_members};
 use partition::control::IDENTITY_KEY;
 use partition::ledger::{act, entry, now_ms, once, put, table};
 use proto::api::cluster_service_server::ClusterService;
@@ -23,7 +24,7 @@ use proto::api::{
     RemoveNodeRequest, RemoveNodeResponse,
 };
 use proto::store;
-use raft::NodeId;
+use raft::{GroupId, NodeId};
 use state::layout::group_name;
 use tokio::sync::mpsc::Sender;
 use tokio_stream::wrappers::ReceiverStream;
@@ -37,8 +38,8 @@ const POLL: Duration = Duration::from_millis(250);
 
 /// The nodes' status reports: raw, as input for the planner, and as shown to operators.
 struct Survey {
-    found: Vec<Found>,
-    state: plan::Cluster,
+    found: Vec<Observed>,
+    state: Topology,
     status: Cluster,
 }
 
@@ -73,11 +74,11 @@ impl ClusterService for Api {
         let unreachable = state
             .nodes
             .iter()
-            .filter(|(_, node)| !node.answers && !node.leaves)
-            .filter(|(node, _)| recovery::check_removal(&status, **node).is_ok());
+            .filter(|(_, node)| !node.reachable && !node.removed)
+            .filter(|(node, _)| recovery::check_removal(&status, node.0).is_ok());
         let remarks = leaderless
-            .map(|(group, _)| format!("{} has no leader and is skipped", group_name(*group)))
-            .chain(unreachable.map(|(node, _)| {
+            .map(|(group, _)| format!("{} has no leader and is skipped", group_name(group.0)))
+            .chain(unreachable.map(|(NodeId(node), _)| {
                 format!("node {node} is unreachable and keeps its replicas: if it is permanently lost, run `muster cluster remove {node}`")
             }))
             .chain(recovery::advice(&status))
@@ -88,7 +89,7 @@ impl ClusterService for Api {
             id: plan_id(&steps),
             steps: step_names(&steps),
             remarks: remarks.collect(),
-            undrained: plan::undrained(&state),
+            undrained: plan::undrained(&state).iter().map(|node| node.0).collect(),
         }))
     }
 
@@ -104,8 +105,8 @@ impl ClusterService for Api {
         // simultaneous calls at least one sees the other.
         let permit = self.node.applying_plan.clone().try_acquire_owned();
         let Survey { found, state, .. } = self.survey_after_elections().await;
-        let mut others = found.iter().filter(|other| other.id != self.node.id().0);
-        let (Ok(permit), false) = (permit, others.any(Found::is_arranging)) else {
+        let mut others = found.iter().filter(|other| other.id != self.node.id());
+        let (Ok(permit), false) = (permit, others.any(Observed::is_applying_plan)) else {
             return Err(Status::resource_exhausted(
                 "another plan is being applied: wait for it to finish, then run `muster cluster plan`",
             ));
@@ -147,7 +148,13 @@ impl ClusterService for Api {
         let votes = voters.contains(&NodeId(request.node));
         let status = self.survey().await.status;
         self.update_control(&key, |documents| {
-            let entry = members::removal(documents, request.node, votes, &actor, &request.reason)?;
+            let entry = registry::removal(
+                documents,
+                NodeId(request.node),
+                votes,
+                &actor,
+                &request.reason,
+            )?;
             if entry.is_some() {
                 recovery::check_removal(&status, request.node)
                     .map_err(Status::failed_precondition)?;
@@ -155,10 +162,10 @@ impl ClusterService for Api {
             Ok((entry, ()))
         })
         .await?;
-        let found = members::find(node).await;
+        let found = observe::nodes(&**node).await;
         let answers = found
             .iter()
-            .any(|found| found.id == request.node && found.says.is_some());
+            .any(|found| found.id.0 == request.node && found.status.is_some());
         let remarks = self.size_warning(&found);
         Ok(Response::new(RemoveNodeResponse { answers, remarks }))
     }
@@ -253,10 +260,15 @@ impl ClusterService for Api {
 impl Api {
     async fn survey(&self) -> Survey {
         let node = &self.node;
-        let found = members::find(node).await;
-        let state = members::state(node, &found);
+        let found = observe::nodes(&**node).await;
+        let mut state = observe::topology(&**node, &found);
+        // A single server has no registration, and serves the first remaining region if the first was abandoned.
+        let is_displaced = node.cluster.is_none() && state.layout.region("").is_none();
+        if let Some(region) = state.layout.regions().first().filter(|_| is_displaced) {
+            state.placements.entry(node.id()).or_default().region = region.name.clone();
+        }
         let ids = state.groups.keys();
-        let names: BTreeMap<u32, String> = ids.map(|id| (*id, group_name(*id))).collect();
+        let names: BTreeMap<u32, String> = ids.map(|id| (id.0, group_name(id.0))).collect();
         let name = node.cluster.as_ref().map(|c| c.config.name.clone());
         let mut status = status::view(name.unwrap_or_default(), &found, &names);
         status.answered_by = node.id().0;
@@ -285,8 +297,8 @@ impl Api {
     }
 
     /// Warns if fewer than three nodes remain.
-    fn size_warning(&self, found: &[Found]) -> Vec<String> {
-        let staying = found.iter().filter(|node| !node.leaves).count();
+    fn size_warning(&self, found: &[Observed]) -> Vec<String> {
+        let staying = found.iter().filter(|node| !node.removed).count();
         let few = self.node.cluster.is_some() && staying < 3;
         let remark = format!(
             "{} left, and the control group has a single voter: losing it blocks all changes. Add nodes until there \
@@ -318,7 +330,7 @@ async fn run_steps(
         }
         let only_waits = matches!(step, plan::Step::CatchUp { .. });
         let result = tokio::select! {
-            result = members::take(node, step) => result,
+            result = reconcile::execute(node, step) => result,
             () = send.closed(), if only_waits => return,
         };
         if let Err(why) = result {
@@ -347,21 +359,21 @@ fn plan_id(steps: &[plan::Step]) -> String {
 }
 
 /// Warns about removed nodes that must keep voting until replacements have joined.
-fn kept_votes(state: &plan::Cluster, steps: &[plan::Step]) -> Vec<String> {
-    let leaving = state.nodes.iter().filter(|(_, node)| node.leaves);
-    let is_moved = |group: &u32| {
+fn kept_votes(state: &Topology, steps: &[plan::Step]) -> Vec<String> {
+    let leaving = state.nodes.iter().filter(|(_, node)| node.removed);
+    let is_moved = |group: &GroupId| {
         let mut steps = steps.iter().filter(|step| step.group() == *group);
         steps.any(|step| matches!(step, plan::Step::SetVoters { .. }))
     };
     let keeps = leaving.filter_map(|(node, _)| {
-        let votes = |group: &(&u32, &plan::GroupState)| group.1.voters.contains(node);
+        let votes = |group: &(&GroupId, &GroupState)| group.1.voters.contains(node);
         let groups = state.groups.iter().filter(votes);
         let kept = groups.filter(|(group, _)| !is_moved(group)).count();
         (kept > 0).then(|| {
             format!(
-                "node {node} keeps its vote in {}: without it the reachable voters would lack a quorum; add a node \
+                "node {} keeps its vote in {}: without it the reachable voters would lack a quorum; add a node \
                  (`muster node --join`), then apply again",
-                plural(kept as u64, "group")
+node.0, plural(kept as u64, "group")
             )
         })
     });

@@ -3,20 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::wording::plural;
-use node::cluster::plan;
-use node::group_of;
+use membership::{CONTROL, NodeId, Topology, group_of};
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
 use state::layout::{Layout, REGIONS_MAX, Region, partition_name};
 
 use super::status::has_quorum;
 
 /// `cluster.groups` must be sorted by group ID.
-pub(super) fn describe(cluster: &mut Cluster, state: &plan::Cluster) {
+pub(super) fn describe(cluster: &mut Cluster, state: &Topology) {
     for node in &mut cluster.nodes {
-        let placement = state.placements.get(&node.id);
-        node.region = state.region_of(node.id).to_owned();
+        let placement = state.placements.get(&NodeId(node.id));
+        node.region = state.region_of(NodeId(node.id)).to_owned();
         node.zone = placement.map(|p| p.zone.clone()).unwrap_or_default();
-        node.control_only = !state.stores_partitions(node.id);
+        node.control_only = !state.stores_partitions(NodeId(node.id));
     }
     for gateway in &mut cluster.gateways {
         gateway.region = state.layout.resolve(&gateway.region).to_owned();
@@ -93,13 +92,13 @@ fn lacks_voters(group: Option<&ClusterGroup>, nodes: usize, wanted: usize) -> bo
 }
 
 /// The nodes that can store a region's partitions.
-fn storing(state: &plan::Cluster, region: &str) -> impl Iterator<Item = u64> {
+fn storing(state: &Topology, region: &str) -> impl Iterator<Item = NodeId> {
     let nodes = state.staying();
     nodes.filter(move |node| state.region_of(*node) == region && state.stores_partitions(*node))
 }
 
 /// Warns about failures that the current placement would not survive, and about flags that have no effect.
-pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
+pub(super) fn remarks(state: &Topology) -> Vec<String> {
     let regions = state.layout.regions();
     let mut remarks = Vec::new();
     for region in regions {
@@ -149,9 +148,9 @@ pub(super) fn remarks(state: &plan::Cluster) -> Vec<String> {
     remarks
 }
 
-fn ignored_options(state: &plan::Cluster, region: &Region) -> Option<String> {
+fn ignored_options(state: &Topology, region: &Region) -> Option<String> {
     let differs = |given: u32, actual: usize| given != 0 && given as usize != actual;
-    let node = storing(state, &region.name).find(|node| {
+    let NodeId(node) = storing(state, &region.name).find(|node| {
         state.placements.get(node).is_some_and(|given| {
             differs(given.partitions, region.partitions.len())
                 || differs(given.replication_factor, region.replication_factor)
@@ -166,7 +165,7 @@ fn ignored_options(state: &plan::Cluster, region: &Region) -> Option<String> {
 }
 
 /// Warns if the nodes of a region that does not exist yet disagree on a setting that is fixed at its creation.
-fn conflicting_options(state: &plan::Cluster) -> Vec<String> {
+fn conflicting_options(state: &Topology) -> Vec<String> {
     let mut given: BTreeMap<(&str, &str), BTreeSet<u32>> = BTreeMap::new();
     for node in state.staying() {
         let region = state.region_of(node);
@@ -193,22 +192,27 @@ fn conflicting_options(state: &plan::Cluster) -> Vec<String> {
 }
 
 /// A zone whose loss would leave one of the region's partitions without a quorum, if the region has several zones.
-fn zone_majority<'a>(state: &'a plan::Cluster, region: &Region) -> Option<&'a str> {
-    let zone_of = |node: u64| state.placements.get(&node).map_or("", |p| p.zone.as_str());
+fn zone_majority<'a>(state: &'a Topology, region: &Region) -> Option<&'a str> {
+    let zone_of = |node: NodeId| state.placements.get(&node).map_or("", |p| p.zone.as_str());
     let zones: BTreeSet<&str> = storing(state, &region.name).map(zone_of).collect();
-    let mut groups = (region.partitions.clone()).filter_map(|at| state.groups.get(&group_of(at).0));
+    let mut groups = (region.partitions.clone()).filter_map(|at| state.groups.get(&group_of(at)));
     let majority =
         groups.find_map(|group| majority(&group.voters, zone_of).filter(|zone| !zone.is_empty()));
     majority.filter(|_| zones.len() > 1)
 }
 
 /// The region whose loss would leave the control group without a quorum.
-fn control_majority(state: &plan::Cluster) -> Option<&str> {
-    majority(&state.groups.get(&0)?.voters, |node| state.region_of(node))
+fn control_majority(state: &Topology) -> Option<&str> {
+    majority(&state.groups.get(&CONTROL)?.voters, |node| {
+        state.region_of(node)
+    })
 }
 
 /// The failure domain that has at least half of the voters.
-fn majority<'a>(voters: &BTreeSet<u64>, domain_of: impl Fn(u64) -> &'a str) -> Option<&'a str> {
+fn majority<'a>(
+    voters: &BTreeSet<NodeId>,
+    domain_of: impl Fn(NodeId) -> &'a str,
+) -> Option<&'a str> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for voter in voters {
         *counts.entry(domain_of(*voter)).or_default() += 1;
@@ -226,21 +230,21 @@ mod tests {
 
     /// The status of a cluster with one node per placement, and a single control voter.
     fn status(placements: &[Placement]) -> Cluster {
-        let (mut cluster, mut state) = (Cluster::default(), plan::Cluster::default());
-        let partition = plan::GroupState {
-            voters: (1..).take(placements.len().min(3)).collect(),
-            ..plan::GroupState::default()
+        let (mut cluster, mut state) = (Cluster::default(), Topology::default());
+        let partition = membership::GroupState {
+            voters: (1..).map(NodeId).take(placements.len().min(3)).collect(),
+            ..membership::GroupState::default()
         };
-        state.groups.insert(1, partition);
+        state.groups.insert(group_of(0), partition);
         for (id, placement) in (1..).zip(placements) {
-            let responding = plan::NodeState {
+            let responding = membership::NodeState {
                 is_cold: false,
-                answers: true,
-                leaves: false,
-                hands_over: false,
+                reachable: true,
+                removed: false,
+                draining: false,
             };
-            state.nodes.insert(id, responding);
-            state.placements.insert(id, placement.clone());
+            state.nodes.insert(NodeId(id), responding);
+            state.placements.insert(NodeId(id), placement.clone());
             cluster.nodes.push(ClusterNode {
                 id,
                 ..ClusterNode::default()

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use node::cluster::members::Found;
+use membership::{NodeId, observe::Observed};
 use proto::api::{Cluster, ClusterGateway, ClusterGroup, ClusterNode, ClusterReplica};
 use proto::cluster::{GatewayDescription, GroupDescription, Voters};
 
@@ -12,7 +12,7 @@ use proto::cluster::{GatewayDescription, GroupDescription, Voters};
 const LAG_ENTRIES_MAX: u64 = 10_000;
 
 /// `names` maps group IDs to group names.
-pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, String>) -> Cluster {
+pub(super) fn view(name: String, found: &[Observed], names: &BTreeMap<u32, String>) -> Cluster {
     let groups = names.iter().map(|(id, name)| group(*id, name, found));
     let groups: Vec<_> = groups.collect();
     let nodes: Vec<_> = found.iter().map(|found| node(found, &groups)).collect();
@@ -38,16 +38,16 @@ pub(super) fn view(name: String, found: &[Found], names: &BTreeMap<u32, String>)
     }
 }
 
-fn node(found: &Found, groups: &[ClusterGroup]) -> ClusterNode {
-    let (id, report) = (found.id, found.says.clone().unwrap_or_default());
+fn node(found: &Observed, groups: &[ClusterGroup]) -> ClusterNode {
+    let (id, report) = (found.id.0, found.status.clone().unwrap_or_default());
     ClusterNode {
         id,
         address: found.address.clone(),
-        answers: found.says.is_some(),
+        answers: found.status.is_some(),
         version: report.version,
         commit: report.commit,
         running_ms: report.running_ms,
-        leaves: found.leaves,
+        leaves: found.removed,
         slow: report.slow,
         leads: count(groups, |group| group.leader == id),
         replicas: count(groups, |group| group.replicas.iter().any(|r| r.node == id)),
@@ -72,10 +72,15 @@ fn node_problems(nodes: &[ClusterNode]) -> Vec<String> {
     unreachable.chain(slow).chain(leaving).collect()
 }
 
-fn stopped_replicas(found: &[Found], names: &BTreeMap<u32, String>) -> Vec<String> {
+fn stopped_replicas(found: &[Observed], names: &BTreeMap<u32, String>) -> Vec<String> {
     let mut problems = Vec::new();
-    for Found { id, says, .. } in found {
-        let groups = says.iter().flat_map(|report| &report.groups);
+    for Observed {
+        id: NodeId(id),
+        status,
+        ..
+    } in found
+    {
+        let groups = status.iter().flat_map(|report| &report.groups);
         for group in groups.filter(|group| !group.stopped.is_empty()) {
             let name = names.get(&group.group).map_or("", String::as_str);
             problems.push(format!(
@@ -89,10 +94,10 @@ fn stopped_replicas(found: &[Found], names: &BTreeMap<u32, String>) -> Vec<Strin
 
 /// Reports pairs of nodes that this node can reach, but that cannot reach each other. The cluster then looks as if it
 /// could lose a node, when it cannot.
-fn disconnected_pairs(found: &[Found]) -> Vec<String> {
-    let answers = |id: &&u64| found.iter().any(|n| n.id == **id && n.says.is_some());
+fn disconnected_pairs(found: &[Observed]) -> Vec<String> {
+    let answers = |id: &&u64| found.iter().any(|n| n.id.0 == **id && n.status.is_some());
     let mut pairs = BTreeSet::new();
-    for report in found.iter().filter_map(|node| node.says.as_ref()) {
+    for report in found.iter().filter_map(|node| node.status.as_ref()) {
         let unheard = report.groups.iter().flat_map(|group| &group.unheard);
         let pair = |other: &u64| (report.node.min(*other), report.node.max(*other));
         pairs.extend(unheard.filter(answers).map(pair));
@@ -104,9 +109,9 @@ fn disconnected_pairs(found: &[Found]) -> Vec<String> {
 }
 
 /// The gateways that are connected to any node, sorted by name.
-fn gateways(found: &[Found]) -> Vec<ClusterGateway> {
+fn gateways(found: &[Observed]) -> Vec<ClusterGateway> {
     let mut gateways: BTreeMap<&str, ClusterGateway> = BTreeMap::new();
-    for report in found.iter().filter_map(|node| node.says.as_ref()) {
+    for report in found.iter().filter_map(|node| node.status.as_ref()) {
         for GatewayDescription {
             name,
             address,
@@ -128,14 +133,14 @@ fn gateways(found: &[Found]) -> Vec<ClusterGateway> {
 }
 
 /// Reports the nodes that a gateway reaches only through another node, or not at all.
-fn gateway_problems(gateway: &ClusterGateway, found: &[Found]) -> Vec<String> {
+fn gateway_problems(gateway: &ClusterGateway, found: &[Observed]) -> Vec<String> {
     let label = match gateway.address.as_str() {
         "" => gateway.name.clone(),
         address => format!("{} at {address}", gateway.name),
     };
-    let staying = found.iter().filter(|node| !node.leaves);
+    let staying = found.iter().filter(|node| !node.removed);
     let missed = staying.filter_map(|node| {
-        let report = node.says.as_ref()?;
+        let report = node.status.as_ref()?;
         let how = match report.gateways.iter().find(|one| one.name == gateway.name) {
             Some(GatewayDescription { by: 0, .. }) => return None,
             Some(GatewayDescription { by, .. }) => {
@@ -148,7 +153,7 @@ fn gateway_problems(gateway: &ClusterGateway, found: &[Found]) -> Vec<String> {
         };
         Some(format!(
             "{label} to reach node {}{how}: check the network between them",
-            node.id
+            node.id.0
         ))
     });
     missed.collect()
@@ -177,12 +182,12 @@ fn count(groups: &[ClusterGroup], is: impl Fn(&ClusterGroup) -> bool) -> u32 {
     u32::try_from(groups.iter().filter(|group| is(group)).count()).unwrap_or(u32::MAX)
 }
 
-fn group(id: u32, name: &str, found: &[Found]) -> ClusterGroup {
+fn group(id: u32, name: &str, found: &[Observed]) -> ClusterGroup {
     let reports: Vec<(u64, &GroupDescription)> = found
         .iter()
         .filter_map(|node| {
-            let mut groups = node.says.as_ref()?.groups.iter();
-            Some((node.id, groups.find(|group| group.group == id)?))
+            let mut groups = node.status.as_ref()?.groups.iter();
+            Some((node.id.0, groups.find(|group| group.group == id)?))
         })
         .collect();
     let all = || reports.iter().map(|(_, group)| *group);
@@ -300,7 +305,7 @@ mod tests {
 
     use super::*;
 
-    fn reporting(node: u64, leader: u64, term: u64, applied: u64) -> Found {
+    fn reporting(node: u64, leader: u64, term: u64, applied: u64) -> Observed {
         let group = GroupDescription {
             leader,
             term,
@@ -309,11 +314,11 @@ mod tests {
             voters: vec![1, 2, 3],
             ..GroupDescription::default()
         };
-        Found {
-            id: node,
+        Observed {
+            id: NodeId(node),
             address: format!("127.0.0.1:{node}"),
-            leaves: false,
-            says: Some(NodeDescription {
+            removed: false,
+            status: Some(NodeDescription {
                 node,
                 groups: vec![group],
                 ..NodeDescription::default()
@@ -321,14 +326,14 @@ mod tests {
         }
     }
 
-    fn unreachable_node(node: u64) -> Found {
-        Found {
-            says: None,
+    fn unreachable_node(node: u64) -> Observed {
+        Observed {
+            status: None,
             ..reporting(node, 0, 0, 0)
         }
     }
 
-    fn of(found: &[Found]) -> Cluster {
+    fn of(found: &[Observed]) -> Cluster {
         view(
             "prod".into(),
             found,
@@ -365,7 +370,7 @@ mod tests {
             gateway("10.0.0.7", 0),
         ];
         for (node, gateway) in found.iter_mut().zip(seen) {
-            node.says.as_mut().unwrap().gateways = vec![gateway];
+            node.status.as_mut().unwrap().gateways = vec![gateway];
         }
         let waits = "gateway-7 at 10.0.0.7 to reach node 2 directly, instead of through node 1: check the network between them";
         assert_eq!(of(&found).waits_for, [waits]);
@@ -375,13 +380,13 @@ mod tests {
     fn a_gateway_is_listed_with_the_nodes_it_reaches_and_those_it_misses() {
         let mut found = [1, 2, 3].map(|node| reporting(node, 2, 7, 50));
         let (name, address) = ("gateway-7".to_owned(), "10.0.0.7".to_owned());
-        found[0].says.as_mut().unwrap().gateways = vec![GatewayDescription {
+        found[0].status.as_mut().unwrap().gateways = vec![GatewayDescription {
             name: name.clone(),
             address: address.clone(),
             ..GatewayDescription::default()
         }];
         // Node 3 runs an older version, which does not report its gateways.
-        found[1].says.as_mut().unwrap().names_gateways = true;
+        found[1].status.as_mut().unwrap().names_gateways = true;
         let cluster = of(&found);
         let nodes = vec![1];
         assert_eq!(
@@ -400,7 +405,7 @@ mod tests {
     #[test]
     fn a_replica_that_differs_is_named_with_what_to_do() {
         let mut found = [1, 2, 3].map(|node| reporting(node, 1, 7, 50));
-        if let Some(report) = &mut found[0].says {
+        if let Some(report) = &mut found[0].status {
             report.groups[0].differs = vec![2];
         }
         let waits_for = of(&found).waits_for;
@@ -442,7 +447,11 @@ mod tests {
         };
         let grows = |node| {
             let mut found = reporting(node, 2, 7, 50);
-            for group in found.says.iter_mut().flat_map(|report| &mut report.groups) {
+            for group in found
+                .status
+                .iter_mut()
+                .flat_map(|report| &mut report.groups)
+            {
                 group.joint = vec![half(&[1]), half(&[1, 2, 3])];
             }
             found

@@ -72,7 +72,7 @@ async fn serve(args: GatewayArgs, stop: CancellationToken) -> anyhow::Result<()>
         api: proxy(cluster.clone()),
         link: cluster,
         registry,
-        ready: Arc::new(move || readiness.ready()),
+        ready: Arc::new(move || readiness.ready().map_err(|why| why.to_string())),
     };
     let served = listen(&args.edge, behind, stop).await;
     ended.cancel();

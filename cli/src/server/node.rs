@@ -12,8 +12,8 @@ use axum::extract::Request;
 use axum::response::Response;
 use futures::{Stream, StreamExt};
 use node::Node;
-use node::cluster::{Identity, PeerService, join, may_found};
-use node::edge::{AGE, EdgeDoor};
+use node::cluster::{Identity, PeerService, join, may_bootstrap};
+use node::edge::{AGE, EdgeService};
 use node::peers::{Cluster, Config, RESUME_ABOVE};
 use prometheus_client::registry::Registry;
 use proto::edge::{ACTOR_HEADER, ANSWERED_BY_ALL, GRANTS_HEADER, ROLE_HEADER, is_regional_read};
@@ -173,9 +173,9 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
         ended.clone(),
     ));
     if fresh && !brings_data && !cluster.config.founders.is_empty() {
-        let founding = stop.run_until_cancelled(may_found(&cluster)).await;
+        let founding = stop.run_until_cancelled(may_bootstrap(&cluster)).await;
         match founding {
-            Some(founding) => founding.map_err(|why| anyhow::anyhow!(why))?,
+            Some(founding) => founding?,
             None => return Ok(()),
         }
     }
@@ -395,7 +395,7 @@ fn routes(door: &PeerService, registry: Arc<Registry>) -> axum::Router {
     let mut services = tonic::service::Routes::builder();
     services.add_service(door.service());
     services.add_service(door.partition_service());
-    services.add_service(EdgeDoor::new(door.clone()).service());
+    services.add_service(EdgeService::server(door.clone()));
     let operators = Operators {
         door: door.clone(),
         services: Arc::default(),

@@ -42,7 +42,7 @@ async fn to_node(door: &PeerService, to: NodeId, mut call: Request) -> Result<Re
         ));
     }
     let (cluster, own) = (door.cluster(), door.cluster().config.node);
-    let Some(channel) = cluster.channels.alone(to) else {
+    let Some(channel) = cluster.channels.dedicated(to) else {
         return Ok(not_leader());
     };
     call.headers_mut().insert(BY_NODE_HEADER, own.0.into());

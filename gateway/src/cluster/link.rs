@@ -1,7 +1,7 @@
-//! The way to the partition leaders, wherever they are.
+//! Sends agents' reports, presence and samples to their partitions.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use futures::stream::BoxStream;
@@ -16,14 +16,14 @@ use super::node_stream::NodeStream;
 use super::table::Table;
 use crate::link::{Link, LinkError};
 
-/// A report without a leader is held for so long: an election takes up to 4 s, and may have to be held twice.
+/// How long a report waits for a leader. An election takes up to 4 s, and may have to be repeated.
 const HOLD: Duration = Duration::from_secs(8);
 const PAUSE: Duration = Duration::from_millis(25);
 
-/// Soon enough for a leader to be there again.
+/// The `Retry-After` for an agent whose partition has no leader.
 const RETRY: Duration = Duration::from_secs(2);
 
-/// One that is larger would end the whole line. There has to be room for what is around it.
+/// A larger report, with its envelope, would make the node close the stream.
 const REPORT_BYTES_MAX: usize = batch::BYTES_MAX - 1024;
 
 /// Agents in one message: 300 KiB.
@@ -36,6 +36,21 @@ const LOG_SAMPLES: usize = 64;
 const SAMPLES: usize = 512;
 
 impl Cluster {
+    /// Gives up once the group has another leader, because the former one may never respond.
+    async fn ask_leader(
+        &self,
+        stream: &NodeStream,
+        group: u32,
+        report: edge::Report,
+    ) -> Option<answered::Result> {
+        let mut changed = self.changed.subscribe();
+        let leads = || self.table.load().leader(group) == stream.node();
+        tokio::select! {
+            response = stream.ask(report) => response,
+            () = async { while leads() && changed.changed().await.is_ok() {} } => None,
+        }
+    }
+
     /// Offers each batch to the replicas of its agents. Returns the number of samples that reached none.
     fn offer_to_replicas<'s, S: Clone + 's>(
         &self,
@@ -43,19 +58,16 @@ impl Cluster {
         uid: fn(&S) -> &[u8],
         message: fn(Vec<S>) -> edge::Samples,
     ) -> usize {
-        let (table, node_streams) = (self.table.load(), self.standing());
+        let (table, streams) = (self.table.load(), self.by_node());
         let mut undelivered = 0;
         for batch in batches {
             let group = |sample| Uid::from_wire(uid(sample)).map_or(0, |uid| table.group(&uid));
             let groups: Vec<u32> = batch.iter().map(group).collect();
             let mut delivered = vec![false; batch.len()];
-            for node_stream in &node_streams {
-                let Some(node) = node_stream.node() else {
-                    continue;
-                };
-                let kept = || (0..batch.len()).filter(|at| table.has(node, groups[*at]));
+            for (node, stream) in &streams {
+                let kept = || (0..batch.len()).filter(|at| table.has(*node, groups[*at]));
                 let samples: Vec<_> = kept().map(|at| batch[at].clone()).collect();
-                if !samples.is_empty() && node_stream.offer(message(samples)) {
+                if !samples.is_empty() && stream.offer(message(samples)) {
                     kept().for_each(|at| delivered[at] = true);
                 }
             }
@@ -82,30 +94,15 @@ impl Link for Cluster {
         loop {
             changed.mark_unchanged();
             let group = self.table.load().group(&uid);
-            if let Some(node_stream) = self.line_to_leader(group) {
+            if let Some(stream) = self.leader_stream(group) {
                 if std::mem::replace(&mut asked, true) {
-                    self.asked_again.fetch_add(1, Ordering::Relaxed);
+                    self.resent.fetch_add(1, Ordering::Relaxed);
                 }
                 let attempt = Instant::now();
-                let leads = || {
-                    self.line_to_leader(group)
-                        .is_some_and(|now| now.node() == node_stream.node())
-                };
-                // A leader that has been replaced may never answer: whoever leads now is asked the same.
-                let replaced = async {
-                    while changed.changed().await.is_ok() {
-                        if !leads() {
-                            return;
-                        }
-                    }
-                };
-                let answer = tokio::select! {
-                    answer = node_stream.ask(report.clone()) => answer,
-                    () = replaced => None,
-                };
-                match answer {
+                match self.ask_leader(&stream, group, report.clone()).await {
                     Some(answered::Result::Answer(mut answer)) => {
-                        // The gateway counts a grant from its call; what was held back here is added.
+                        // The caller counts the offer's grant from its own call, so add the time spent waiting for a
+                        // leader.
                         if answer.grant_ms > 0 {
                             let held = (attempt - begun).as_millis();
                             answer.grant_ms += u32::try_from(held).unwrap_or(0);
@@ -115,7 +112,7 @@ impl Link for Cluster {
                     Some(answered::Result::Refused(refused)) => match refused.kind() {
                         refused::Kind::Overloaded => return Err(LinkError::Overloaded),
                         refused::Kind::Rejected => return Err(LinkError::Rejected(refused.why)),
-                        // It led when it was asked. Not known: the same report again is answered the same.
+                        // Retrying is safe, because a repeated report gets the same response.
                         refused::Kind::NotLeader
                         | refused::Kind::Unknown
                         | refused::Kind::Unspecified => {}
@@ -128,8 +125,7 @@ impl Link for Cluster {
             if begun.elapsed() >= HOLD {
                 return Err(LinkError::Unavailable { retry_after: RETRY });
             }
-            // Woken by news of a leader; by time where none comes.
-            let _news = tokio::time::timeout(PAUSE, changed.changed()).await;
+            let _changed = tokio::time::timeout(PAUSE, changed.changed()).await;
         }
     }
 
@@ -139,12 +135,9 @@ impl Link for Cluster {
         }
         let table = self.table.load_full();
         let batch = grouped(&table, batch);
-        for node_stream in self.standing() {
-            let Some(node) = node_stream.node() else {
-                continue;
-            };
+        for (node, stream) in self.by_node() {
             let agents = of_groups(&batch, |group| table.has(node, group));
-            self.tell_presences(&node_stream, agents, false).await;
+            self.tell_presences(&stream, agents, false).await;
         }
     }
 
@@ -165,44 +158,37 @@ impl Link for Cluster {
     }
 
     async fn turned_away(&self) {
-        for node_stream in self.standing() {
+        for stream in self.established() {
             let presences = Presences {
                 gateway: self.config.name.clone(),
                 turned_away: true,
                 ..Presences::default()
             };
-            node_stream.tell(upward::What::Presences(presences)).await;
+            stream.tell(upward::What::Presences(presences)).await;
         }
     }
 
     async fn introduce(&self, all: impl Fn() -> Vec<edge::Presence> + Send) {
         let table = self.table.load_full();
-        let mut conversations = None;
-        for node_stream in self.standing() {
-            let Some(node) = node_stream.node() else {
-                continue;
-            };
-            let unheard = node_stream.introduce(table.groups_of(node));
-            if unheard.is_empty() {
+        let mut sessions = None;
+        for (node, stream) in self.by_node() {
+            let new = stream.introduce(table.groups_of(node));
+            if new.is_empty() {
                 continue;
             }
-            let batch = conversations.get_or_insert_with(|| grouped(&table, all()));
-            let agents = of_groups(batch, |group| unheard.contains(&group));
-            self.tell_presences(&node_stream, agents, true).await;
+            let batch = sessions.get_or_insert_with(|| grouped(&table, all()));
+            let agents = of_groups(batch, |group| new.contains(&group));
+            self.tell_presences(&stream, agents, true).await;
         }
     }
 
     async fn closed(&self, uid: Uid, connection: u64, clean: bool) {
-        // A line that takes nothing at the moment keeps none of the others waiting.
-        let (table, mut node_streams) = (self.table.load_full(), self.standing());
+        // Send concurrently, so that one full queue does not delay the other nodes.
+        let (table, mut streams) = (self.table.load_full(), self.by_node());
         let group = table.group(&uid);
-        node_streams.retain(|node_stream| {
-            node_stream
-                .node()
-                .is_some_and(|node| table.has(node, group))
-        });
-        let telling = node_streams.iter().map(|node_stream| {
-            node_stream.close(Closed {
+        streams.retain(|(node, _)| table.has(*node, group));
+        let telling = streams.iter().map(|(_, stream)| {
+            stream.close(Closed {
                 instance_uid: uid.as_bytes().to_vec().into(),
                 connection,
                 clean,
@@ -212,13 +198,10 @@ impl Link for Cluster {
     }
 
     fn notices(&self) -> impl Stream<Item = Vec<edge::Notice>> + Send {
-        let heard = self
-            .heard
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take();
-        let stream: BoxStream<'static, _> = match heard {
-            Some(heard) => tokio_stream::wrappers::ReceiverStream::new(heard).boxed(),
+        let receiver = self.notice_receiver.lock();
+        let receiver = receiver.unwrap_or_else(PoisonError::into_inner).take();
+        let stream: BoxStream<'static, _> = match receiver {
+            Some(receiver) => tokio_stream::wrappers::ReceiverStream::new(receiver).boxed(),
             None => futures::stream::pending().boxed(),
         };
         stream
@@ -227,17 +210,17 @@ impl Link for Cluster {
     fn in_contact(&self, uid: Uid) -> bool {
         let table = self.table.load();
         let group = table.group(&uid);
-        let node_stream = self
-            .line_to_leader(group)
-            .filter(|_| !table.is_alone(group));
-        node_stream.is_some_and(|node_stream| {
-            Duration::from_millis(self.now_ms().saturating_sub(node_stream.heard_ms()))
+        let stream = self
+            .leader_stream(group)
+            .filter(|_| !table.lacks_quorum(group));
+        stream.is_some_and(|stream| {
+            Duration::from_millis(self.now_ms().saturating_sub(stream.last_seen_ms()))
                 < self.config.timing.contact
         })
     }
 }
 
-/// An agent, behind the group that keeps it.
+/// An agent's presence, with its partition's group.
 type Grouped = (u32, edge::Presence);
 
 fn grouped(table: &Table, batch: Vec<edge::Presence>) -> Vec<Grouped> {
@@ -248,7 +231,6 @@ fn grouped(table: &Table, batch: Vec<edge::Presence>) -> Vec<Grouped> {
     grouped.map(|agent| (group(&agent), agent)).collect()
 }
 
-/// Those that are kept by these groups.
 fn of_groups(batch: &[Grouped], kept: impl Fn(u32) -> bool) -> Vec<edge::Presence> {
     let of_groups = batch.iter().filter(|(group, _)| kept(*group));
     of_groups.map(|(_, agent)| agent.clone()).collect()
@@ -257,7 +239,7 @@ fn of_groups(batch: &[Grouped], kept: impl Fn(u32) -> bool) -> Vec<edge::Presenc
 impl Cluster {
     async fn tell_presences(
         &self,
-        node_stream: &NodeStream,
+        stream: &NodeStream,
         agents: Vec<edge::Presence>,
         introduction: bool,
     ) {
@@ -272,16 +254,17 @@ impl Cluster {
             if presences.agents.is_empty() {
                 return;
             }
-            node_stream.tell(upward::What::Presences(presences)).await;
+            stream.tell(upward::What::Presences(presences)).await;
         }
     }
 
-    /// Lines that stand, to whichever nodes.
-    pub(super) fn standing(&self) -> Vec<std::sync::Arc<super::NodeStream>> {
-        self.node_streams()
-            .values()
-            .filter(|node_stream| node_stream.node().is_some())
-            .cloned()
-            .collect()
+    /// The established streams, with the IDs of their nodes.
+    fn by_node(&self) -> Vec<(u64, Arc<NodeStream>)> {
+        let with_id = |stream: &Arc<NodeStream>| Some((stream.node()?, stream.clone()));
+        self.streams().values().filter_map(with_id).collect()
+    }
+
+    pub(super) fn established(&self) -> Vec<Arc<NodeStream>> {
+        self.by_node().into_iter().map(|(_, it)| it).collect()
     }
 }

@@ -1,5 +1,5 @@
-//! Operators' calls go to the node that leads the control group, as they are, with the caller's name; how the cluster stands is
-//! asked of any node where that one does not answer.
+//! Forwards operators' calls to the control leader, with the caller's identity. Any node can report the cluster's
+//! status.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -22,16 +22,16 @@ use super::{Cluster, NodeStream};
 use crate::link::Operator;
 use crate::request::{self, PREFIX_BYTES};
 
-/// Without a leader a call is held for so long.
+/// How long a call waits for a control leader.
 const HOLD: Duration = Duration::from_secs(6);
 const PAUSE: Duration = Duration::from_millis(50);
-/// Where any node may answer, the next one is asked after so long: each asks all others first.
+/// How long one node gets to report the cluster's status, for which it queries all the others.
 const ONE: Duration = Duration::from_secs(3);
 
-/// Where the services for operators are.
+/// The path prefix of the operator API.
 const OPERATORS: &str = "/muster.v1.";
 
-/// Bytes of a call: manifests with their files, and what is around them.
+/// Fits the largest manifests, with their files and envelope.
 const CALL_BYTES_MAX: usize = 33 << 20;
 
 /// Routes for everything that is not answered by the gateway itself.
@@ -48,7 +48,7 @@ pub fn proxy(cluster: Arc<Cluster>) -> Router {
 
 async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<Body>, Status> {
     let (mut parts, body) = request.into_parts();
-    // What nodes say to each other, and gateways to them, is nobody else's: this gateway's certificate would open it.
+    // This gateway's certificate must not give a caller access to the nodes' internal services.
     if !parts.uri.path().starts_with(OPERATORS) {
         return Err(Status::unimplemented(format!(
             "`{}` is not part of the operator API",
@@ -66,17 +66,17 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
     let by_all = parts.uri.path() == ANSWERED_BY_ALL;
     let begun = Instant::now();
     loop {
-        let leader = cluster.line_to_leader(0);
+        let leader = cluster.leader_stream(0);
         let others = match by_all {
-            true => cluster.standing(),
+            true => cluster.established(),
             false if is_regional_read(parts.uri.path()) => cluster.in_region(),
             false => vec![],
         };
         let others = others
             .into_iter()
-            .filter(|node_stream| !leader.iter().any(|leader| Arc::ptr_eq(leader, node_stream)));
-        for node_stream in leader.iter().cloned().chain(others) {
-            let asked = ask(&node_stream, &parts, &body);
+            .filter(|stream| !leader.iter().any(|leader| Arc::ptr_eq(leader, stream)));
+        for stream in leader.iter().cloned().chain(others) {
+            let asked = ask(&stream, &parts, &body);
             let answer = match by_all {
                 true => tokio::time::timeout(ONE, asked).await.unwrap_or(Ok(None)),
                 false => asked.await,
@@ -101,16 +101,16 @@ async fn forward(cluster: &Cluster, request: Request<Body>) -> Result<Response<B
     }
 }
 
-/// Asks one node. None: it does not lead the control group, or is not reached, and nothing has happened.
+/// Returns `None` if the call had no effect, because the node is unreachable or not the control leader.
 async fn ask(
-    node_stream: &NodeStream,
+    stream: &NodeStream,
     parts: &Parts,
     body: &Bytes,
 ) -> Result<Option<Response<Body>>, Status> {
     let mut call = Request::from_parts(parts.clone(), Body::from(body.clone()));
-    let node_route = node_stream.node_route();
-    node_route.mark(call.headers_mut());
-    match pass_on(node_route.channel(), call).await {
+    let route = stream.route();
+    route.mark(call.headers_mut());
+    match pass_on(route.channel(), call).await {
         Ok(answer) => {
             let elsewhere = answer.headers().contains_key(NOT_LEADER_HEADER);
             Ok((!elsewhere).then_some(answer))
@@ -125,7 +125,7 @@ async fn ask(
     }
 }
 
-/// Was there no connection, so that nothing can have happened?
+/// Whether the call failed before it was sent.
 pub fn is_unreached(error: &tonic::transport::Error) -> bool {
     let mut cause: Option<&dyn std::error::Error> = Some(error);
     while let Some(error) = cause {
@@ -137,7 +137,7 @@ pub fn is_unreached(error: &tonic::transport::Error) -> bool {
     false
 }
 
-/// Makes the same call at the other end of this channel, in both directions for as long as it lasts.
+/// Forwards a call over the channel, streaming in both directions.
 pub async fn pass_on(
     mut channel: Channel,
     call: Request<Body>,
@@ -152,8 +152,7 @@ pub async fn pass_on(
     Ok(answer.map(|body| to_its_end(body, channel)))
 }
 
-/// An answer that breaks off ends with a status, as if the node had said so itself: whoever watches asks again. Until then its
-/// channel is open.
+/// Ends an interrupted response with `UNAVAILABLE`, so that watchers reconnect. Keeps the channel open until then.
 fn to_its_end(body: tonic::body::Body, channel: Channel) -> Body {
     let frames = http_body_util::BodyStream::new(body).map(move |frame| {
         let _open = &channel;
@@ -170,7 +169,7 @@ fn to_its_end(body: tonic::body::Body, channel: Channel) -> Body {
     Body::new(http_body_util::StreamBody::new(frames))
 }
 
-/// Who calls, as this gateway knows it: what the caller says of that itself is nobody's word.
+/// Replaces any identity headers from the caller with the identity that this gateway has verified.
 fn name(headers: &mut HeaderMap, operator: Option<&Operator>) -> Result<(), Status> {
     let (actor, role) = (
         HeaderName::from_static(ACTOR_HEADER),

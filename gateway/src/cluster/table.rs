@@ -1,24 +1,23 @@
-//! Who leads what, by what the nodes say. No clock and no I/O.
+//! The routing table: each group's leader and members, merged from the nodes' updates. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::edge::{Route, Routes};
 use proto::uid::Uid;
 
-/// The whole of it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Table {
     /// By node id.
     addresses: BTreeMap<u64, String>,
-    /// By group; the word of the highest term.
+    /// By group, the route with the highest term.
     groups: BTreeMap<u32, Route>,
     /// Nodes that have left for good.
     gone: BTreeSet<u64>,
 }
 
 impl Table {
-    /// A node says what it knows. Answers whether that is news.
-    pub fn take(&mut self, routes: &Routes) -> bool {
+    /// Merges a node's update. Returns whether the table changed.
+    pub fn update(&mut self, routes: &Routes) -> bool {
         let before = self.clone();
         self.gone.extend(&routes.gone);
         for place in &routes.nodes {
@@ -37,7 +36,7 @@ impl Table {
             .filter(|route| route.group == 0 || !is_abandoned)
         {
             let known = self.groups.entry(route.group).or_default();
-            // Of one term there is one leader. Who has replicas it says itself: one that was removed does not hear of it.
+            // Within a term, only the leader's member list counts, because a removed replica is not told of its removal.
             let same = route.term == known.term;
             let by_leader = same && route.leader != 0 && route.leader == routes.node;
             let found =
@@ -45,7 +44,7 @@ impl Table {
             if route.term > known.term || by_leader || found {
                 *known = route.clone();
             } else if same && known.leader == routes.node && known.leader != 0 {
-                // It has given the lead up, and nobody else of this term is known.
+                // The leader has stepped down, and no successor is known yet.
                 known.alone = true;
             }
         }
@@ -73,7 +72,7 @@ impl Table {
         u32::from(uid.slot()) * self.partitions() / 1024 + self.first_partition()
     }
 
-    /// Node id of who leads the group.
+    /// The node that leads the group.
     pub fn leader(&self, group: u32) -> Option<u64> {
         self.groups
             .get(&group)
@@ -81,12 +80,12 @@ impl Table {
             .filter(|leader| *leader != 0)
     }
 
-    /// Does its leader say that it hears no majority any more, or that it does not lead? Others may have elected another one.
-    pub fn is_alone(&self, group: u32) -> bool {
+    /// Whether the leader has lost its quorum or stepped down. The group may have elected another one.
+    pub fn lacks_quorum(&self, group: u32) -> bool {
         self.groups.get(&group).is_some_and(|route| route.alone)
     }
 
-    /// Has this node a replica of the group?
+    /// Whether the node has a replica of the group.
     pub fn has(&self, node: u64, group: u32) -> bool {
         self.groups
             .get(&group)
@@ -103,18 +102,17 @@ impl Table {
             .collect()
     }
 
-    /// The node that is at this address: of several that were there the last, since no number is given twice.
+    /// The node at this address. If several have had it, the newest has the highest ID.
     pub fn node_at(&self, address: &str) -> Option<u64> {
         let mut nodes = self.addresses.iter().rev();
         nodes.find(|(_, at)| *at == address).map(|(node, _)| *node)
     }
 
-    /// Has this node left for good?
     pub fn is_gone(&self, node: u64) -> bool {
         self.gone.contains(&node)
     }
 
-    /// Where the nodes are that have not left.
+    /// The addresses of the nodes that have not left.
     pub fn addresses(&self) -> Vec<String> {
         let staying = self
             .addresses
@@ -145,15 +143,15 @@ mod tests {
     #[test]
     fn the_word_of_the_highest_term_counts_whoever_says_it_last() {
         let mut table = Table::default();
-        assert!(table.take(&says(1, 4)));
-        assert!(table.take(&says(2, 5)));
-        assert!(!table.take(&says(1, 4)), "a node that was cut off");
+        assert!(table.update(&says(1, 4)));
+        assert!(table.update(&says(2, 5)));
+        assert!(!table.update(&says(1, 4)), "a node that was cut off");
         assert_eq!(table.leader(3), Some(2));
         assert!(
-            !table.take(&says(0, 5)),
+            !table.update(&says(0, 5)),
             "who knows no leader takes none away"
         );
-        assert!(table.take(&says(0, 6)), "an election");
+        assert!(table.update(&says(0, 6)), "an election");
         assert_eq!(table.leader(3), None);
     }
 
@@ -168,20 +166,20 @@ mod tests {
             }
             routes
         };
-        table.take(&says(1, true, 4));
-        assert!(table.is_alone(3));
-        table.take(&says(2, false, 4));
-        assert!(table.is_alone(3), "who follows it has not heard yet");
-        table.take(&says(1, false, 4));
-        assert!(!table.is_alone(3));
+        table.update(&says(1, true, 4));
+        assert!(table.lacks_quorum(3));
+        table.update(&says(2, false, 4));
+        assert!(table.lacks_quorum(3), "who follows it has not heard yet");
+        table.update(&says(1, false, 4));
+        assert!(!table.lacks_quorum(3));
         let mut gives_up = says(1, false, 4);
         for route in &mut gives_up.groups {
             route.leader = 0;
         }
-        assert!(table.take(&gives_up) && table.is_alone(3));
-        table.take(&says(1, true, 4));
-        table.take(&says(2, false, 5));
-        assert!(!table.is_alone(3));
+        assert!(table.update(&gives_up) && table.lacks_quorum(3));
+        table.update(&says(1, true, 4));
+        table.update(&says(2, false, 5));
+        assert!(!table.lacks_quorum(3));
     }
 
     #[test]
@@ -191,7 +189,7 @@ mod tests {
             node,
             address: address.to_owned(),
         };
-        table.take(&Routes {
+        table.update(&Routes {
             nodes: vec![place(2, "b:1"), place(3, "a:1"), place(6, "a:1")],
             ..Routes::default()
         });
@@ -212,9 +210,9 @@ mod tests {
             }
             routes
         };
-        assert!(table.take(&says(3, &[1, 2, 3])));
-        assert!(table.take(&says(1, &[1, 2, 4])));
-        assert!(!table.take(&says(3, &[1, 2, 3])), "it was not told");
+        assert!(table.update(&says(3, &[1, 2, 3])));
+        assert!(table.update(&says(1, &[1, 2, 4])));
+        assert!(!table.update(&says(3, &[1, 2, 3])), "it was not told");
         assert!(table.has(4, 1) && !table.has(3, 1));
     }
 
@@ -222,7 +220,7 @@ mod tests {
     fn slots_are_spread_over_all_partitions_in_order() {
         let mut table = Table::default();
         assert_eq!(table.partitions(), 0);
-        table.take(&says(1, 1));
+        table.update(&says(1, 1));
         let uid = |slot: u16| {
             let mut bytes = [0; 16];
             bytes[14..].copy_from_slice(&slot.to_be_bytes());
@@ -235,7 +233,7 @@ mod tests {
         let mut routes = says(1, 1);
         routes.groups.drain(1..6);
         let mut later_region = Table::default();
-        later_region.take(&routes);
+        later_region.update(&routes);
         assert_eq!(later_region.groups().collect::<Vec<_>>(), [0, 6, 7, 8]);
         let groups = [1, 342, 1023].map(|slot| later_region.group(&uid(slot)));
         assert_eq!(groups, [6, 7, 8]);
@@ -247,7 +245,7 @@ mod tests {
         recreated.groups.truncate(3);
         (recreated.groups[1].group, recreated.groups[2].group) = (17, 18);
         for routes in [says(1, 4), recreated, says(1, 5)] {
-            table.take(&routes);
+            table.update(&routes);
         }
         assert_eq!(table.groups().collect::<Vec<_>>(), [0, 17, 18]);
         assert_eq!((table.partitions(), table.leader(17)), (2, Some(4)));

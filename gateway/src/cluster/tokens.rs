@@ -1,4 +1,4 @@
-//! Who may speak, by the tokens that the nodes tell of.
+//! Authenticates agents and operators with the token list that the nodes send.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError};
@@ -11,24 +11,24 @@ use proto::token::{ENROLMENT, secret_hash};
 use super::Cluster;
 use crate::link::{Access, Denied, Operator};
 
-/// The tokens that are valid, as of the newest list that was told.
+/// The newest token list.
 #[derive(Default)]
 pub struct Valid {
     /// Incarnation of the cluster, and where in its log a token changed last.
     at: (u32, u64),
-    /// By the hash of the secret: whoever finds one knows the secret, so looking it up tells nobody anything.
+    /// Keyed by the secret's hash, so the timing of a lookup reveals nothing about the secret.
     by_hash: HashMap<Vec<u8>, edge::Token>,
     /// By the name of their token.
     enrolments: HashMap<String, edge::Enrolment>,
-    /// Some node has told.
+    /// A list has been received.
     is_told: bool,
     /// Whether the cluster requires tokens; none if no node has said.
     required: Option<bool>,
 }
 
 impl Valid {
-    /// A node has told which tokens are valid: all of them. None: it is behind what is known, as a node is that was cut
-    /// off. A node of an older version does not say how far it has come, and is believed.
+    /// Returns the state after a node's complete list, or `None` if that list is outdated. An older node's list has no
+    /// log index, and is always accepted.
     fn told(&self, tokens: edge::Tokens) -> Option<Valid> {
         let at = match tokens.changed {
             Some(changed) => (tokens.incarnation, changed),
@@ -64,7 +64,6 @@ impl Valid {
     }
 }
 
-/// Asks for tokens, or does not.
 #[derive(Clone)]
 pub struct Tokens {
     cluster: Arc<Cluster>,
@@ -72,7 +71,7 @@ pub struct Tokens {
 }
 
 impl Cluster {
-    /// Who may speak. `required`: nobody does without a token.
+    /// With `required`, callers need a token even if the nodes do not demand one.
     pub fn access(self: &Arc<Self>, required: bool) -> Tokens {
         Tokens {
             cluster: self.clone(),
@@ -83,8 +82,8 @@ impl Cluster {
     /// Sends the counts of denied requests to the control leader, until dropped.
     pub(super) async fn report_denials(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(super::LOOK).await;
-            let Some(leader) = self.line_to_leader(0) else {
+            tokio::time::sleep(super::SYNC_INTERVAL).await;
+            let Some(leader) = self.leader_stream(0) else {
                 continue;
             };
             let denials =
@@ -95,8 +94,8 @@ impl Cluster {
         }
     }
 
-    /// A node has told which tokens are valid. Other lines may be told at the same time: the newest list stays.
-    pub(super) fn take_tokens(&self, tokens: &edge::Tokens) {
+    /// Streams may call this concurrently. The newest list wins.
+    pub(super) fn update_tokens(&self, tokens: &edge::Tokens) {
         self.tokens.rcu(|known| {
             let newer = known.told(tokens.clone());
             newer.map_or_else(|| known.clone(), Arc::new)
@@ -168,7 +167,7 @@ impl Access for Tokens {
     }
 }
 
-/// Ends of tokens are told by the wall clock.
+/// Tokens expire by the wall clock.
 fn now_ms() -> u64 {
     let since = SystemTime::now()
         .duration_since(UNIX_EPOCH)

@@ -1,9 +1,9 @@
-//! A check-in's trace goes on at the node that is asked: what of the span that runs here is sent along.
+//! Propagates a check-in's trace context to the node.
 
 use opentelemetry::Context;
 use opentelemetry::trace::{SpanContext, TraceContextExt};
 
-/// The span that runs now, as W3C trace context writes it. Empty, and for nothing, where none is recorded.
+/// The current span as a W3C `traceparent`, or empty if it is not sampled.
 pub fn traceparent() -> String {
     Context::map_current(|now| write(now.span().span_context()))
 }

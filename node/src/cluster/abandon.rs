@@ -4,6 +4,7 @@
 //! returns therefore has nothing to contribute, whatever its disk holds.
 
 use fleet::wording::plural;
+use membership::{NodeId, Topology, registry};
 use partition::control::Documents;
 use partition::ledger::{act, put, table};
 use proto::api::AbandonRegionResponse;
@@ -12,14 +13,13 @@ use state::layout::{Layout, Region, partition_name, region_key};
 use tonic::Status;
 
 use super::lost_members::{self, ByPartition};
-use super::plan;
 
 /// Releases with this version prefix would keep waiting for the abandoned partitions.
 const TOO_OLD: &str = "0.1.";
 
 pub struct Abandonment<'a> {
     pub region: &'a Region,
-    pub cluster: &'a plan::Cluster,
+    pub cluster: &'a Topology,
     /// The members of rollouts outside the region.
     pub remaining: ByPartition,
     pub actor: &'a str,
@@ -43,29 +43,18 @@ impl Abandonment<'_> {
         }
         let (mut entry, halted_rollouts) = lost_members::entry(documents, &self.remaining, actor);
         let mut removed_nodes = Vec::new();
-        for known in documents
-            .nodes
-            .values()
-            .filter(|known| !known.value.removed)
-        {
-            let id = known.value.id;
+        let records = documents.nodes.values().map(|known| &known.value);
+        for known in records.filter(|known| !known.removed) {
+            let (id, mut record) = (NodeId(known.id), ClusterNode::clone(known));
             // A reachable node stays: the control group may need its vote, and the region can be created on it again.
             if self.cluster.responds(id) || self.cluster.region_of(id) != region.name {
-                check_version(&known.value)?;
+                check_version(known)?;
                 continue;
             }
-            let removed = ClusterNode {
-                removed: true,
-                ..ClusterNode::clone(&known.value)
-            };
-            entry
-                .writes
-                .push(put(table::NODE, id.to_be_bytes(), known.version, &removed));
-            let detail = format!("region {} was abandoned", region.name);
-            entry
-                .acts
-                .push(act(actor, "node.remove", format!("node/{id}"), detail));
-            removed_nodes.push(id);
+            record.removed = true;
+            let why = format!("region {} was abandoned", region.name);
+            registry::stage(&mut entry, documents, &record, actor, "node.remove", &why);
+            removed_nodes.push(id.0);
         }
         let abandoned = region.to_abandoned(partition::ledger::now_ms());
         let key = region_key(abandoned.first_partition);
@@ -79,15 +68,9 @@ impl Abandonment<'_> {
             plural(abandoned.partitions.into(), "partition"),
             partition_name(region.partitions.start)
         );
-        entry.acts.insert(
-            0,
-            act(
-                actor,
-                "region.abandon",
-                format!("region/{}", region.name),
-                detail,
-            ),
-        );
+        let object = format!("region/{}", region.name);
+        let event = act(actor, "region.abandon", object, detail);
+        entry.acts.insert(0, event);
         let response = AbandonRegionResponse {
             partitions: region.partitions.clone().map(partition_name).collect(),
             removed_nodes,
@@ -116,7 +99,7 @@ mod tests {
 
     /// Abandons the first region, in which node 1 is down and node 2 is up. Node 3 is down in another region.
     fn abandon(versions: [&str; 3]) -> Result<AbandonRegionResponse, Status> {
-        let (mut documents, mut cluster) = (Documents::default(), plan::Cluster::default());
+        let (mut documents, mut cluster) = (Documents::default(), Topology::default());
         for (id, version) in (1u64..).zip(versions) {
             let node = ClusterNode {
                 id,
@@ -128,19 +111,19 @@ mod tests {
                 &id.to_be_bytes(),
                 Some((1, node.encode_to_vec())),
             );
-            let state = plan::NodeState {
+            let state = membership::NodeState {
                 is_cold: false,
-                answers: id == 2,
-                leaves: false,
-                hands_over: false,
+                reachable: id == 2,
+                removed: false,
+                draining: false,
             };
-            cluster.nodes.insert(id, state);
+            cluster.nodes.insert(NodeId(id), state);
         }
         let elsewhere = Placement {
             region: "us".to_owned(),
             ..Placement::default()
         };
-        cluster.placements.insert(3, elsewhere);
+        cluster.placements.insert(NodeId(3), elsewhere);
         let abandonment = Abandonment {
             region: &cluster.layout.regions()[0],
             cluster: &cluster,

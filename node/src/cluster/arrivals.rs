@@ -1,8 +1,7 @@
-//! Snapshots that arrive, and what is kept of a large one whose stream broke.
+//! Receives snapshots, and keeps the received part of a large one so that a broken transfer can resume.
 //!
-//! Not a check: what has arrived is verified as a whole before it is installed, so that parts that do not belong together
-//! cost a transfer and nothing else. Limits: one part of each group is kept, no longer than the snapshot that it is of, for
-//! [`KEPT`]. A restart forgets it.
+//! A snapshot is verified as a whole before it is installed, so mismatched parts only cost another transfer. Each group
+//! keeps at most one part, for [`KEPT`] or until a restart.
 
 #[cfg(test)]
 mod tests;
@@ -21,30 +20,29 @@ use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
-/// A sender of a snapshot that says nothing for so long is gone.
+/// A transfer without data for this long is abandoned.
 const STALL: Duration = Duration::from_secs(15);
 
-/// A part is kept for so long: a sender is back within seconds, or after its restart.
+/// Long enough for the sender to reconnect or restart.
 const KEPT: Duration = Duration::from_secs(600);
 
-/// Where snapshots arrive.
 pub struct Arrivals {
-    /// They are written into its scratch files.
+    /// Provides the temporary files.
     store: Store,
     kept_for: Duration,
     places: Mutex<BTreeMap<GroupId, Arc<Place>>>,
 }
 
-/// Where those of one group arrive, one at a time.
+/// One group's transfers, of which one runs at a time.
 #[derive(Default)]
 struct Place {
-    /// Whoever receives one holds it.
+    /// Locked for the duration of a transfer.
     kept: Arc<tokio::sync::Mutex<Option<Kept>>>,
-    /// Of the newest visit: ends it.
+    /// Cancels the current transfer.
     newest: Mutex<CancellationToken>,
 }
 
-/// Has a place for itself, until another one comes.
+/// Exclusive access to a group's part, until a newer transfer cancels it.
 struct Visit {
     place: Arc<Place>,
     kept: OwnedMutexGuard<Option<Kept>>,
@@ -55,7 +53,7 @@ struct Visit {
 struct Part {
     file: ScratchFile,
     bytes: u64,
-    /// None: it is a small one, which arrives in one piece or not at all.
+    /// `None` for a small snapshot, which cannot be resumed.
     name: Option<SnapshotName>,
 }
 
@@ -65,7 +63,7 @@ struct Kept {
     _expiry: Expiry,
 }
 
-/// Dropped, it does not expire any more.
+/// Dropping it cancels the expiry.
 struct Expiry(AbortHandle);
 
 impl Drop for Expiry {
@@ -77,7 +75,6 @@ impl Drop for Expiry {
 // === impl Arrivals ===
 
 impl Arrivals {
-    /// With nothing yet.
     pub fn new(store: Store) -> Self {
         Arrivals {
             store,
@@ -86,8 +83,7 @@ impl Arrivals {
         }
     }
 
-    /// Bytes that are kept of this snapshot. Who asks is not sending it any more: a stream of the group that is still open
-    /// ends, and what it has brought counts.
+    /// How many bytes of this snapshot have arrived. The sender has given up its earlier stream, so that is ended first.
     pub async fn arrived(&self, group: GroupId, name: &SnapshotName) -> u64 {
         let visit = self.visit(group).await;
         let kept = visit.kept.as_ref().map(|kept| &kept.part);
@@ -95,8 +91,7 @@ impl Arrivals {
             .map_or(0, |part| part.bytes)
     }
 
-    /// Receives what follows on the first part of a stream, or the rest of what it names. What breaks off of a snapshot with
-    /// a name is kept.
+    /// Receives a snapshot, or the rest of a named one. If a named one breaks off, its part is kept.
     pub async fn receive(
         &self,
         group: GroupId,
@@ -145,7 +140,7 @@ impl Arrivals {
         name: Option<SnapshotName>,
         offset: u64,
     ) -> Result<Part, Status> {
-        // What is not gone on with now never will be: there is a newer snapshot, or its sender begins anew.
+        // A part that this transfer does not resume is obsolete.
         let kept = kept.take().map(|kept| kept.part);
         if offset == 0 {
             let file = self.store.scratch_file().map_err(stored)?;
@@ -183,13 +178,13 @@ impl Arrivals {
 // === impl Part ===
 
 impl Part {
-    /// Without a name nobody knows until it is verified.
+    /// The length of an unnamed snapshot is unknown until it is verified.
     fn is_whole(&self) -> bool {
         let name = self.name.as_ref();
         name.is_none_or(|name| name.length == self.bytes)
     }
 
-    /// After an error nothing is left of it: nobody knows how much was written, and a full disk wants its room back.
+    /// An error discards the part, because its length is then unknown and the disk may be full.
     async fn write(mut self, bytes: Bytes) -> Result<Self, Status> {
         let now = self.bytes + bytes.len() as u64;
         if self.name.as_ref().is_some_and(|name| now > name.length) {
@@ -207,7 +202,7 @@ impl Part {
     }
 }
 
-/// The next part, from a sender that is there.
+/// Fails if the sender is silent for too long.
 pub async fn next(
     parts: &mut (impl Stream<Item = Result<SnapshotPart, Status>> + Unpin),
 ) -> Result<Option<SnapshotPart>, Status> {

@@ -1,59 +1,62 @@
-//! Creates the first regions of a new cluster.
+//! Keeps an initial member that has lost its data directory from bootstrapping again.
+//!
+//! Such a node has forgotten its votes. Several of them could form an empty cluster beside the one with their data.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use tokio_util::sync::CancellationToken;
+use membership::RegistryError;
+use raft::NodeId;
+use tonic::Code;
 
-use super::members::{find, state};
-use super::placement::new_regions;
-use super::regions::create;
-use crate::local::Node;
+use crate::peers::{Cluster, LogOnce};
 
-const POLL: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long bootstrap waits for an initial member to register its region and zone.
-const REGISTRATION: Duration = Duration::from_secs(10);
+/// The members of a running cluster call each of their peers several times within this time.
+const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Creates the regions that the initial members were started with. Returns once the cluster has a region.
-pub async fn bootstrap_regions(node: Arc<Node>, stop: CancellationToken) {
-    let mut leading_since = None;
-    while node.layout().partitions().is_empty()
-        && stop
-            .run_until_cancelled(tokio::time::sleep(POLL))
-            .await
-            .is_some()
-    {
-        if !node.leads() {
-            leading_since = None;
-            continue;
+/// Waits until every other initial member has confirmed that it knows no other disk under this node's ID.
+///
+/// A sole initial member has no peer to ask, so it waits for calls from nodes that joined it earlier.
+pub async fn may_bootstrap(cluster: &Cluster) -> Result<(), RegistryError> {
+    let own = &cluster.config;
+    let mut pending: BTreeSet<NodeId> = own.founders.keys().copied().collect();
+    pending.remove(&own.node);
+    if pending.is_empty() {
+        tokio::time::sleep(CONTACT_TIMEOUT).await;
+        if cluster.was_contacted.load(Ordering::Relaxed) {
+            return Err(RegistryError::DiskReplaced(own.node));
         }
-        let waited = leading_since.get_or_insert_with(Instant::now).elapsed();
-        let voters = node.control_ledger.group().status().voters;
-        {
-            let documents = node.control.read();
-            let registered = voters.iter().all(|id| documents.nodes.contains_key(&id.0));
-            if documents.cluster_id().is_none() || !registered && waited < REGISTRATION {
-                continue;
+    }
+    let (mut is_logged, refusals) = (false, LogOnce::default());
+    loop {
+        for id in pending.clone() {
+            match cluster.hello(id).await.map(|reply| reply.caller_disk) {
+                Ok(disk) if disk.is_empty() || disk[..] == own.disk => _ = pending.remove(&id),
+                Ok(_) => return Err(RegistryError::DiskReplaced(own.node)),
+                Err(status) => {
+                    let refused = status.message();
+                    if status.code() == Code::PermissionDenied && refusals.is_new(id.0, refused) {
+                        tracing::warn!(
+                            refused,
+                            "initial member {id} refused to bootstrap a cluster with this node"
+                        );
+                    }
+                }
             }
         }
-        let mut cluster = state(&node, &find(&node).await);
-        cluster
-            .nodes
-            .retain(|id, _| voters.iter().any(|voter| voter.0 == *id));
-        // Treat every initial member as reachable: one that is only restarting should still get its share of replicas.
-        for state in cluster.nodes.values_mut() {
-            state.answers = true;
+        if pending.is_empty() {
+            return Ok(());
         }
-        let regions = new_regions(&cluster);
-        if regions.is_empty() {
+        if !std::mem::replace(&mut is_logged, true) {
+            let names: Vec<String> = pending.iter().map(NodeId::to_string).collect();
             tracing::info!(
-                "no initial member stores partitions: add nodes with --join, then run `muster cluster apply`"
+                waits_for = names.join(", "),
+                "bootstrapping needs every node in --founders: start them all, or bootstrap with one node and have the others --join"
             );
-            return;
         }
-        if let Err(why) = create(&node, &regions).await {
-            tracing::debug!(why, "the first region was not created yet");
-        }
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

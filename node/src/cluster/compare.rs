@@ -1,14 +1,15 @@
-//! Are all replicas of a group the same? Its leader asks each for the digest of its state at one index of the log.
+//! Checks that a group's replicas hold the same data. The leader asks each for a digest of its state at one log index.
 //!
-//! Replicas that have applied the same entries differ only where a disk or a program has failed silently: nothing else would
-//! ever tell, until such a replica leads. What is found stands in the document of its node, so that it outlives who has found it.
+//! Replicas differ only after a silent fault of a disk or a bug, which would otherwise show only once such a replica
+//! leads. The result is stored in the node's record, so that it survives a change of leader.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use membership::registry::stage;
 use partition::chain;
 use partition::control::Documents;
-use partition::ledger::{ProposeError, act, entry, put, table};
+use partition::ledger::{ProposeError, entry};
 use prost::Message;
 use proto::store::{ClusterNode, Entry};
 use raft::{GroupId, NodeId};
@@ -17,18 +18,17 @@ use crate::local::Node;
 use crate::peers::Cluster;
 use crate::peers::group::AnyGroup;
 
-/// How far ahead the index lies: a busy group passes a near one before everybody has been asked, and a quiet one comes to a
-/// far one only by entries that are made for it.
+/// Distances from the end of the log to the index, tried in turn. A busy group passes a near index before every replica
+/// has the request, and a quiet group reaches a far one only through empty entries.
 const AHEAD: [u64; 3] = [4, 256, 8_192];
 
-/// At most so many entries that change nothing are made to come to the index.
+/// The most empty entries that are proposed to reach the index.
 const PUSHES_MAX: u64 = 256;
 
-/// After so long everybody has been asked.
-const ASKED: Duration = Duration::from_millis(300);
+/// Time for the requests to arrive before the log is advanced.
+const REQUEST_DELAY: Duration = Duration::from_millis(300);
 
-/// What a comparison has shown.
-struct Shown {
+struct Comparison {
     index: u64,
     /// Nodes that have a replica.
     members: Vec<u64>,
@@ -38,12 +38,12 @@ struct Shown {
     differs: Option<Vec<u64>>,
 }
 
-/// Nodes whose replica of this group was found to differ, until nothing of them is left.
+/// The nodes whose replica of this group differs from the majority's.
 pub fn found_differing(documents: &Documents, group: u32) -> Vec<u64> {
     found(documents, |node| node.differs.contains(&group))
 }
 
-/// Nodes whose replicas of this group were found to differ, until a majority has said of each whether it is right.
+/// The nodes whose replicas of this group differ, with no majority to say which is right.
 pub fn found_disputed(documents: &Documents, group: u32) -> Vec<u64> {
     found(documents, |node| node.disputed.contains(&group))
 }
@@ -64,41 +64,41 @@ pub async fn compare(node: Arc<Node>) {
         if group.describe().leader != node.id().0 {
             continue;
         }
-        let Some(shown) = compare_group(cluster, node.id(), &*group).await else {
+        let Some(result) = compare_group(cluster, node.id(), &*group).await else {
             tracing::debug!(group = id, "skipped comparing the replicas of a group");
             continue;
         };
-        match shown.differs.as_deref() {
+        match result.differs.as_deref() {
             Some([]) => {
-                node.compared.lock().insert(id, shown.index);
+                node.compared.lock().insert(id, result.index);
             }
             Some(nodes) => {
                 tracing::error!(
                     group = id,
-                    index = shown.index,
+                    index = result.index,
                     ?nodes,
                     "these nodes' replicas differ from the majority: replace the nodes"
                 );
             }
             None => {
-                tracing::error!(group = id, index = shown.index, nodes = ?shown.seen, "replicas of a group differ, and no majority agrees: bring all the group's nodes back");
+                tracing::error!(group = id, index = result.index, nodes = ?result.seen, "replicas of a group differ, and no majority agrees: bring all the group's nodes back");
             }
         }
-        if let Err(error) = write_down(&node, id, &shown).await {
+        if let Err(error) = record(&node, id, &result).await {
             tracing::warn!(group = id, error = %chain(&error), "cannot store the result of a replica comparison; will retry after the next one");
         }
     }
 }
 
-async fn write_down(node: &Node, group: u32, shown: &Shown) -> Result<(), ProposeError> {
+async fn record(node: &Node, group: u32, result: &Comparison) -> Result<(), ProposeError> {
     let mut tries = 0;
     loop {
         tries += 1;
-        let news = news(&node.control.read(), group, shown);
-        if news.writes.is_empty() {
+        let updates = updates(&node.control.read(), group, result);
+        if updates.writes.is_empty() {
             return Ok(());
         }
-        match node.control_ledger.propose(news).await {
+        match node.control_ledger.propose(updates).await {
             // The leader of another group has found the same node.
             Err(ProposeError::Conflict(_)) if tries <= node.layout().partitions().len() => {}
             stored => return stored.map(drop),
@@ -106,12 +106,12 @@ async fn write_down(node: &Node, group: u32, shown: &Shown) -> Result<(), Propos
     }
 }
 
-/// What the documents of nodes do not say yet. Of who was not seen they go on saying what they do.
-fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
-    let (mut writes, mut acts) = (vec![], vec![]);
+/// Updates the nodes' records. A node that was not compared keeps its last result.
+fn updates(documents: &Documents, group: u32, result: &Comparison) -> Entry {
+    let mut entry = entry(vec![], vec![]);
     let blamed = found_differing(documents, group);
-    // What a majority has said once stands: to differ from who is known to be wrong casts no doubt on anybody.
-    let unblamed: Vec<u64> = shown
+    // A replica is not disputed merely because it differs from one that is known to be wrong.
+    let unblamed: Vec<u64> = result
         .seen
         .iter()
         .copied()
@@ -119,13 +119,13 @@ fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
         .collect();
     for (id, known) in &documents.nodes {
         let mut next = ClusterNode::clone(&known.value);
-        let (action, differs, disputed) = match &shown.differs {
+        let (action, differs, disputed) = match &result.differs {
             None if unblamed.len() > 1 && unblamed.contains(id) => {
                 ("replica.disputed", false, true)
             }
             Some(wrong) if wrong.contains(id) => ("replica.differs", true, false),
-            Some(_) if shown.seen.contains(id) => ("replica.same", false, false),
-            Some(_) if !shown.members.contains(id) => {
+            Some(_) if result.seen.contains(id) => ("replica.same", false, false),
+            Some(_) if !result.members.contains(id) => {
                 ("replica.moved", next.differs.contains(&group), false)
             }
             _ => continue,
@@ -135,21 +135,10 @@ fn news(documents: &Documents, group: u32, shown: &Shown) -> Entry {
         if next == *known.value {
             continue;
         }
-        let detail = format!("group {group} at index {}", shown.index);
-        acts.push(act(
-            "controller",
-            action,
-            format!("node/{}", next.id),
-            detail,
-        ));
-        writes.push(put(
-            table::NODE,
-            next.id.to_be_bytes(),
-            known.version,
-            &next,
-        ));
+        let detail = format!("group {group} at index {}", result.index);
+        stage(&mut entry, documents, &next, "controller", action, &detail);
     }
-    entry(writes, acts)
+    entry
 }
 
 fn mark(groups: &mut Vec<u32>, group: u32, is_among: bool) {
@@ -160,8 +149,8 @@ fn mark(groups: &mut Vec<u32>, group: u32, is_among: bool) {
     }
 }
 
-/// None: no two replicas were seen at one index. Everybody who answers is seen, unless somebody is too far behind each time.
-async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> Option<Shown> {
+/// Retries until every reachable replica has a digest at one index. Returns `None` if not even two have.
+async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> Option<Comparison> {
     let mut without_some = None;
     for ahead in AHEAD {
         let described = group.describe();
@@ -172,7 +161,7 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
             (*node, digest.await)
         });
         let push = async {
-            tokio::time::sleep(ASKED).await;
+            tokio::time::sleep(REQUEST_DELAY).await;
             for _ in 0..ahead.min(PUSHES_MAX) {
                 let nothing = entry(vec![], vec![]).encode_to_vec().into();
                 if group.describe().applied >= index || group.propose(nothing).await.is_err() {
@@ -187,7 +176,7 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
         };
         let mine = mine.inspect_err(|why| unread(own.0, why)).ok()?;
         let mut replicas = vec![(own.0, mine)];
-        // Who does not answer is compared another time.
+        // An unreachable replica is compared next time.
         replicas.extend(
             others
                 .into_iter()
@@ -198,7 +187,7 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
             .into_iter()
             .filter_map(|(node, digest)| Some((node, digest?)))
             .collect();
-        let seen = (known.len() > 1).then(|| Shown {
+        let seen = (known.len() > 1).then(|| Comparison {
             index,
             members: [&described.voters[..], &described.learners].concat(),
             seen: known.iter().map(|(node, _)| *node).collect(),
@@ -212,8 +201,8 @@ async fn compare_group(cluster: &Cluster, own: NodeId, group: &dyn AnyGroup) -> 
     without_some
 }
 
-/// Who differs from most of them. None: there is nobody to compare, or no majority to say who is right; to believe the
-/// leader then could have the only good copy replaced.
+/// The nodes that differ from the majority. Returns `None` without a majority: trusting the leader instead could get the
+/// only good copy replaced.
 fn differing(replicas: &[(u64, [u8; 32])]) -> Option<Vec<u64>> {
     let alike = |digest: &[u8; 32]| replicas.iter().filter(|(_, other)| other == digest).count();
     let majority = (replicas.len() / 2 + 1).max(2);
@@ -272,10 +261,10 @@ mod tests {
         }
         let mut after = |seen: &[u64], differs: Option<&[u64]>| {
             let (seen, differs) = (seen.to_vec(), differs.map(<[u64]>::to_vec));
-            for write in news(
+            for write in updates(
                 &documents,
                 3,
-                &Shown {
+                &Comparison {
                     index: 10,
                     members: vec![1, 2, 3],
                     seen,

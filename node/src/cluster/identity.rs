@@ -8,45 +8,37 @@ use serde_json::{Value, json};
 
 const FILE: &str = "node.json";
 
-/// How it is written. A file without a number is from before there were any, and the same.
+/// The file's format version. Early files have none, and the same format.
 const FORMAT: u64 = 1;
 
-/// What a data directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// Name of the cluster.
     pub cluster: String,
-    /// Number of the node.
     pub node: u64,
-    /// Where other nodes were when it was written: whoever comes back may need one of them to find the rest.
+    /// The other nodes' addresses at the time of writing, through which a restarted node finds the cluster.
     pub nodes: BTreeMap<u64, String>,
 }
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
-    /// The file.
     #[error("cannot use {path}: {source}")]
     File {
-        /// Which.
         path: PathBuf,
-        /// Why.
         #[source]
         source: io::Error,
     },
-    /// It says something else than the command line.
+    /// The file contradicts the command line.
     #[error(
         "{path} belongs to node {node} of cluster `{cluster}`: start it as that node, or use another --data-dir"
     )]
     Other {
         /// The data directory.
         path: PathBuf,
-        /// Its cluster.
         cluster: String,
-        /// Its node.
         node: u64,
     },
-    /// It cannot be understood.
     #[error("{0} is damaged: it does not identify a cluster and node")]
     Damaged(PathBuf),
     /// It was written by a newer version.
@@ -54,7 +46,6 @@ pub enum IdentityError {
         "{path} has format {found}, but this version supports {FORMAT}: start the version that wrote it, or a newer one"
     )]
     Format {
-        /// Which.
         path: PathBuf,
         /// As written.
         found: u64,
@@ -62,7 +53,7 @@ pub enum IdentityError {
 }
 
 impl Identity {
-    /// What a data directory belongs to; None: nothing yet.
+    /// Returns `None` for a new data directory.
     pub fn read(dir: &Path) -> Result<Option<Identity>, IdentityError> {
         let path = dir.join(FILE);
         let text = match std::fs::read_to_string(&path) {
@@ -92,7 +83,7 @@ impl Identity {
         }))
     }
 
-    /// Is the directory this one's, or nobody's yet?
+    /// Fails if the directory belongs to another node or cluster.
     pub fn check(&self, dir: &Path) -> Result<(), IdentityError> {
         match Identity::read(dir)? {
             Some(found) if (&found.cluster, found.node) != (&self.cluster, self.node) => {
@@ -106,7 +97,7 @@ impl Identity {
         }
     }
 
-    /// Writes it down, durably.
+    /// Writes the file atomically and durably.
     pub fn write(&self, dir: &Path) -> Result<(), IdentityError> {
         let path = dir.join(FILE);
         let text = json!({"format": FORMAT, "cluster": self.cluster, "node": self.node, "nodes": self.nodes});

@@ -1,11 +1,12 @@
-//! What other nodes ask of this one.
+//! The gRPC service that other nodes call.
 //!
-//! It is open before the groups run, so that nodes that start together find each other.
+//! It listens before the Raft groups start, so that nodes that start together find each other.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use membership::{Peers, handover, registry};
 use partition::control::Documents;
 use partition::{Count, Partition, chain};
 use proto::cluster::partition_service_server::PartitionServiceServer;
@@ -16,7 +17,7 @@ use proto::cluster::{
     OpenRoomsReply, OpenRoomsRequest, PartitionRequest, ProposeReply, ProposeRequest,
     PushSummariesReply, PushSummariesRequest, RaftAnswer, RaftMessage, RaiseFloorReply,
     RaiseFloorRequest, ReadIndexReply, ReadIndexRequest, RegisterReply, RegisterRequest,
-    SnapshotPart,
+    RegisteredNode, SnapshotPart,
 };
 use proto::cluster_id::{self, ClusterId, Foreign};
 use proto::protocol::{self, Spoken};
@@ -24,14 +25,14 @@ use raft::{GroupId, NodeId, ReceiveError, Store};
 use tonic::{Request, Response, Status, Streaming};
 
 use super::arrivals::{self, Arrivals};
-use super::members;
 use crate::local::Node;
 use crate::peers::{Cluster, LogOnce, MESSAGE_BYTES_MAX, quotas};
 
-/// A program that another node has stored arrives here within this, or the caller asks again.
-const SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
+/// How long a fence waits for the caller's desired state to be replicated here.
+const EPOCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Answers other nodes.
+type Reply<T> = Result<Response<T>, Status>;
+
 #[derive(Clone)]
 pub struct PeerService {
     cluster: Arc<Cluster>,
@@ -42,8 +43,7 @@ pub struct PeerService {
 }
 
 impl PeerService {
-    /// Shut until the node runs. Snapshots are received into this store. `fresh`: the node's data directory was empty when
-    /// the process began, so that there is nothing that it could remember of others.
+    /// Serves only `Hello` until [`PeerService::open`]. `fresh`: the data directory was empty when the process started.
     pub fn new(cluster: Arc<Cluster>, store: Store, fresh: bool) -> Self {
         PeerService {
             cluster,
@@ -54,9 +54,9 @@ impl PeerService {
         }
     }
 
-    /// The node runs.
+    /// Starts serving every call.
     pub fn open(&self, node: Arc<Node>) {
-        // Twice is once: there is one node in a process.
+        // A process has one node, so a second call changes nothing.
         let _ = self.node.set(node);
     }
 
@@ -65,12 +65,11 @@ impl PeerService {
         self.node.get()
     }
 
-    /// This node among others.
     pub fn cluster(&self) -> &Cluster {
         &self.cluster
     }
 
-    /// Nothing but gateways may speak as one, and nodes `by` which they do: those have seen the gateway's certificate.
+    /// Whether the peer is a gateway, or the node `by` that relays for one and has checked its certificate.
     pub fn admits_gateway(&self, peer: &tls::Peer, by: Option<NodeId>) -> bool {
         let Some(by) = by else {
             return self.cluster.accepts_identity(peer, tls::Name::Gateway);
@@ -86,7 +85,6 @@ impl PeerService {
             && !self.node.get().is_some_and(is_gone)
     }
 
-    /// As a gRPC service.
     pub fn service(&self) -> PeerServer<PeerService> {
         PeerServer::new(self.clone())
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -101,11 +99,11 @@ impl PeerService {
 
     /// The running node, if the caller is another node of this cluster.
     pub(crate) fn admit(&self, request: &Request<PartitionRequest>) -> Result<Arc<Node>, Status> {
-        self.running(&Shown::of(request), request.get_ref().caller.as_ref())
+        self.running(&certificate(request), request.get_ref().caller.as_ref())
             .cloned()
     }
 
-    fn check(&self, from: &Shown, caller: Option<&Caller>) -> Result<NodeId, Status> {
+    fn check(&self, from: &tls::Peer, caller: Option<&Caller>) -> Result<NodeId, Status> {
         let own = &self.cluster.config;
         let caller = caller
             .ok_or_else(|| Status::invalid_argument("the request does not identify its caller"))?;
@@ -115,7 +113,7 @@ impl PeerService {
                 own.node, own.name, caller.cluster
             )));
         }
-        understood(caller, own.node)?;
+        check_protocol(caller, own.node)?;
         if let Err(foreign) = self.is_ours(caller) {
             return Err(self.refuse(caller.from, foreign.to_string()));
         }
@@ -127,13 +125,13 @@ impl PeerService {
         }
         if !self
             .cluster
-            .accepts_identity(&from.0, tls::Name::Node(caller.from))
+            .accepts_identity(from, tls::Name::Node(caller.from))
         {
-            let said = format!(
+            let message = format!(
                 "the client certificate does not belong to node {}: issue one with `muster certs issue --node {}`",
                 caller.from, caller.from
             );
-            return Err(self.refuse(caller.from, said));
+            return Err(self.refuse(caller.from, message));
         }
         if !caller.cluster_id.is_empty() && caller.to == own.node.0 {
             self.cluster.was_contacted.store(true, Ordering::Relaxed);
@@ -141,30 +139,27 @@ impl PeerService {
         Ok(NodeId(caller.from))
     }
 
-    /// A restored cluster may have the name of the one that it was made of.
+    /// A restored cluster may have the name of the original, so compare their IDs.
     fn is_ours(&self, caller: &Caller) -> Result<(), Foreign> {
         let theirs = ClusterId::of(&caller.cluster_id, caller.incarnation);
         let (who, here) = (NodeId(caller.from), self.cluster.config.node);
         cluster_id::check(who, theirs, here, self.cluster.id())
     }
 
-    fn running(&self, from: &Shown, caller: Option<&Caller>) -> Result<&Arc<Node>, Status> {
+    fn running(&self, from: &tls::Peer, caller: Option<&Caller>) -> Result<&Arc<Node>, Status> {
         let id = self.check(from, caller)?;
-        let node = self.node.get().ok_or_else(|| self.starts())?;
+        let node = self.node.get().ok_or_else(|| self.still_starting())?;
         let disk = caller.map_or(&[][..], |caller| &caller.from_disk[..]);
-        self.takes_part(&node.control.read(), id, disk)?;
+        self.check_member(&node.control.read(), id, disk)?;
         Ok(node)
     }
 
-    /// A certificate is good for longer than what was agreed with who shows it.
-    fn takes_part(&self, documents: &Documents, id: NodeId, disk: &[u8]) -> Result<(), Status> {
-        let Some(known) = documents.nodes.get(&id.0) else {
-            return Ok(());
-        };
-        members::heard(&known.value, disk).map_err(|why| self.refuse(id.0, why))
+    /// A certificate can outlive its node's membership.
+    fn check_member(&self, documents: &Documents, id: NodeId, disk: &[u8]) -> Result<(), Status> {
+        registry::admit(documents, id, disk).map_err(|why| self.refuse(id.0, why.to_string()))
     }
 
-    /// A person should know, on either end.
+    /// Logs the refusal once, because it needs an operator's attention.
     fn refuse(&self, node: u64, why: String) -> Status {
         if self.refused.is_new(node, &why) {
             tracing::warn!(refused = why, "a node is refused");
@@ -172,13 +167,13 @@ impl PeerService {
         Status::permission_denied(why)
     }
 
-    fn starts(&self) -> Status {
-        Status::unavailable(format!("{} starts", self.cluster.config.node))
+    fn still_starting(&self) -> Status {
+        Status::unavailable(format!("{} is starting", self.cluster.config.node))
     }
 
-    /// The disk on which this node remembers another one's number; none: it does not. A node that starts with what it had
-    /// before cannot say that yet: a founder that has lost its disk would take silence for leave to vote again.
-    fn remembered(&self, id: NodeId) -> Result<Option<Vec<u8>>, Status> {
+    /// The disk registered under a node ID. A node that is still loading its data must not respond with `None`, or an
+    /// initial member that has lost its disk would bootstrap again.
+    fn registered_disk(&self, id: NodeId) -> Result<Option<Vec<u8>>, Status> {
         match self.node.get() {
             Some(node) => {
                 let documents = node.control.read();
@@ -186,13 +181,13 @@ impl PeerService {
                 Ok(known.map(|known| known.value.disk.clone()))
             }
             None if self.fresh => Ok(None),
-            None => Err(self.starts()),
+            None => Err(self.still_starting()),
         }
     }
 
     fn led(
         &self,
-        from: &Shown,
+        from: &tls::Peer,
         caller: Option<&Caller>,
         group: u32,
     ) -> Result<Arc<Partition>, Status> {
@@ -203,18 +198,12 @@ impl PeerService {
     }
 }
 
-/// What the other end of a connection has shown.
-struct Shown(tls::Peer);
-
-impl Shown {
-    fn of<T>(request: &Request<T>) -> Shown {
-        let shown = request.peer_certs();
-        Shown(tls::Peer::of(shown.as_deref().map(Vec::as_slice)))
-    }
+/// The identity in the caller's certificate.
+pub(crate) fn certificate<T>(request: &Request<T>) -> tls::Peer {
+    tls::Peer::of(request.peer_certs().as_deref().map(Vec::as_slice))
 }
 
-/// Does the caller speak as this node does?
-fn understood(caller: &Caller, own: NodeId) -> Result<(), Status> {
+fn check_protocol(caller: &Caller, own: NodeId) -> Result<(), Status> {
     let who = match caller.from {
         0 => "the node that wants to join".to_owned(),
         node => NodeId(node).to_string(),
@@ -234,10 +223,10 @@ fn not_led(group: u32) -> Status {
 
 #[tonic::async_trait]
 impl Peer for PeerService {
-    async fn hello(&self, request: Request<HelloRequest>) -> Result<Response<HelloReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn hello(&self, request: Request<HelloRequest>) -> Reply<HelloReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let caller = self.check(&from, request.caller.as_ref())?;
-        let known = self.remembered(caller)?;
+        let known = self.registered_disk(caller)?;
         Ok(Response::new(HelloReply {
             node: self.cluster.config.node.0,
             disk: self.cluster.config.disk.to_vec().into(),
@@ -245,64 +234,47 @@ impl Peer for PeerService {
         }))
     }
 
-    async fn register(
-        &self,
-        request: Request<RegisterRequest>,
-    ) -> Result<Response<RegisterReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
-        let node = match request.caller.as_ref() {
-            // Who has no number yet shows the certificate of the one it will have: nobody knows which.
+    async fn register(&self, request: Request<RegisterRequest>) -> Reply<RegisterReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
+        let is_certified = |name| self.cluster.accepts_identity(&from, name);
+        match request.caller.as_ref() {
+            // A new node has no ID yet. The registry checks its certificate against the ID that it assigns.
             Some(caller) if caller.from == 0 && caller.cluster == self.cluster.config.name => {
-                understood(caller, self.cluster.config.node)?;
-                if !self.cluster.accepts_identity(&from.0, tls::Name::AnyNode) {
-                    return Err(Status::permission_denied(
-                        "the client certificate does not belong to a node",
-                    ));
+                check_protocol(caller, self.cluster.config.node)?;
+                if !is_certified(tls::Name::AnyNode) {
+                    let why = "the client certificate does not belong to a node";
+                    return Err(Status::permission_denied(why));
                 }
-                self.node
-                    .get()
-                    .ok_or_else(|| Status::unavailable("the node is still starting"))?
             }
-            // Of a disk that is another one, or a node that was removed, it is told what to do by who keeps the numbers.
-            caller => {
-                self.check(&from, caller)?;
-                self.node.get().ok_or_else(|| self.starts())?
-            }
-        };
-        let shows = |id| self.cluster.accepts_identity(&from.0, tls::Name::Node(id));
-        let certified = from.0.node_id(&self.cluster.config.name);
-        let registered = members::register(node, request, certified, shows).await;
-        registered.map(Response::new)
+            caller => _ = self.check(&from, caller)?,
+        }
+        let node = self.node.get().ok_or_else(|| self.still_starting())?;
+        let preferred = from.node_id(&self.cluster.config.name).map(NodeId);
+        let is_certified = |id: NodeId| is_certified(tls::Name::Node(id.0));
+        let id = registry::register(&**node, &request, preferred, is_certified).await?;
+        let entry = |(NodeId(node), address)| RegisteredNode { node, address };
+        let nodes = node.addresses().into_iter().map(entry).collect();
+        Ok(Response::new(RegisterReply { node: id.0, nodes }))
     }
 
-    async fn change(
-        &self,
-        request: Request<ChangeRequest>,
-    ) -> Result<Response<ChangeReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn change(&self, request: Request<ChangeRequest>) -> Reply<ChangeReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
-        let group = node.group(GroupId(request.group)).ok_or_else(no_group)?;
         let change = request
             .change
-            .ok_or_else(|| Status::invalid_argument("no change"))?;
-        group
-            .change(change)
-            .await
-            .map_err(Status::failed_precondition)?;
+            .ok_or(Status::invalid_argument("no change"))?;
+        handover::change_as_leader(&**node, GroupId(request.group), change).await?;
         Ok(Response::new(ChangeReply {}))
     }
 
-    async fn describe(
-        &self,
-        request: Request<DescribeRequest>,
-    ) -> Result<Response<NodeDescription>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn describe(&self, request: Request<DescribeRequest>) -> Reply<NodeDescription> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
-        Ok(Response::new(node.describe()))
+        Ok(Response::new(node.status()))
     }
 
-    async fn raft(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn raft(&self, request: Request<RaftMessage>) -> Reply<RaftAnswer> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         let group = node.group_or_start(GroupId(request.group));
         let group = group.ok_or_else(no_group)?;
@@ -310,11 +282,8 @@ impl Peer for PeerService {
         Ok(Response::new(RaftAnswer { message: answer }))
     }
 
-    async fn snapshot(
-        &self,
-        request: Request<Streaming<SnapshotPart>>,
-    ) -> Result<Response<RaftAnswer>, Status> {
-        let (from, mut parts) = (Shown::of(&request), request.into_inner());
+    async fn snapshot(&self, request: Request<Streaming<SnapshotPart>>) -> Reply<RaftAnswer> {
+        let (from, mut parts) = (certificate(&request), request.into_inner());
         let mut first = arrivals::next(&mut parts).await?.unwrap_or_default();
         let announced = first.announced.take();
         let announced =
@@ -323,7 +292,7 @@ impl Peer for PeerService {
         let id = GroupId(announced.group);
         let group = node.group(id).ok_or_else(no_group)?;
         let arrivals = self.arrivals.clone();
-        // A task of its own: when the connection breaks, who waits here is dropped, and what has arrived is kept all the same.
+        // A broken connection drops this handler. The task outlives it, and keeps the partial snapshot.
         let work = tokio::spawn(async move {
             let received = arrivals.receive(id, first, parts).await?;
             tracing::info!(
@@ -340,11 +309,8 @@ impl Peer for PeerService {
         Ok(Response::new(RaftAnswer { message }))
     }
 
-    async fn arrived(
-        &self,
-        request: Request<ArrivedRequest>,
-    ) -> Result<Response<ArrivedReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn arrived(&self, request: Request<ArrivedRequest>) -> Reply<ArrivedReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         let group = GroupId(request.group);
         node.group(group).ok_or_else(no_group)?;
@@ -354,15 +320,12 @@ impl Peer for PeerService {
         Ok(Response::new(ArrivedReply { bytes }))
     }
 
-    async fn propose(
-        &self,
-        request: Request<ProposeRequest>,
-    ) -> Result<Response<ProposeReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn propose(&self, request: Request<ProposeRequest>) -> Reply<ProposeReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let caller = request.caller.as_ref();
         let node = self.running(&from, caller)?;
         let group = node.group(GroupId(request.group)).ok_or_else(no_group)?;
-        appliable(caller, &request.entry)?;
+        check_entry(caller, &request.entry)?;
         let (answer, applied) = match group.propose(request.entry).await {
             Ok(answered) => answered,
             Err(raft::ProposeError::NotLeader { .. }) => return Err(not_led(request.group)),
@@ -374,14 +337,11 @@ impl Peer for PeerService {
         }))
     }
 
-    async fn read_index(
-        &self,
-        request: Request<ReadIndexRequest>,
-    ) -> Result<Response<ReadIndexReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn read_index(&self, request: Request<ReadIndexRequest>) -> Reply<ReadIndexReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         let group = GroupId(request.group);
-        // Who asks counts back from when it did so: an age that includes the read would count that time twice.
+        // The caller adds the duration of the call to this age, so it must not include the read.
         let looked_ms = node.of_group(group).map_or(0, |p| p.evidence_age_ms());
         let read = node.group(group).ok_or_else(no_group)?.linearize().await;
         let index = read.map_err(|error| match error {
@@ -391,11 +351,8 @@ impl Peer for PeerService {
         Ok(Response::new(ReadIndexReply { index, looked_ms }))
     }
 
-    async fn digest(
-        &self,
-        request: Request<DigestRequest>,
-    ) -> Result<Response<DigestReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn digest(&self, request: Request<DigestRequest>) -> Reply<DigestReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         let group = node.group(GroupId(request.group)).ok_or_else(no_group)?;
         let digest = group.digest_at(request.index).await;
@@ -406,11 +363,8 @@ impl Peer for PeerService {
         }))
     }
 
-    async fn raise_floor(
-        &self,
-        request: Request<RaiseFloorRequest>,
-    ) -> Result<Response<RaiseFloorReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn raise_floor(&self, request: Request<RaiseFloorRequest>) -> Reply<RaiseFloorReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let caller = request.caller.as_ref();
         let partition = self.led(&from, caller, request.group)?;
         let node = self.running(&from, caller)?;
@@ -422,7 +376,7 @@ impl Peer for PeerService {
                 }
             }
         };
-        if tokio::time::timeout(SNAPSHOT_WAIT, arrived).await.is_err() {
+        if tokio::time::timeout(EPOCH_TIMEOUT, arrived).await.is_err() {
             return Err(Status::unavailable(
                 "this node has not received the desired state yet",
             ));
@@ -432,11 +386,8 @@ impl Peer for PeerService {
         Ok(Response::new(RaiseFloorReply {}))
     }
 
-    async fn hold_rooms(
-        &self,
-        request: Request<HoldRoomsRequest>,
-    ) -> Result<Response<Held>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn hold_rooms(&self, request: Request<HoldRoomsRequest>) -> Reply<Held> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         let count = Count(request.count);
         let counted = tokio::task::spawn_blocking(move || partition.suspend_quotas(count)).await;
@@ -445,11 +396,8 @@ impl Peer for PeerService {
         Ok(Response::new(quotas::to_wire(&counted)))
     }
 
-    async fn open_rooms(
-        &self,
-        request: Request<OpenRoomsRequest>,
-    ) -> Result<Response<OpenRoomsReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    async fn open_rooms(&self, request: Request<OpenRoomsRequest>) -> Reply<OpenRoomsReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let partition = self.led(&from, request.caller.as_ref(), request.group)?;
         partition.grant_quotas(request.count, &quotas::lanes(request.quotas));
         Ok(Response::new(OpenRoomsReply {}))
@@ -458,16 +406,16 @@ impl Peer for PeerService {
     async fn push_summaries(
         &self,
         request: Request<PushSummariesRequest>,
-    ) -> Result<Response<PushSummariesReply>, Status> {
-        let (from, request) = (Shown::of(&request), request.into_inner());
+    ) -> Reply<PushSummariesReply> {
+        let (from, request) = (certificate(&request), request.into_inner());
         let node = self.running(&from, request.caller.as_ref())?;
         node.receive_summaries(request.summaries);
         Ok(Response::new(PushSummariesReply {}))
     }
 }
 
-/// Bytes that replicas could not apply would end all of them, so they do not get into a log.
-fn appliable(caller: Option<&Caller>, entry: &[u8]) -> Result<(), Status> {
+/// An entry that cannot be applied would stop every replica, so it must not enter the log.
+fn check_entry(caller: Option<&Caller>, entry: &[u8]) -> Result<(), Status> {
     let Err(why) = crate::ledger::read(entry) else {
         return Ok(());
     };
@@ -498,8 +446,8 @@ mod tests {
     use super::*;
     use crate::peers::Config;
 
-    /// The door of node 1 of the cluster `prod`, which was restored once.
-    fn door(dir: &std::path::Path, fresh: bool) -> PeerService {
+    /// The service of node 1 of the cluster `prod`, which was restored once.
+    fn service(dir: &std::path::Path, fresh: bool) -> PeerService {
         let config = Config {
             name: "prod".to_owned(),
             node: NodeId(1),
@@ -528,7 +476,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_starts_with_its_data_does_not_say_that_it_remembers_nobody() {
+    async fn a_node_that_starts_with_its_data_does_not_say_that_it_knows_no_node() {
         let hello = async |fresh| {
             let dir = tempfile::tempdir().unwrap();
             let caller = Caller {
@@ -539,7 +487,7 @@ mod tests {
             };
             let caller = Some(caller);
             let asked = Request::new(HelloRequest { caller });
-            door(dir.path(), fresh).hello(asked).await
+            service(dir.path(), fresh).hello(asked).await
         };
         let refused = hello(false).await.unwrap_err();
         assert_eq!(refused.code(), tonic::Code::Unavailable);
@@ -552,8 +500,8 @@ mod tests {
     async fn a_node_of_the_cluster_that_was_restored_is_refused_and_one_that_has_just_joined_is_not()
      {
         let dir = tempfile::tempdir().unwrap();
-        let door = door(dir.path(), false);
-        let nobody = Shown(tls::Peer::of(None));
+        let service = service(dir.path(), false);
+        let anonymous = tls::Peer::of(None);
         let calls = |id: Vec<u8>, incarnation| {
             let caller = Caller {
                 cluster: "prod".to_owned(),
@@ -563,24 +511,24 @@ mod tests {
                 incarnation,
                 ..Caller::default()
             };
-            door.check(&nobody, Some(&caller))
+            service.check(&anonymous, Some(&caller))
         };
         assert_eq!(calls(vec![0xbb; 16], 1).unwrap(), NodeId(2));
         assert_eq!(calls(vec![], 0).unwrap(), NodeId(2));
         let refused = calls(vec![0xaa; 16], 0).unwrap_err();
         assert_eq!(refused.code(), tonic::Code::PermissionDenied);
-        let said = refused.message();
+        let message = refused.message();
         assert!(
-            said.starts_with("n2 is of cluster aaaaaaaaaaaa (incarnation 0)"),
-            "{said}"
+            message.starts_with("n2 is of cluster aaaaaaaaaaaa (incarnation 0)"),
+            "{message}"
         );
         assert!(
-            said.contains("n1 of cluster bbbbbbbbbbbb (incarnation 1)"),
-            "{said}"
+            message.contains("n1 of cluster bbbbbbbbbbbb (incarnation 1)"),
+            "{message}"
         );
-        assert!(said.contains("--join"), "{said}");
-        // What it says of itself is what it was told by its documents.
-        let own = door.cluster.caller(NodeId(2)).unwrap();
+        assert!(message.contains("--join"), "{message}");
+        // Its own cluster ID comes from the control documents.
+        let own = service.cluster.caller(NodeId(2)).unwrap();
         assert_eq!(
             (own.cluster_id.to_vec(), own.incarnation),
             (vec![0xbb; 16], 1)
@@ -590,7 +538,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_of_another_cluster_and_one_that_means_another_node_are_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let door = door(dir.path(), false);
+        let service = service(dir.path(), false);
         let calls = |cluster: &str, to| {
             let caller = Caller {
                 cluster: cluster.to_owned(),
@@ -598,7 +546,7 @@ mod tests {
                 to,
                 ..Caller::default()
             };
-            let refused = door.check(&Shown(tls::Peer::of(None)), Some(&caller));
+            let refused = service.check(&tls::Peer::of(None), Some(&caller));
             refused.map_err(|status| status.message().to_owned())
         };
         assert_eq!(calls("prod", 1), Ok(NodeId(2)));
@@ -613,10 +561,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_node_that_has_left_and_one_with_another_disk_are_refused_and_one_nobody_knows_is_not()
-     {
+    async fn a_node_that_has_left_and_one_with_another_disk_are_refused_and_an_unknown_one_is_not()
+    {
         let dir = tempfile::tempdir().unwrap();
-        let door = door(dir.path(), false);
+        let service = service(dir.path(), false);
         let control = Control::default();
         let mut mirror = control.mirror();
         for (id, removed, gone) in [(2u64, false, false), (3, true, false), (4, true, true)] {
@@ -630,7 +578,7 @@ mod tests {
             mirror.put(table::NODE, &id.to_be_bytes(), 1, &known.encode_to_vec());
         }
         mirror.publish();
-        let asks = |id, disk: &[u8]| door.takes_part(&control.read(), NodeId(id), disk);
+        let asks = |id, disk: &[u8]| service.check_member(&control.read(), NodeId(id), disk);
         for heard in [2, 3, 5] {
             assert!(asks(heard, &[7; 16]).is_ok(), "n{heard}");
         }
@@ -649,9 +597,9 @@ mod tests {
             };
             entry.encode_to_vec()
         };
-        assert!(appliable(None, &entry(1)).is_ok());
+        assert!(check_entry(None, &entry(1)).is_ok());
         for bad in [entry(3), vec![], vec![0xff]] {
-            let refused = appliable(None, &bad).unwrap_err();
+            let refused = check_entry(None, &bad).unwrap_err();
             assert_eq!(refused.code(), tonic::Code::InvalidArgument);
             assert!(
                 refused.message().starts_with("not proposed: it "),
@@ -668,18 +616,18 @@ mod tests {
             ..Caller::default()
         };
         for protocol in [0, 1] {
-            assert!(understood(&speaks(2, protocol), NodeId(1)).is_ok());
+            assert!(check_protocol(&speaks(2, protocol), NodeId(1)).is_ok());
         }
         let ranges = Caller {
             protocol_highest: 2,
             ..speaks(2, 1)
         };
-        assert!(understood(&ranges, NodeId(1)).is_ok());
-        let refused = understood(&speaks(2, 7), NodeId(1)).unwrap_err();
+        assert!(check_protocol(&ranges, NodeId(1)).is_ok());
+        let refused = check_protocol(&speaks(2, 7), NodeId(1)).unwrap_err();
         assert_eq!(refused.code(), tonic::Code::PermissionDenied);
-        let said = refused.message();
-        assert!(said.starts_with("n2 speaks version 7") && said.contains("n1 version 1"));
-        let joins = understood(&speaks(0, 7), NodeId(1)).unwrap_err();
+        let message = refused.message();
+        assert!(message.starts_with("n2 speaks version 7") && message.contains("n1 version 1"));
+        let joins = check_protocol(&speaks(0, 7), NodeId(1)).unwrap_err();
         assert!(joins.message().starts_with("the node that wants to join"));
     }
 }

@@ -8,13 +8,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use membership::observe::{self, Observed};
 use partition::{Partition, chain};
 use raft::{Bootstrap, Holding, NodeId, Store};
 use state::inventory::Index;
 use state::layout::{Layout, partition_name, stored_region};
 use tokio_util::sync::CancellationToken;
 
-use crate::cluster::members::{Found, find};
 use crate::ledger::Replica;
 use crate::local::Node;
 use crate::replicas::{Running, lock};
@@ -127,13 +127,13 @@ impl Node {
         if moved.is_empty() {
             return Ok(());
         }
-        let found = find(self).await;
+        let found = observe::nodes(self).await;
         moved.retain(|replica| self.has_moved(replica, &found));
         for replica in moved {
             self.stop_replica(&replica).await;
             // Check again now that the replica cannot acknowledge writes, in case it was added back. See
             // `Store::erase`.
-            if !self.has_moved(&replica, &find(self).await) {
+            if !self.has_moved(&replica, &observe::nodes(self).await) {
                 self.start_replica(store, replica.number(), true).await?;
                 continue;
             }
@@ -148,18 +148,9 @@ impl Node {
         Ok(())
     }
 
-    /// Whether the partition's leader, in this replica's term or a later one, no longer lists this node as a member.
-    fn has_moved(&self, replica: &Partition, found: &[Found]) -> bool {
+    fn has_moved(&self, replica: &Partition, nodes: &[Observed]) -> bool {
         let status = replica.storage().group().status();
-        let mut nodes = found.iter().filter_map(|node| node.says.as_ref());
-        nodes.any(|says| {
-            says.groups.iter().any(|group| {
-                let mut members = group.voters.iter().chain(&group.learners);
-                (group.group, group.leader) == (status.group.0, says.node)
-                    && group.term >= status.leadership.term
-                    && members.all(|member| *member != self.id().0)
-            })
-        })
+        observe::has_moved(nodes, status.group, status.leadership.term, self.id())
     }
 
     async fn stop_replica(&self, replica: &Partition) {

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use membership::{handover, reconcile, regions};
 use partition::runtime::{Instant, every};
 use partition::tasks::RENEW;
 use partition::{chain, millis};
 use tokio_util::sync::CancellationToken;
 
 use super::replicas;
-use crate::cluster::{bootstrap_regions, compare, handover, members};
+use crate::cluster::{compare, follow_addresses};
 use crate::local::Node;
 use crate::replicas::lock;
 use crate::{denials, idempotency};
@@ -28,7 +29,8 @@ impl Node {
         tasks.spawn(every(partition::clock::FOLLOW, stop(), (), follow_clock));
         if self.cluster.is_some() {
             tasks.spawn(replicas::supervise(node(), store, stop()));
-            tasks.spawn(bootstrap_regions(node(), stop()));
+            tasks.spawn(follow_addresses(node(), stop()));
+            tasks.spawn(run_membership(node(), stop()));
         }
         tasks.spawn(every(TICK, stop(), node(), update_catalogs));
         tasks.spawn(resend_pending(node(), stop()));
@@ -49,9 +51,6 @@ impl Node {
             }));
         }
         tasks.spawn(follow_desired_state(node(), stop()));
-        tasks.spawn(members::follow_addresses(node(), stop()));
-        tasks.spawn(members::keep(node(), stop()));
-        tasks.spawn(handover::spare_others(node(), stop()));
         let compare = self.cluster.as_ref().map(|c| c.config.compare_every);
         if let Some(period) = compare.filter(|period| !period.is_zero()) {
             tasks.spawn(every(period, stop(), node(), compare::compare));
@@ -92,6 +91,15 @@ impl Node {
             .map(|partition| partition.renew_lease(sent));
         futures::future::join_all(confirm).await;
     }
+}
+
+async fn run_membership(node: Arc<Node>, stop: CancellationToken) {
+    let resign = |()| handover::resign_if_unfit(&*node);
+    futures::join!(
+        regions::bootstrap(&*node, stop.clone()),
+        reconcile::run(&*node, stop.clone()),
+        every(handover::FITNESS_INTERVAL, stop, (), resign),
+    );
 }
 
 async fn update_catalogs(node: Arc<Node>) {

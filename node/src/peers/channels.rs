@@ -88,7 +88,7 @@ impl Channels {
 
     /// Opens a dedicated connection for relaying another process's stream, which may be long-lived and must not delay
     /// heartbeats.
-    pub fn alone(&self, node: NodeId) -> Option<Channel> {
+    pub fn dedicated(&self, node: NodeId) -> Option<Channel> {
         let address = self.nodes().get(&node)?.address.clone();
         self.channel(node, &address)
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use membership::ChangeError;
 use proto::cluster::change_request::Change;
 use proto::cluster::{GroupDescription, Voters};
 use raft::{
@@ -41,7 +42,7 @@ pub trait AnyGroup: Incoming {
     async fn linearize(&self) -> Result<u64, ReadError>;
 
     /// On the leader, changes the membership or transfers leadership.
-    async fn change(&self, change: Change) -> Result<(), String>;
+    async fn change(&self, change: Change) -> Result<(), ChangeError>;
 
     /// A hash of this replica's state at a log index. `None` if it is already past that index, or does not reach it in
     /// time.
@@ -101,7 +102,7 @@ impl<M: StateMachine> AnyGroup for Group<M> {
         Group::linearize(self).await
     }
 
-    async fn change(&self, change: Change) -> Result<(), String> {
+    async fn change(&self, change: Change) -> Result<(), ChangeError> {
         let changed = match change {
             Change::AddLearner(node) => self.add_learner(NodeId(node)).await,
             Change::RemoveLearner(node) => self.remove_learner(NodeId(node)).await,
@@ -111,10 +112,16 @@ impl<M: StateMachine> AnyGroup for Group<M> {
             }
             Change::MoveLeader(to) => {
                 let moved = self.transfer_leader(NodeId(to)).await;
-                return moved.map(|_| ()).map_err(|error| error.to_string());
+                return moved.map(drop).map_err(|error| match error {
+                    raft::TransferError::NotLeader { .. } => ChangeError::NotLeader,
+                    error => ChangeError::Raft(error.into()),
+                });
             }
         };
-        changed.map_err(|error| error.to_string())
+        changed.map_err(|error| match error {
+            raft::ChangeError::NotLeader { .. } => ChangeError::NotLeader,
+            error => ChangeError::Raft(error.into()),
+        })
     }
 
     async fn digest_at(&self, index: u64) -> Result<Option<[u8; 32]>, Fatal> {

@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use partition::Count;
 use partition::ledger::ReadMark;
+use proto::cluster::change_request::Change;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{
     ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
@@ -35,41 +36,37 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Cluster {
-    fn client(&self, to: NodeId) -> Option<PeerClient<Channel>> {
-        self.channels.calls(to).map(client)
+    fn client(&self, to: NodeId) -> Result<PeerClient<Channel>, Status> {
+        let unknown = || Status::unavailable(format!("the address of {to} is not known"));
+        self.channels.calls(to).map(client).ok_or_else(unknown)
     }
 
     /// Asks a peer what it has on record about this node.
     pub async fn hello(&self, to: NodeId) -> Result<HelloReply, Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = HelloRequest {
             caller: self.caller(to),
         };
-        Ok(client
-            .hello(with_timeout(DESCRIBE_TIMEOUT, request))
-            .await?
-            .into_inner())
+        let request = with_timeout(DESCRIBE_TIMEOUT, request);
+        Ok(self.client(to)?.hello(request).await?.into_inner())
     }
 
     /// Asks a group's leader to change the group's membership.
-    pub async fn change(&self, to: NodeId, request: ChangeRequest) -> Result<(), Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
+    pub async fn change(&self, to: NodeId, group: GroupId, change: Change) -> Result<(), Status> {
         let request = ChangeRequest {
             caller: self.caller(to),
-            ..request
+            group: group.0,
+            change: Some(change),
         };
-        client
-            .change(with_timeout(CHANGE_TIMEOUT, request))
-            .await
-            .map(|_| ())
+        let request = with_timeout(CHANGE_TIMEOUT, request);
+        self.client(to)?.change(request).await.map(drop)
     }
 
     /// Fetches the status of a node and its Raft groups.
     pub async fn describe(&self, to: NodeId) -> Result<NodeDescription, Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = DescribeRequest {
             caller: self.caller(to),
         };
+        let mut client = self.client(to)?;
         // A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
         let described = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe(request)).await;
         let described = described.map_err(|_| Status::deadline_exceeded("it does not answer"))?;
@@ -84,16 +81,13 @@ impl Cluster {
         group: GroupId,
         index: u64,
     ) -> Result<Option<[u8; 32]>, Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = DigestRequest {
             caller: self.caller(to),
             group: group.0,
             index,
         };
-        let reply = client
-            .digest(with_timeout(DIGEST_TIMEOUT, request))
-            .await?
-            .into_inner();
+        let request = with_timeout(DIGEST_TIMEOUT, request);
+        let reply = self.client(to)?.digest(request).await?.into_inner();
         Ok(reply.hash.as_ref().try_into().ok())
     }
 
@@ -104,16 +98,13 @@ impl Cluster {
         group: GroupId,
         epoch: u64,
     ) -> Result<(), Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = RaiseFloorRequest {
             caller: self.caller(to),
             group: group.0,
             epoch,
         };
-        client
-            .raise_floor(with_timeout(FENCE_TIMEOUT, request))
-            .await
-            .map(|_| ())
+        let request = with_timeout(FENCE_TIMEOUT, request);
+        self.client(to)?.raise_floor(request).await.map(drop)
     }
 
     /// Asks a partition's leader to count its agents, and to start no more updates until it gets new quotas. Fails with
@@ -124,29 +115,23 @@ impl Cluster {
         group: GroupId,
         count: Count,
     ) -> Result<Held, Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = HoldRoomsRequest {
             caller: self.caller(to),
             group: group.0,
             count: count.0,
         };
-        let held = client
-            .hold_rooms(with_timeout(QUOTA_TIMEOUT, request))
-            .await?;
-        Ok(held.into_inner())
+        let request = with_timeout(QUOTA_TIMEOUT, request);
+        Ok(self.client(to)?.hold_rooms(request).await?.into_inner())
     }
 
     /// Gives a partition's leader new quotas, which say how many agents it may start to update.
     pub async fn grant_quotas(&self, to: NodeId, request: OpenRoomsRequest) -> Result<(), Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = OpenRoomsRequest {
             caller: self.caller(to),
             ..request
         };
-        client
-            .open_rooms(with_timeout(QUOTA_TIMEOUT, request))
-            .await
-            .map(|_| ())
+        let request = with_timeout(QUOTA_TIMEOUT, request);
+        self.client(to)?.open_rooms(request).await.map(drop)
     }
 
     pub(crate) async fn push_summaries(
@@ -154,13 +139,12 @@ impl Cluster {
         to: NodeId,
         summaries: Vec<PartitionSummary>,
     ) -> Result<(), Status> {
-        let mut client = self.client(to).ok_or_else(|| unreachable(to))?;
         let request = PushSummariesRequest {
             caller: self.caller(to),
             summaries,
         };
-        let pushed = client.push_summaries(with_timeout(READ_TIMEOUT, request));
-        pushed.await.map(drop)
+        let request = with_timeout(READ_TIMEOUT, request);
+        self.client(to)?.push_summaries(request).await.map(drop)
     }
 }
 
@@ -179,7 +163,7 @@ impl Leaders for Cluster {
         let client = self.client(leader);
         Box::pin(async move {
             let no_leader = raft::ProposeError::NotLeader { leader: None };
-            let Some(mut client) = client else {
+            let Ok(mut client) = client else {
                 return Err(no_leader);
             };
             match client.propose(with_timeout(PROPOSE_TIMEOUT, request)).await {
@@ -210,7 +194,7 @@ impl Leaders for Cluster {
         let client = self.client(leader);
         Box::pin(async move {
             let no_leader = ReadError::NotLeader { leader: None };
-            let Some(mut client) = client else {
+            let Ok(mut client) = client else {
                 return Err(no_leader);
             };
             match client.read_index(with_timeout(READ_TIMEOUT, request)).await {
@@ -232,8 +216,4 @@ fn with_timeout<T>(time: Duration, message: T) -> tonic::Request<T> {
     let mut request = tonic::Request::new(message);
     request.set_timeout(time);
     request
-}
-
-fn unreachable(node: NodeId) -> Status {
-    Status::unavailable(format!("the address of {node} is not known"))
 }

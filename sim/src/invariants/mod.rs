@@ -6,6 +6,7 @@
 
 mod budget;
 mod conversations;
+mod membership;
 mod offers;
 mod overlays;
 mod owners;
@@ -24,6 +25,7 @@ use proto::store::Act;
 
 use self::budget::Budget;
 use self::conversations::Conversations;
+use self::membership::Membership;
 use self::offers::Offers;
 use self::overlays::Overlays;
 pub use self::owners::Override;
@@ -119,6 +121,32 @@ pub enum Fact {
         node: u64,
         votes: bool,
     },
+
+    /// A leader is about to add this learner.
+    AddingLearner {
+        group: GroupId,
+        node: u64,
+    },
+    /// A leader is about to give this learner a vote. Its log has this many entries.
+    Promoting {
+        group: GroupId,
+        node: u64,
+        entries: u64,
+    },
+    /// A node ends after a graceful stop, as the leader of these groups of at least three voters.
+    Drained {
+        node: u64,
+        leads: Vec<GroupId>,
+    },
+    Joined {
+        node: u64,
+    },
+    /// A removed node has no replica left, and is refused from now on.
+    Left {
+        node: u64,
+    },
+    /// No disk, link or process of this world fails.
+    Faultless,
 
     /// A new node votes in every group in which this one did.
     Replaced {
@@ -318,6 +346,10 @@ pub enum Invariant {
     Vote,
     /// Replicas that have applied the same are the same.
     SameState,
+    /// On a healthy cluster, a node that stops gracefully leaves no group to an election.
+    Handover,
+    /// A learner gets a vote only once it has the log.
+    CaughtUp,
     /// No replica stops by itself.
     Alive,
 }
@@ -345,6 +377,7 @@ fn hold(holds: bool, invariant: Invariant, what: impl FnOnce() -> String) -> Ver
 #[derive(Debug, Default)]
 pub struct Checker {
     replicas: Replicas,
+    membership: Membership,
     offers: Offers,
     owners: Owners,
     budget: Budget,
@@ -377,6 +410,8 @@ impl Checker {
             *self.seen.entry(what).or_default() += 1;
         }
         self.replicas.check(fact)?;
+        self.membership
+            .check(fact, |group| self.replicas.acknowledged(group))?;
         self.offers.check(now_ms, fact)?;
         self.overlays.check(fact)?;
         for what in std::mem::take(&mut self.overlays.seen) {
@@ -483,6 +518,9 @@ impl Fact {
             Fact::Ended {
                 how: End::DiskLost, ..
             } => "disks lost",
+            Fact::Drained { .. } => "graceful stops",
+            Fact::Joined { .. } => "joins",
+            Fact::Left { .. } => "removals",
             Fact::Replaced { .. } => "nodes replaced",
             Fact::Ended { lost: 0, .. } => "power cuts",
             Fact::Ended { .. } => return vec!["power cuts", "power cuts that lost something"],

@@ -1,16 +1,28 @@
-//! Lines to nodes that are slow, that show certificates, or that have left.
+//! Streams to nodes that are slow, present certificates, or have left.
 
 use futures::{FutureExt, TryStreamExt};
 use proto::edge::edge_server::{Edge, EdgeServer};
-use proto::edge::{Downward, Notice, Notices, Routes};
+use proto::edge::{Downward, Notice, Notices, Routes, downward};
 use tokio::net::TcpListener;
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_stream::wrappers::TcpListenerStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::*;
 use crate::Link;
-use crate::cluster::NOTICES;
 use crate::cluster::tests::{cluster, config};
+use crate::cluster::{Connection, Disconnect, NOTICES};
+
+const VALIDITY: std::time::Duration = std::time::Duration::from_secs(3600);
+
+async fn serve_once(stream: &NodeStream, cluster: &Cluster, route: NodeRoute) -> Disconnect {
+    let mut connection = Connection::default();
+    connection.connect(cluster.uptime(), false, 0.0);
+    stream
+        .serve(cluster, &route, &mut connection)
+        .await
+        .unwrap_err()
+}
 
 struct Nodes {
     closes: mpsc::Receiver<Closed>,
@@ -18,27 +30,27 @@ struct Nodes {
     _others: mpsc::Receiver<upward::What>,
 }
 
-/// A line that stands, with room for one end of a connection, and its other end.
-fn standing(node: u64) -> (Arc<NodeStream>, Up, Nodes) {
+/// An established stream whose queues hold one message each, and their receivers.
+fn established(node: u64) -> (Arc<NodeStream>, Queues, Nodes) {
     let ((asks, asked), (others, other)) = (mpsc::channel(1), mpsc::channel(1));
     let (closes, closed) = mpsc::channel(1);
-    let up = Up {
+    let up = Queues {
         stream: mpsc::channel(1).0.downgrade(),
-        asks,
+        reports: asks,
         others,
         closes,
     };
     let state = State {
         node,
-        up: Some(up.clone()),
+        queues: Some(up.clone()),
         ..State::default()
     };
-    let node_stream = NodeStream {
+    let stream = NodeStream {
         address: format!("127.0.0.1:{node}"),
-        node_route: ArcSwap::from_pointee(NodeRoute::to(&config(), "127.0.0.1:1")),
+        route: ArcSwap::from_pointee(NodeRoute::direct(&config(), "127.0.0.1:1")),
         state: Mutex::new(state),
         next: AtomicU64::new(1),
-        heard_ms: AtomicU64::new(0),
+        last_seen_ms: AtomicU64::new(0),
         breaks: AtomicU64::new(0),
         stop: CancellationToken::new(),
     };
@@ -47,22 +59,22 @@ fn standing(node: u64) -> (Arc<NodeStream>, Up, Nodes) {
         _asks: asked,
         _others: other,
     };
-    (Arc::new(node_stream), up, nodes)
+    (Arc::new(stream), up, nodes)
 }
 
 #[tokio::test]
-async fn a_node_that_takes_no_ends_of_connections_keeps_none_of_the_others_waiting() {
+async fn a_full_queue_of_disconnects_delays_no_other_node() {
     let stop = CancellationToken::new();
     let _ends = stop.clone().drop_guard();
     let cluster = cluster(&stop);
-    let (stuck, _, mut slow) = standing(1);
-    let (well, _, mut quick) = standing(2);
-    let (without_replica, _, mut untold) = standing(3);
+    let (stuck, _, mut slow) = established(1);
+    let (well, _, mut quick) = established(2);
+    let (without_replica, _, mut untold) = established(3);
     stuck.close(Closed::default()).await;
-    let node_streams = [("a", stuck), ("b", well), ("c", without_replica)];
-    let node_streams = node_streams.map(|(address, node_stream)| (address.to_owned(), node_stream));
-    cluster.node_streams().extend(node_streams);
-    cluster.take_routes(&Routes {
+    let streams = [("a", stuck), ("b", well), ("c", without_replica)];
+    let streams = streams.map(|(address, stream)| (address.to_owned(), stream));
+    cluster.streams().extend(streams);
+    cluster.update_routes(&Routes {
         groups: vec![proto::edge::Route {
             group: 1,
             term: 1,
@@ -83,22 +95,22 @@ async fn a_node_that_takes_no_ends_of_connections_keeps_none_of_the_others_waiti
 }
 
 #[tokio::test]
-async fn a_line_of_a_gateway_that_is_behind_with_notices_is_made_anew_and_does_not_wait() {
+async fn a_gateway_that_is_behind_on_notices_reconnects() {
     let stop = CancellationToken::new();
     let _ends = stop.clone().drop_guard();
     let cluster = cluster(&stop);
-    let (node_stream, up, _node) = standing(1);
+    let (stream, up, _node) = established(1);
     let tell = || {
         let notices = vec![Notice::default()];
-        node_stream.take(&cluster, downward::What::Notices(Notices { notices }), &up)
+        stream.handle(&cluster, downward::What::Notices(Notices { notices }), &up)
     };
     for _ in 0..NOTICES {
         tell().unwrap();
     }
-    assert!(tell().unwrap_err().contains("fell behind"));
+    assert!(matches!(tell(), Err(Disconnect::NoticeBacklog)));
 }
 
-/// Says where everything is, once, and notes from which connection it was asked.
+/// Sends its routes once and closes the stream. It reports the address of each caller.
 struct Node(mpsc::UnboundedSender<std::net::SocketAddr>);
 
 #[tonic::async_trait]
@@ -118,22 +130,21 @@ impl Edge for Node {
         };
         let what = Some(downward::What::Routes(routes));
         down.send(Ok(Downward { what })).await.unwrap();
-        tokio::spawn(async move { down.closed().await });
         Ok(Response::new(ReceiverStream::new(stream)))
     }
 }
 
 #[tokio::test]
-async fn a_node_is_heard_under_the_number_of_its_certificate_and_not_once_it_has_left() {
+async fn a_node_needs_the_certificate_of_its_id_and_is_refused_once_it_has_left() {
     let stop = CancellationToken::new();
     let _ends = stop.clone().drop_guard();
     let cluster = cluster(&stop);
     let dir = tempfile::tempdir().unwrap();
-    let authority = tls::Authority::new("prod", RENEW).unwrap();
+    let authority = tls::Authority::new("prod", VALIDITY).unwrap();
     let shows = |name: tls::Name| {
         let dir = tempfile::tempdir_in(&dir).unwrap().keep();
         let (certificate, key) = authority
-            .issue(name, RENEW)
+            .issue(name, VALIDITY)
             .unwrap()
             .write(&dir, name)
             .unwrap();
@@ -152,35 +163,32 @@ async fn a_node_is_heard_under_the_number_of_its_certificate_and_not_once_it_has
             .add_service(EdgeServer::new(Node(asks)))
             .serve_with_incoming(shows(tls::Name::Node(certificate)).accept(incoming));
         tokio::spawn(served);
-        let node_route = NodeRoute::to(&config, &address.to_string());
-        standing(1)
-            .0
-            .hold(&cluster, node_route, Duration::from_secs(2))
-            .await
+        let route = NodeRoute::direct(&config, &address.to_string());
+        serve_once(&established(1).0, &cluster, route).await
     };
-    assert_eq!(ends_with(1).await, RENEWED);
-    assert_eq!(
+    assert!(matches!(ends_with(1).await, Disconnect::Closed));
+    assert!(matches!(
         ends_with(2).await,
-        "the peer certificate was not issued for node 1"
-    );
-    cluster.take_routes(&Routes {
+        Disconnect::WrongCertificate(1)
+    ));
+    cluster.update_routes(&Routes {
         cluster_id: vec![1; 16].into(),
         gone: vec![1],
         ..Routes::default()
     });
-    assert!(ends_with(1).await.starts_with("node 1 was removed"));
+    assert!(matches!(ends_with(1).await, Disconnect::NodeRemoved(1)));
 }
 
 #[tokio::test]
-async fn a_line_that_is_made_anew_after_a_while_shows_its_certificate_on_a_new_connection() {
+async fn each_stream_has_a_new_connection_so_that_certificates_are_checked_again() {
     let stop = CancellationToken::new();
     let _ends = stop.clone().drop_guard();
     let cluster = cluster(&stop);
-    let (mut node_stream, _, _node) = standing(1);
+    let (mut stream, _, _node) = established(1);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    Arc::get_mut(&mut node_stream).unwrap().address = address;
-    node_stream.fall_silent();
+    Arc::get_mut(&mut stream).unwrap().address = address;
+    stream.reset();
     let (asks, mut asked) = mpsc::unbounded_channel();
     let served = tonic::transport::Server::builder()
         .add_service(EdgeServer::new(Node(asks)))
@@ -188,14 +196,12 @@ async fn a_line_that_is_made_anew_after_a_while_shows_its_certificate_on_a_new_c
     tokio::spawn(served);
     let mut connections = std::collections::BTreeSet::new();
     for _ in 0..2 {
-        let node_route = NodeRoute::to(&cluster.config, &node_stream.address);
-        let why = node_stream
-            .hold(&cluster, node_route, Duration::from_millis(300))
-            .await;
-        assert_eq!(why, RENEWED);
-        assert!(node_stream.reaches(1), "it stood until then");
+        let route = NodeRoute::direct(&cluster.config, &stream.address);
+        let why = serve_once(&stream, &cluster, route).await;
+        assert!(matches!(why, Disconnect::Closed), "{why}");
+        assert_eq!(stream.node(), Some(1));
         connections.insert(asked.recv().await.unwrap());
-        node_stream.fall_silent();
+        stream.reset();
     }
     assert_eq!(connections.len(), 2);
 }

@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::store::Placement;
+use raft_ids::{GroupId, NodeId};
 use state::layout::{DEFAULT_PARTITIONS, DEFAULT_REPLICATION_FACTOR, REGIONS_MAX};
 
-use super::topology::Cluster;
+use crate::topology::{CONTROL, Topology};
 
 /// Voters by group.
-pub type Voters = BTreeMap<u32, BTreeSet<u64>>;
+pub type Voters = BTreeMap<GroupId, BTreeSet<NodeId>>;
 
 /// A region that nodes name and that does not exist yet.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -19,19 +20,19 @@ pub struct NewRegion {
     pub name: String,
     pub replication_factor: u32,
     /// The initial voters of each partition.
-    pub voters: Vec<BTreeSet<u64>>,
+    pub voters: Vec<BTreeSet<NodeId>>,
 }
 
 /// The nodes that may vote in some groups.
 struct Pool<'a> {
-    cluster: &'a Cluster,
-    nodes: BTreeSet<u64>,
+    cluster: &'a Topology,
+    nodes: BTreeSet<NodeId>,
     /// Voters of each group.
     size: usize,
 }
 
 /// The voters that each group with a leader should have.
-pub fn voters(cluster: &Cluster) -> Voters {
+pub fn voters(cluster: &Topology) -> Voters {
     let nodes = cluster.staying().collect::<BTreeSet<_>>();
     let control = Pool {
         cluster,
@@ -44,14 +45,10 @@ pub fn voters(cluster: &Cluster) -> Voters {
         let groups = region.partitions.start + 1..region.partitions.end + 1;
         wanted.extend(pool.assign(current(cluster, groups)));
     }
-    // A node that leaves keeps its vote until the new voters that respond are a majority.
+    // A removed node keeps its vote until the new voters that respond are a majority.
     for (group, voters) in &mut wanted {
-        if voters
-            .iter()
-            .filter(|node| cluster.responds(**node))
-            .count()
-            <= voters.len() / 2
-        {
+        let reachable = voters.iter().filter(|node| cluster.responds(**node));
+        if reachable.count() <= voters.len() / 2 {
             voters.clone_from(&cluster.groups[group].voters);
         }
     }
@@ -60,7 +57,7 @@ pub fn voters(cluster: &Cluster) -> Voters {
 
 /// Five voters, unless one failure domain would have three of them while three voters could survive the loss of any.
 /// The domains are the regions, or the zones if there is only one region.
-fn control_size(cluster: &Cluster, nodes: &BTreeSet<u64>) -> usize {
+fn control_size(cluster: &Topology, nodes: &BTreeSet<NodeId>) -> usize {
     let regions: BTreeSet<&str> = nodes.iter().map(|node| cluster.region_of(*node)).collect();
     let mut domains: BTreeMap<&str, usize> = BTreeMap::new();
     for node in nodes {
@@ -78,7 +75,7 @@ fn control_size(cluster: &Cluster, nodes: &BTreeSet<u64>) -> usize {
 }
 
 /// The regions to create. There are none while a node runs a version that would route their agents wrongly.
-pub fn new_regions(cluster: &Cluster) -> Vec<NewRegion> {
+pub fn new_regions(cluster: &Topology) -> Vec<NewRegion> {
     let layout = &cluster.layout;
     if cluster.replicate_all && !layout.regions().is_empty() {
         return vec![];
@@ -103,7 +100,7 @@ pub fn new_regions(cluster: &Cluster) -> Vec<NewRegion> {
         let partitions = setting(|node| node.partitions).unwrap_or(DEFAULT_PARTITIONS);
         let replication_factor =
             setting(|node| node.replication_factor).unwrap_or(DEFAULT_REPLICATION_FACTOR);
-        let empty = (1..=partitions).map(|group| (group, BTreeSet::new()));
+        let empty = (1..=partitions).map(|group| (GroupId(group), BTreeSet::new()));
         let pool = Pool::of_region(cluster, name, replication_factor as usize);
         NewRegion {
             name: name.to_owned(),
@@ -114,18 +111,18 @@ pub fn new_regions(cluster: &Cluster) -> Vec<NewRegion> {
     names.into_iter().map(create).collect()
 }
 
-fn current(cluster: &Cluster, groups: std::ops::Range<usize>) -> Voters {
+fn current(cluster: &Topology, groups: std::ops::Range<usize>) -> Voters {
     let all = cluster.groups.iter();
-    all.filter(|(group, state)| groups.contains(&(**group as usize)) && state.leader.is_some())
+    all.filter(|(group, state)| groups.contains(&(group.0 as usize)) && state.leader.is_some())
         .map(|(group, state)| (*group, state.voters.clone()))
         .collect()
 }
 
 impl<'a> Pool<'a> {
-    fn of_region(cluster: &'a Cluster, name: &str, replication_factor: usize) -> Self {
+    fn of_region(cluster: &'a Topology, name: &str, replication_factor: usize) -> Self {
         let stores =
-            |node: &u64| cluster.region_of(*node) == name && cluster.stores_partitions(*node);
-        let nodes: BTreeSet<u64> = cluster.staying().filter(stores).collect();
+            |node: &NodeId| cluster.region_of(*node) == name && cluster.stores_partitions(*node);
+        let nodes: BTreeSet<NodeId> = cluster.staying().filter(stores).collect();
         Pool {
             cluster,
             size: replication_factor.min(nodes.len()),
@@ -135,7 +132,7 @@ impl<'a> Pool<'a> {
 
     fn assign(&self, current: Voters) -> Voters {
         let mut wanted = Voters::new();
-        let mut load: BTreeMap<u64, usize> = self.nodes.iter().map(|node| (*node, 0)).collect();
+        let mut load: BTreeMap<NodeId, usize> = self.nodes.iter().map(|node| (*node, 0)).collect();
         for (group, voters) in current {
             let voters = self.grow(group, BTreeSet::new(), &(&voters & &self.nodes), &mut load);
             wanted.insert(group, voters);
@@ -158,13 +155,13 @@ impl<'a> Pool<'a> {
     /// Adds the best of `from` until the group has its size.
     fn grow(
         &self,
-        group: u32,
-        mut voters: BTreeSet<u64>,
-        from: &BTreeSet<u64>,
-        load: &mut BTreeMap<u64, usize>,
-    ) -> BTreeSet<u64> {
+        group: GroupId,
+        mut voters: BTreeSet<NodeId>,
+        from: &BTreeSet<NodeId>,
+        load: &mut BTreeMap<NodeId, usize>,
+    ) -> BTreeSet<NodeId> {
         while voters.len() < self.size {
-            let rank = |node: &u64| {
+            let rank = |node: &NodeId| {
                 let cost = self.cost(group, voters.iter().chain([node]));
                 (!self.cluster.responds(*node), cost, load[node], *node)
             };
@@ -178,7 +175,12 @@ impl<'a> Pool<'a> {
     }
 
     /// Replaces voters while that lowers the group's cost.
-    fn diversify(&self, group: u32, voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>) {
+    fn diversify(
+        &self,
+        group: GroupId,
+        voters: &mut BTreeSet<NodeId>,
+        load: &mut BTreeMap<NodeId, usize>,
+    ) {
         loop {
             let swaps = voters.iter().flat_map(|from| {
                 let others = self.nodes.difference(voters);
@@ -198,8 +200,8 @@ impl<'a> Pool<'a> {
     }
 
     /// Moves one vote from a node to one with at least two fewer, if that leaves the group as well spread.
-    fn balance(&self, wanted: &mut Voters, load: &mut BTreeMap<u64, usize>) -> bool {
-        let mut pairs: Vec<(u64, u64)> = Vec::new();
+    fn balance(&self, wanted: &mut Voters, load: &mut BTreeMap<NodeId, usize>) -> bool {
+        let mut pairs: Vec<(NodeId, NodeId)> = Vec::new();
         for from in &self.nodes {
             let lighter = self.nodes.iter().filter(|to| load[from] >= load[to] + 2);
             pairs.extend(lighter.map(|to| (*from, *to)));
@@ -212,7 +214,7 @@ impl<'a> Pool<'a> {
                     && self.cost_after(**group, voters, from, to)
                         <= self.cost(**group, voters.iter())
             });
-            let is_led = |group: u32| {
+            let is_led = |group: GroupId| {
                 let state = self.cluster.groups.get(&group);
                 state.is_some_and(|state| state.leader == Some(from))
             };
@@ -224,16 +226,23 @@ impl<'a> Pool<'a> {
         false
     }
 
-    fn cost_after(&self, group: u32, voters: &BTreeSet<u64>, from: u64, to: u64) -> Cost {
+    fn cost_after(
+        &self,
+        group: GroupId,
+        voters: &BTreeSet<NodeId>,
+        from: NodeId,
+        to: NodeId,
+    ) -> Cost {
         let others = voters.iter().filter(|node| **node != from);
         self.cost(group, others.chain([&to]))
     }
 
-    fn cost<'n>(&self, group: u32, voters: impl Iterator<Item = &'n u64> + Clone) -> Cost {
+    fn cost<'n>(&self, group: GroupId, voters: impl Iterator<Item = &'n NodeId> + Clone) -> Cost {
         let mut cost = Cost::default();
         let zone = |node| self.cluster.placements.get(node).map_or("", |p| &p.zone);
         for (at, one) in voters.clone().enumerate() {
-            cost.busy_voters += usize::from(group == 0 && self.cluster.stores_partitions(*one));
+            cost.busy_voters +=
+                usize::from(group == CONTROL && self.cluster.stores_partitions(*one));
             for other in voters.clone().take(at) {
                 if self.cluster.region_of(*one) == self.cluster.region_of(*other) {
                     cost.pairs_in_a_region += 1;
@@ -254,7 +263,12 @@ struct Cost {
     busy_voters: usize,
 }
 
-fn swap(voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>, from: u64, to: u64) {
+fn swap(
+    voters: &mut BTreeSet<NodeId>,
+    load: &mut BTreeMap<NodeId, usize>,
+    from: NodeId,
+    to: NodeId,
+) {
     voters.remove(&from);
     voters.insert(to);
     *load.entry(from).or_default() -= 1;
@@ -263,18 +277,19 @@ fn swap(voters: &mut BTreeSet<u64>, load: &mut BTreeMap<u64, usize>, from: u64, 
 
 #[cfg(test)]
 mod tests {
-    use super::super::topology::{GroupState, NodeState};
     use super::*;
+    use crate::topology::tests::set;
+    use crate::topology::{GroupState, NodeState};
 
     /// Nodes from 1 on, as `region/zone`. Nodes 1 to 3 vote in the control group and in eight partitions.
-    fn cluster(nodes: &[&str]) -> Cluster {
-        let mut cluster = Cluster::default();
-        for (id, at) in (1..).zip(nodes) {
+    fn cluster(nodes: &[&str]) -> Topology {
+        let mut cluster = Topology::default();
+        for (id, at) in (1..).map(NodeId).zip(nodes) {
             let (region, zone) = at.split_once('/').unwrap();
             let state = NodeState {
-                answers: true,
-                leaves: false,
-                hands_over: false,
+                reachable: true,
+                removed: false,
+                draining: false,
                 is_cold: false,
             };
             let placement = Placement {
@@ -286,23 +301,25 @@ mod tests {
             cluster.placements.insert(id, placement);
         }
         let group = GroupState {
-            leader: Some(1),
-            voters: BTreeSet::from([1, 2, 3]),
+            leader: Some(NodeId(1)),
+            voters: set(&[1, 2, 3]),
             ..GroupState::default()
         };
-        cluster.groups = (0..=8).map(|id| (id, group.clone())).collect();
+        cluster.groups = (0..=8).map(|id| (GroupId(id), group.clone())).collect();
         cluster
     }
 
-    fn votes<'a>(groups: impl Iterator<Item = &'a BTreeSet<u64>> + Clone, node: u64) -> usize {
-        groups.filter(|voters| voters.contains(&node)).count()
+    fn votes<'a>(groups: impl Iterator<Item = &'a BTreeSet<NodeId>> + Clone, node: u64) -> usize {
+        groups
+            .filter(|voters| voters.contains(&NodeId(node)))
+            .count()
     }
 
     #[test]
     fn every_partition_has_one_voter_in_each_zone_and_nodes_of_a_zone_share_the_load() {
         let cluster = cluster(&["/a", "/a", "/a", "/b", "/b", "/c"]);
         let wanted = voters(&cluster);
-        let partitions = wanted.range(1..).map(|(_, voters)| voters);
+        let partitions = wanted.range(GroupId(1)..).map(|(_, voters)| voters);
         for voters in partitions.clone() {
             let zones = voters.iter().map(|node| &cluster.placements[node].zone);
             assert_eq!(zones.collect::<BTreeSet<_>>().len(), 3, "{voters:?}");
@@ -317,17 +334,24 @@ mod tests {
         let nodes = ["/", "/", "/", "eu/", "eu/", "eu/", "us/", "us/", "us/"];
         let cluster = cluster(&nodes);
         let wanted = voters(&cluster);
-        assert!((1..=8).all(|group| wanted[&group] == BTreeSet::from([1, 2, 3])));
-        assert_eq!(wanted[&0].len(), 5);
+        assert!((1..=8).all(|group| wanted[&GroupId(group)] == set(&[1, 2, 3])));
+        assert_eq!(wanted[&GroupId(0)].len(), 5);
         for region in [1..=3, 4..=6, 7..=9] {
-            assert!((1..=2).contains(&wanted[&0].range(region).count()));
+            assert!(
+                (1..=2).contains(
+                    &wanted[&GroupId(0)]
+                        .iter()
+                        .filter(|it| region.contains(&it.0))
+                        .count()
+                )
+            );
         }
     }
 
     #[test]
     fn a_new_region_takes_its_settings_from_its_nodes_and_waits_for_upgrades() {
         let mut cluster = cluster(&["/", "/", "/", "eu/", "eu/", "eu/", "eu/", "eu/", "eu/"]);
-        let settings = cluster.placements.get_mut(&5).unwrap();
+        let settings = cluster.placements.get_mut(&NodeId(5)).unwrap();
         (settings.partitions, settings.replication_factor) = (12, 5);
         let [region] = &new_regions(&cluster)[..] else {
             panic!("one region is new");
@@ -342,20 +366,25 @@ mod tests {
     fn nodes_without_partitions_get_none_and_vote_in_the_control_group() {
         let mut cluster = cluster(&["/"; 7]);
         for node in [6, 7] {
-            cluster.placements.get_mut(&node).unwrap().control_only = true;
+            cluster
+                .placements
+                .get_mut(&NodeId(node))
+                .unwrap()
+                .control_only = true;
         }
         let wanted = voters(&cluster);
         assert!(
             [6, 7]
                 .iter()
-                .all(|node| wanted[&0].contains(node) && votes(wanted.values(), *node) == 1)
+                .all(|node| wanted[&GroupId(0)].contains(&NodeId(*node))
+                    && votes(wanted.values(), *node) == 1)
         );
     }
 
     #[test]
     fn a_region_without_nodes_keeps_its_voters() {
         let wanted = voters(&cluster(&["eu/"; 3]));
-        assert_eq!(wanted[&1], BTreeSet::from([1, 2, 3]));
+        assert_eq!(wanted[&GroupId(1)], set(&[1, 2, 3]));
     }
 
     #[test]
@@ -368,15 +397,16 @@ mod tests {
             let mut cluster = cluster(&nodes);
             // Also where an earlier release made five of them voters.
             for before in [3, nodes.len().min(5)] {
-                cluster.groups.get_mut(&0).unwrap().voters = (1..).take(before).collect();
-                let control = &voters(&cluster)[&0];
+                cluster.groups.get_mut(&GroupId(0)).unwrap().voters =
+                    (1..).map(NodeId).take(before).collect();
+                let control = &voters(&cluster)[&GroupId(0)];
                 for lost in domains {
-                    let left = control.iter().filter(|id| nodes[**id as usize - 1] != lost);
+                    let left = control.iter().filter(|id| nodes[id.0 as usize - 1] != lost);
                     assert!(left.count() > control.len() / 2, "{nodes:?}: {control:?}");
                 }
             }
         }
-        let size = |nodes: &[&str]| voters(&cluster(nodes))[&0].len();
+        let size = |nodes: &[&str]| voters(&cluster(nodes))[&GroupId(0)].len();
         assert_eq!(size(&["/", "us/", "ap/", "ap/", "ap/"]), 3);
         assert_eq!(size(&["/", "us/", "us/", "ap/", "ap/"]), 5);
     }

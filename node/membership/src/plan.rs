@@ -1,4 +1,4 @@
-//! Which node should have which replica, and the steps that lead there. Pure: what is, in; what to do next, out.
+//! Plans the steps that move replicas and leaders to where they belong. Pure.
 //!
 //! The control group has a replica on every node, which is how desired state and tokens reach them all. A partition has
 //! replicas only on its voters. `placement` chooses the voters.
@@ -7,79 +7,58 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use fleet::wording::plural;
+use raft_ids::{GroupId, NodeId};
 use state::layout::group_name;
 
-use super::placement::{self, NewRegion, Voters};
-pub use super::topology::{Cluster, GroupState, NodeState};
+use crate::placement::{self, NewRegion, Voters};
+use crate::topology::{CONTROL, Topology};
 
-/// One step. Each leaves every group able to decide, as far as it was before.
+/// A step never costs a group its quorum, so a plan may be interrupted between any two.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// A replica without a vote.
-    AddLearner {
-        /// Of which group.
-        group: u32,
-        /// Where.
-        node: u64,
-    },
-    /// Wait until it has what the others have.
-    CatchUp {
-        /// Of which group.
-        group: u32,
-        /// Where.
-        node: u64,
-    },
-    /// Exactly these vote from then on.
+    /// Adds a replica without a vote.
+    AddLearner { group: GroupId, node: NodeId },
+    /// Waits until a learner has nearly the whole log.
+    CatchUp { group: GroupId, node: NodeId },
+    /// Replaces the voters. Former voters become learners.
     SetVoters {
-        /// Of which group.
-        group: u32,
-        /// Who.
-        voters: BTreeSet<u64>,
+        group: GroupId,
+        voters: BTreeSet<NodeId>,
     },
-    /// A replica that nobody needs there.
-    RemoveLearner {
-        /// Of which group.
-        group: u32,
-        /// Where.
-        node: u64,
-    },
+    /// Drops a replica, which its node then erases.
+    RemoveLearner { group: GroupId, node: NodeId },
     /// Creates a region's partitions.
     CreateRegion(NewRegion),
-    /// Somebody else leads.
+    /// Transfers leadership to another voter.
     MoveLeader {
-        /// Of which group.
-        group: u32,
-        /// From where.
-        from: u64,
-        /// To where.
-        to: u64,
+        group: GroupId,
+        from: NodeId,
+        to: NodeId,
     },
 }
 
-/// Every step from what is to what should be, in order. Empty: everything is where it should be.
-///
-/// A group without a leader is left as it is: whoever counts on its quorum has to come back first.
-pub fn plan(cluster: &Cluster) -> Vec<Step> {
+/// The steps from the current placement to the wanted one, in order. Groups without a leader are skipped.
+pub fn plan(cluster: &Topology) -> Vec<Step> {
     simulate(cluster).0
 }
 
 /// The removed nodes that still have a replica after the plan.
-pub fn undrained(cluster: &Cluster) -> Vec<u64> {
+pub fn undrained(cluster: &Topology) -> Vec<NodeId> {
     let after = simulate(cluster).1;
-    let has_replica = |node: &u64| {
+    let has_replica = |node: &NodeId| {
         after.may_hold_partitions(*node) || after.groups.values().any(|group| group.has(*node))
     };
-    let leaving = after.nodes.iter().filter(|(_, state)| state.leaves);
+    let leaving = after.nodes.iter().filter(|(_, state)| state.removed);
     leaving.map(|(node, _)| *node).filter(has_replica).collect()
 }
 
 /// The steps, and the cluster after them.
-fn simulate(cluster: &Cluster) -> (Vec<Step>, Cluster) {
+fn simulate(cluster: &Topology) -> (Vec<Step>, Topology) {
     let mut now = cluster.clone();
     let mut steps = Vec::new();
     let wanted = placement::voters(cluster);
     // The control group comes first for new nodes, and once more for the nodes that have handed their partitions over.
-    for (group, voters) in wanted.iter().chain(wanted.get_key_value(&0)) {
+    for (group, voters) in wanted.iter().chain(wanted.get_key_value(&CONTROL)) {
         let learners = &replicas(&now, &wanted, *group) - voters;
         place(&mut now, *group, voters, &learners, &mut steps);
     }
@@ -89,9 +68,9 @@ fn simulate(cluster: &Cluster) -> (Vec<Step>, Cluster) {
     (steps, now)
 }
 
-/// Only the steps that finish what was begun, give a new node the documents it needs, and spread the leaders: those need
-/// nobody's say.
-pub fn by_itself(cluster: &Cluster) -> Option<Step> {
+/// The next step that needs no operator: finishing an interrupted change, giving a new node the control group, or
+/// balancing leaders.
+pub fn automatic_step(cluster: &Topology) -> Option<Step> {
     let unfinished = cluster.groups.iter().find_map(|(group, state)| {
         let (voters, group) = (state.unfinished.clone()?, *group);
         state.leader.map(|_| Step::SetVoters { group, voters })
@@ -99,20 +78,10 @@ pub fn by_itself(cluster: &Cluster) -> Option<Step> {
     if unfinished.is_some() {
         return unfinished;
     }
-    let missing = cluster
-        .groups
-        .get(&0)
-        .filter(|control| control.leader.is_some());
-    let missing = missing.and_then(|control| {
-        let has = |node: &u64| control.voters.contains(node) || control.learners.contains(node);
-        let here = cluster
-            .nodes
-            .iter()
-            .filter(|(_, state)| state.answers && !state.leaves);
-        here.map(|(node, _)| *node).find(|node| !has(node))
-    });
-    if let Some(node) = missing {
-        return Some(Step::AddLearner { group: 0, node });
+    let (group, control) = (CONTROL, cluster.groups.get(&CONTROL)?);
+    let is_new = |node: &NodeId| cluster.responds(*node) && !control.has(*node);
+    if let Some(node) = control.leader.and(cluster.staying().find(is_new)) {
+        return Some(Step::AddLearner { group, node });
     }
     let (mut now, mut steps) = (cluster.clone(), Vec::new());
     spread(&mut now, &mut steps);
@@ -120,38 +89,32 @@ pub fn by_itself(cluster: &Cluster) -> Option<Step> {
 }
 
 /// The nodes that need a replica of a group whether or not they vote in it.
-fn replicas(cluster: &Cluster, wanted: &Voters, group: u32) -> BTreeSet<u64> {
+fn replicas(cluster: &Topology, wanted: &Voters, group: GroupId) -> BTreeSet<NodeId> {
     match group {
         // A removed node learns the addresses of its successors from the control group.
-        0 => {
-            let needs = |(node, state): &(&u64, &NodeState)| {
-                !state.leaves || cluster.may_hold_partitions(**node)
-            };
-            cluster
-                .nodes
-                .iter()
-                .filter(needs)
-                .map(|(node, _)| *node)
-                .collect()
+        CONTROL => {
+            let nodes = cluster.nodes.keys().copied();
+            let holding = nodes.filter(|node| cluster.may_hold_partitions(*node));
+            cluster.staying().chain(holding).collect()
         }
-        _ if cluster.replicate_all => wanted.get(&0).cloned().unwrap_or_default(),
+        _ if cluster.replicate_all => wanted.get(&CONTROL).cloned().unwrap_or_default(),
         _ => BTreeSet::new(),
     }
 }
 
-/// Brings one group there: learners first, then votes, then who is not needed any more goes.
+/// Moves one group: adds learners, changes the voters, then removes the learners that are no longer needed.
 fn place(
-    now: &mut Cluster,
-    group: u32,
-    voters: &BTreeSet<u64>,
-    learners: &BTreeSet<u64>,
+    now: &mut Topology,
+    group: GroupId,
+    voters: &BTreeSet<NodeId>,
+    learners: &BTreeSet<NodeId>,
     steps: &mut Vec<Step>,
 ) {
     let Some(state) = now.groups.get_mut(&group) else {
         return;
     };
-    let answers = |node: &u64| now.nodes.get(node).is_some_and(|state| state.answers);
-    for node in voters.union(learners).filter(|node| answers(node)) {
+    let reachable = |node: &NodeId| now.nodes.get(node).is_some_and(|state| state.reachable);
+    for node in voters.union(learners).filter(|node| reachable(node)) {
         if !state.voters.contains(node) && state.learners.insert(*node) {
             steps.push(Step::AddLearner { group, node: *node });
         }
@@ -163,20 +126,13 @@ fn place(
                 steps.push(Step::CatchUp { group, node: *node });
             }
         }
-        let hands_over = |node: &&u64| now.nodes.get(node).is_some_and(|state| state.hands_over);
-        let staying = state
-            .voters
-            .intersection(voters)
-            .filter(|node| answers(node));
+        let draining = |node: &NodeId| now.nodes.get(node).is_some_and(|state| state.draining);
+        let staying = (&state.voters & voters).into_iter().filter(reachable);
         if let Some(from) = state.leader.filter(|leader| !voters.contains(leader))
-            && let Some(to) = staying.min_by_key(hands_over)
+            && let Some(to) = staying.min_by_key(draining)
         {
-            steps.push(Step::MoveLeader {
-                group,
-                from,
-                to: *to,
-            });
-            state.leader = Some(*to);
+            steps.push(Step::MoveLeader { group, from, to });
+            state.leader = Some(to);
         }
         state.unfinished = None;
         let before = std::mem::replace(&mut state.voters, voters.clone());
@@ -187,7 +143,7 @@ fn place(
         state.learners.extend(before);
         state.learners.retain(|node| !voters.contains(node));
     }
-    let needless: Vec<u64> = state.learners.difference(learners).copied().collect();
+    let needless: Vec<NodeId> = state.learners.difference(learners).copied().collect();
     for node in needless {
         state.learners.remove(&node);
         steps.push(Step::RemoveLearner { group, node });
@@ -195,38 +151,37 @@ fn place(
 }
 
 /// The work of leading a group. The control group counts for less than a partition, whose leader evaluates every report.
-fn weight(group: u32) -> usize {
-    if group == 0 { 1 } else { 2 }
+fn weight(group: GroupId) -> usize {
+    if group == CONTROL { 1 } else { 2 }
 }
 
 /// Moves leaders for as long as that makes the nodes' work more even.
-fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
-    let mut leads: BTreeMap<u64, usize> = now.nodes.keys().map(|node| (*node, 0)).collect();
+fn spread(now: &mut Topology, steps: &mut Vec<Step>) {
+    let mut leads: BTreeMap<NodeId, usize> = now.nodes.keys().map(|node| (*node, 0)).collect();
     for (group, state) in &now.groups {
         if let Some(leader) = state.leader {
             *leads.entry(leader).or_default() += weight(*group);
         }
     }
     let fit = now.nodes.keys().copied().filter(|node| now.may_lead(*node));
-    let fit: BTreeSet<u64> = fit.collect();
+    let fit: BTreeSet<NodeId> = fit.collect();
     let suits_control = now.nodes.keys().copied().filter(|node| {
-        let has = |group: &GroupState| group.voters.contains(node) || group.learners.contains(node);
         match now.replicate_all {
-            // It would miss the agents of partitions that it has no replica of.
-            true => now.groups.values().all(has),
+            // An older control leader would miss the agents of partitions that it has no replica of.
+            true => now.groups.values().all(|group| group.has(*node)),
             false => !now.stores_partitions(*node),
         }
     });
-    let suits_control: BTreeSet<u64> = suits_control.collect();
+    let suits_control: BTreeSet<NodeId> = suits_control.collect();
     let cold = now.nodes.iter().filter(|(_, state)| state.is_cold);
-    let cold: BTreeSet<u64> = cold.map(|(node, _)| *node).collect();
-    let is_cold = |node: &u64| cold.contains(node);
+    let cold: BTreeSet<NodeId> = cold.map(|(node, _)| *node).collect();
+    let is_cold = |node: &NodeId| cold.contains(node);
     // Each move makes the differences smaller, so it ends.
     loop {
-        let of = |node: &u64| leads.get(node).copied().unwrap_or(0);
+        let of = |node: &NodeId| leads.get(node).copied().unwrap_or(0);
         let moves = now.groups.iter().filter_map(|(group, state)| {
             let from = state.leader?;
-            let lacks = |node: &u64| *group == 0 && !suits_control.contains(node);
+            let lacks = |node: &NodeId| *group == CONTROL && !suits_control.contains(node);
             let to = state
                 .voters
                 .iter()
@@ -253,35 +208,37 @@ fn spread(now: &mut Cluster, steps: &mut Vec<Step>) {
 }
 
 impl Step {
-    /// Which group it changes.
-    pub fn group(&self) -> u32 {
+    /// The group that the step changes.
+    pub fn group(&self) -> GroupId {
         match self {
             Step::AddLearner { group, .. }
             | Step::CatchUp { group, .. }
             | Step::SetVoters { group, .. }
             | Step::RemoveLearner { group, .. }
             | Step::MoveLeader { group, .. } => *group,
-            Step::CreateRegion(_) => 0,
+            Step::CreateRegion(_) => CONTROL,
         }
     }
 }
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let name = group_name(self.group());
+        let name = group_name(self.group().0);
         match self {
-            Step::AddLearner { node, .. } => write!(f, "{name}: copy it to node {node}"),
-            Step::CatchUp { node, .. } => write!(f, "{name}: wait until node {node} has caught up"),
+            Step::AddLearner { node, .. } => write!(f, "{name}: copy it to node {}", node.0),
+            Step::CatchUp { node, .. } => {
+                write!(f, "{name}: wait until node {} has caught up", node.0)
+            }
             Step::SetVoters { voters, .. } => {
-                let voters: Vec<String> = voters.iter().map(u64::to_string).collect();
+                let voters: Vec<String> = voters.iter().map(|it| it.0.to_string()).collect();
                 write!(f, "{name}: votes to nodes {}", voters.join(", "))
             }
             Step::RemoveLearner { node, .. } => {
-                write!(f, "{name}: no copy on node {node} any more")
+                write!(f, "{name}: no copy on node {} any more", node.0)
             }
             Step::CreateRegion(region) => {
-                let nodes: BTreeSet<&u64> = region.voters.iter().flatten().collect();
-                let nodes: Vec<String> = nodes.into_iter().map(u64::to_string).collect();
+                let nodes: BTreeSet<&NodeId> = region.voters.iter().flatten().collect();
+                let nodes: Vec<String> = nodes.into_iter().map(|it| it.0.to_string()).collect();
                 write!(
                     f,
                     "region {}: create {} with replication factor {} on nodes {}; this cannot be undone",
@@ -292,7 +249,7 @@ impl fmt::Display for Step {
                 )
             }
             Step::MoveLeader { from, to, .. } => {
-                write!(f, "{name}: led by node {to} instead of {from}")
+                write!(f, "{name}: led by node {} instead of {}", to.0, from.0)
             }
         }
     }
@@ -303,34 +260,31 @@ mod tests {
     use proto::store::Placement;
 
     use super::*;
+    use crate::topology::{GroupState, NodeState, tests::set};
 
     const HERE: NodeState = NodeState {
-        answers: true,
-        leaves: false,
-        hands_over: false,
+        reachable: true,
+        removed: false,
+        draining: false,
         is_cold: false,
     };
 
-    fn set(ids: &[u64]) -> BTreeSet<u64> {
-        ids.iter().copied().collect()
-    }
-
     /// Three nodes and nine groups, all led by node 1.
-    fn founded() -> Cluster {
+    fn bootstrapped() -> Topology {
         let group = GroupState {
-            leader: Some(1),
+            leader: Some(NodeId(1)),
             voters: set(&[1, 2, 3]),
             ..GroupState::default()
         };
-        Cluster {
-            nodes: (1..=3).map(|node| (node, HERE)).collect(),
-            groups: (0..=8).map(|n| (n, group.clone())).collect(),
-            ..Cluster::default()
+        Topology {
+            nodes: (1..=3).map(|node| (NodeId(node), HERE)).collect(),
+            groups: (0..=8).map(|n| (GroupId(n), group.clone())).collect(),
+            ..Topology::default()
         }
     }
 
     /// Does one step, as the groups would.
-    fn perform(cluster: &mut Cluster, step: &Step) {
+    fn perform(cluster: &mut Topology, step: &Step) {
         let state = cluster.groups.get_mut(&step.group()).unwrap();
         match step {
             Step::AddLearner { node, .. } => assert!(state.learners.insert(*node)),
@@ -363,7 +317,7 @@ mod tests {
         }
     }
 
-    fn carried_out(mut cluster: Cluster) -> Cluster {
+    fn applied(mut cluster: Topology) -> Topology {
         for step in plan(&cluster.clone()) {
             perform(&mut cluster, &step);
         }
@@ -375,66 +329,74 @@ mod tests {
         cluster
     }
 
-    fn leads(cluster: &Cluster, node: u64) -> usize {
+    fn leads(cluster: &Topology, node: u64) -> usize {
         cluster
             .groups
             .values()
-            .filter(|g| g.leader == Some(node))
+            .filter(|g| g.leader == Some(NodeId(node)))
             .count()
     }
 
-    fn votes(cluster: &Cluster, node: u64) -> usize {
+    fn votes(cluster: &Topology, node: u64) -> usize {
         cluster
             .groups
             .iter()
-            .filter(|(n, g)| **n > 0 && g.voters.contains(&node))
+            .filter(|(n, g)| **n > GroupId(0) && g.voters.contains(&NodeId(node)))
             .count()
     }
 
     #[test]
     fn leaders_of_a_new_cluster_are_spread_and_nothing_else_is_moved() {
-        let cluster = founded();
+        let cluster = bootstrapped();
         assert!(
             plan(&cluster)
                 .iter()
                 .all(|step| matches!(step, Step::MoveLeader { .. }))
         );
-        assert!(matches!(by_itself(&cluster), Some(Step::MoveLeader { .. })));
-        let cluster = carried_out(cluster);
+        assert!(matches!(
+            automatic_step(&cluster),
+            Some(Step::MoveLeader { .. })
+        ));
+        let cluster = applied(cluster);
         for node in 1..=3 {
             assert_eq!(leads(&cluster, node), 3);
         }
-        assert_eq!(by_itself(&cluster), None);
+        assert_eq!(automatic_step(&cluster), None);
     }
 
     #[test]
     fn no_node_of_nine_leads_two_of_the_eight_partitions() {
-        let mut cluster = carried_out(founded());
-        cluster.nodes.extend((4..=9).map(|node| (node, HERE)));
-        let cluster = carried_out(cluster);
-        let partitions = cluster.groups.range(1..);
+        let mut cluster = applied(bootstrapped());
+        cluster
+            .nodes
+            .extend((4..=9).map(|node| (NodeId(node), HERE)));
+        let cluster = applied(cluster);
+        let partitions = cluster.groups.range(GroupId(1)..);
         let leaders: BTreeSet<_> = partitions.map(|(_, group)| group.leader).collect();
         assert_eq!(leaders.len(), 8, "{cluster:#?}");
     }
 
     #[test]
     fn a_fourth_node_gets_documents_by_itself_and_its_part_of_the_groups_by_a_plan() {
-        let mut cluster = carried_out(founded());
-        cluster.nodes.insert(4, HERE);
+        let mut cluster = applied(bootstrapped());
+        cluster.nodes.insert(NodeId(4), HERE);
         assert_eq!(
-            by_itself(&cluster),
-            Some(Step::AddLearner { group: 0, node: 4 })
+            automatic_step(&cluster),
+            Some(Step::AddLearner {
+                group: GroupId(0),
+                node: NodeId(4)
+            })
         );
-        let cluster = carried_out(cluster);
+        let cluster = applied(cluster);
         assert_eq!(
-            cluster.groups[&0].voters,
+            cluster.groups[&GroupId(0)].voters,
             set(&[1, 2, 3]),
             "four voters are no better than three"
         );
-        assert_eq!(cluster.groups[&0].learners, set(&[4]));
+        assert_eq!(cluster.groups[&GroupId(0)].learners, set(&[4]));
         let all: Vec<usize> = (1..=4).map(|node| votes(&cluster, node)).collect();
         assert_eq!(all, [6, 6, 6, 6]);
-        for (number, group) in cluster.groups.iter().filter(|(n, _)| **n > 0) {
+        for (number, group) in cluster.groups.iter().filter(|(n, _)| **n > GroupId(0)) {
             assert_eq!(group.voters.len(), 3);
             assert_eq!(group.learners, set(&[]), "group {number}");
         }
@@ -442,36 +404,40 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_node_is_replaced_once_somebody_has_said_that_it_leaves() {
-        let mut cluster = carried_out(founded());
-        for group in cluster.groups.values_mut().filter(|g| g.leader == Some(2)) {
-            group.leader = Some(1); // as elected
+    fn a_dead_node_is_replaced_once_it_is_removed() {
+        let mut cluster = applied(bootstrapped());
+        for group in cluster
+            .groups
+            .values_mut()
+            .filter(|g| g.leader == Some(NodeId(2)))
+        {
+            group.leader = Some(NodeId(1)); // as elected
         }
         cluster.nodes.insert(
-            2,
+            NodeId(2),
             NodeState {
-                answers: false,
+                reachable: false,
                 ..HERE
             },
         );
-        cluster.nodes.insert(4, HERE);
+        cluster.nodes.insert(NodeId(4), HERE);
         let waiting = plan(&cluster);
         assert!(
             waiting.iter().all(
-                |step| !matches!(step, Step::SetVoters { voters, .. } if !voters.contains(&2))
+                |step| !matches!(step, Step::SetVoters { voters, .. } if !voters.contains(&NodeId(2)))
             ),
             "it may be back in a minute: {waiting:?}"
         );
         cluster.nodes.insert(
-            2,
+            NodeId(2),
             NodeState {
                 is_cold: false,
-                answers: false,
-                leaves: true,
-                hands_over: false,
+                reachable: false,
+                removed: true,
+                draining: false,
             },
         );
-        let cluster = carried_out(cluster);
+        let cluster = applied(cluster);
         for group in cluster.groups.values() {
             assert_eq!(group.voters, set(&[1, 3, 4]));
             assert_eq!(group.learners, set(&[]));
@@ -479,108 +445,115 @@ mod tests {
     }
 
     #[test]
-    fn who_leaves_keeps_its_vote_while_the_others_that_answer_would_be_no_majority() {
-        let mut cluster = carried_out(founded());
+    fn a_removed_node_keeps_its_vote_while_the_reachable_others_are_no_majority() {
+        let mut cluster = applied(bootstrapped());
         for group in cluster.groups.values_mut() {
-            group.leader = Some(2); // as elected
+            group.leader = Some(NodeId(2)); // as elected
         }
         let silent = NodeState {
-            answers: false,
+            reachable: false,
             ..HERE
         };
-        let leaves = NodeState {
-            leaves: true,
+        let removed = NodeState {
+            removed: true,
             ..HERE
         };
-        cluster.nodes.extend([(1, silent), (3, leaves)]);
+        cluster
+            .nodes
+            .extend([(NodeId(1), silent), (NodeId(3), removed)]);
         let votes = |steps: &[Step]| {
-            let mut inventory = steps.iter().filter(|step| step.group() > 0);
+            let mut inventory = steps.iter().filter(|step| step.group() > GroupId(0));
             inventory.any(|step| matches!(step, Step::SetVoters { .. }))
         };
         assert!(!votes(&plan(&cluster)), "1 is dead, and 2 and 3 decide");
         // With another one they can do without it.
-        cluster.nodes.insert(4, HERE);
+        cluster.nodes.insert(NodeId(4), HERE);
         assert!(votes(&plan(&cluster)));
-        let cluster = carried_out(cluster);
-        assert!(cluster.groups.values().all(|g| !g.voters.contains(&3)));
+        let cluster = applied(cluster);
+        assert!(
+            cluster
+                .groups
+                .values()
+                .all(|g| !g.voters.contains(&NodeId(3)))
+        );
     }
 
     #[test]
-    fn a_change_of_voters_that_was_cut_off_is_finished_though_who_votes_looks_right() {
-        let mut cluster = carried_out(founded());
+    fn an_interrupted_change_of_voters_is_finished_although_the_voters_look_right() {
+        let mut cluster = applied(bootstrapped());
         // From one voter to three: until it is finished the first has to agree to everything.
-        cluster.groups.get_mut(&2).unwrap().unfinished = Some(set(&[1, 2, 3]));
+        cluster.groups.get_mut(&GroupId(2)).unwrap().unfinished = Some(set(&[1, 2, 3]));
         let finish = Step::SetVoters {
-            group: 2,
+            group: GroupId(2),
             voters: set(&[1, 2, 3]),
         };
         assert_eq!(plan(&cluster), std::slice::from_ref(&finish));
-        assert_eq!(by_itself(&cluster), Some(finish.clone()));
+        assert_eq!(automatic_step(&cluster), Some(finish.clone()));
         perform(&mut cluster, &finish);
-        assert_eq!(by_itself(&cluster), None);
+        assert_eq!(automatic_step(&cluster), None);
     }
 
     #[test]
     fn a_node_that_hands_over_is_given_no_lead_and_keeps_its_replicas() {
-        let mut cluster = carried_out(founded());
-        let hands_over = NodeState {
-            hands_over: true,
+        let mut cluster = applied(bootstrapped());
+        let draining = NodeState {
+            draining: true,
             ..HERE
         };
-        cluster.nodes.insert(1, hands_over);
-        let cluster = carried_out(cluster);
+        cluster.nodes.insert(NodeId(1), draining);
+        let cluster = applied(cluster);
         assert_eq!((leads(&cluster, 1), votes(&cluster, 1)), (0, 8));
     }
 
     #[test]
     fn a_node_that_leaves_leads_nothing_and_keeps_nothing() {
-        let mut cluster = carried_out(founded());
-        cluster.nodes.insert(4, HERE);
-        let mut cluster = carried_out(cluster);
+        let mut cluster = applied(bootstrapped());
+        cluster.nodes.insert(NodeId(4), HERE);
+        let mut cluster = applied(cluster);
         cluster.nodes.insert(
-            1,
+            NodeId(1),
             NodeState {
-                leaves: true,
+                removed: true,
                 ..HERE
             },
         );
-        let cluster = carried_out(cluster);
+        let cluster = applied(cluster);
         assert_eq!((leads(&cluster, 1), votes(&cluster, 1)), (0, 0));
         assert!(
             cluster
                 .groups
                 .values()
-                .all(|g| !g.learners.contains(&1) && g.voters.len() == 3)
+                .all(|g| !g.learners.contains(&NodeId(1)) && g.voters.len() == 3)
         );
     }
 
     #[test]
     fn a_group_without_a_leader_is_left_as_it_is() {
-        let mut cluster = carried_out(founded());
-        cluster.groups.get_mut(&3).unwrap().leader = None;
-        cluster.nodes.insert(4, HERE);
-        assert!(plan(&cluster).iter().all(|step| step.group() != 3));
+        let mut cluster = applied(bootstrapped());
+        cluster.groups.get_mut(&GroupId(3)).unwrap().leader = None;
+        cluster.nodes.insert(NodeId(4), HERE);
+        assert!(plan(&cluster).iter().all(|step| step.group() != GroupId(3)));
     }
 
     #[test]
-    fn who_lacks_a_group_does_not_lead_the_documents_for_long() {
+    fn among_older_nodes_the_control_leader_has_every_partition() {
         // Node 4 has replaced node 3 but for one group, which had no leader at the time.
-        let mut cluster = founded();
+        let mut cluster = bootstrapped();
         cluster.replicate_all = true;
-        cluster.nodes.remove(&3);
-        cluster.nodes.insert(4, HERE);
+        cluster.nodes.remove(&NodeId(3));
+        cluster.nodes.insert(NodeId(4), HERE);
         for (number, group) in &mut cluster.groups {
-            if *number != 5 {
+            if *number != GroupId(5) {
                 group.voters = set(&[1, 2, 4]);
             }
         }
         let mut lead = |leader| {
-            cluster.groups.get_mut(&0).unwrap().leader = Some(leader);
+            cluster.groups.get_mut(&GroupId(0)).unwrap().leader = Some(NodeId(leader));
             let mut now = cluster.clone();
-            while let Some(step) = by_itself(&now) {
+            while let Some(step) = automatic_step(&now) {
                 perform(&mut now, &step);
             }
-            now.groups[&0].leader.unwrap()
+            now.groups[&GroupId(0)].leader.unwrap().0
         };
         assert!(lead(1) != 4, "it would list agents that it does not know");
         assert!(lead(4) != 4);
@@ -588,57 +561,66 @@ mod tests {
 
     #[test]
     fn five_nodes_have_five_voters_in_control_and_three_in_each_partition() {
-        let mut cluster = carried_out(founded());
-        cluster.nodes.insert(4, HERE);
-        cluster.nodes.insert(5, HERE);
+        let mut cluster = applied(bootstrapped());
+        cluster.nodes.insert(NodeId(4), HERE);
+        cluster.nodes.insert(NodeId(5), HERE);
         cluster.replicate_all = true;
-        let mut cluster = carried_out(cluster);
-        assert_eq!(cluster.groups[&0].voters.len(), 5);
-        for (_, group) in cluster.groups.iter().filter(|(n, _)| **n > 0) {
+        let mut cluster = applied(cluster);
+        assert_eq!(cluster.groups[&GroupId(0)].voters.len(), 5);
+        for (_, group) in cluster.groups.iter().filter(|(n, _)| **n > GroupId(0)) {
             assert_eq!((group.voters.len(), group.learners.len()), (3, 2));
         }
         // The last node has been upgraded.
         cluster.replicate_all = false;
-        for (_, group) in carried_out(cluster).groups.range(1..) {
+        for (_, group) in applied(cluster).groups.range(GroupId(1)..) {
             assert_eq!((group.voters.len(), group.learners.len()), (3, 0));
         }
     }
 
     #[test]
     fn a_node_without_partitions_leads_the_control_group() {
-        let mut cluster = founded();
-        cluster.nodes.insert(4, HERE);
+        let mut cluster = bootstrapped();
+        cluster.nodes.insert(NodeId(4), HERE);
         let control_only = Placement {
             control_only: true,
             ..Placement::default()
         };
-        cluster.placements.insert(4, control_only);
-        let cluster = carried_out(cluster);
+        cluster.placements.insert(NodeId(4), control_only);
+        let cluster = applied(cluster);
         assert_eq!(
-            (cluster.groups[&0].leader, votes(&cluster, 4)),
-            (Some(4), 0)
+            (cluster.groups[&GroupId(0)].leader, votes(&cluster, 4)),
+            (Some(NodeId(4)), 0)
         );
     }
 
     #[test]
     fn a_removed_node_keeps_its_control_replica_until_its_partitions_have_moved() {
-        let mut cluster = founded();
-        cluster.nodes.insert(4, HERE);
-        cluster.nodes.get_mut(&3).unwrap().leaves = true;
-        let drops_control = Step::RemoveLearner { group: 0, node: 3 };
+        let mut cluster = bootstrapped();
+        cluster.nodes.insert(NodeId(4), HERE);
+        cluster.nodes.get_mut(&NodeId(3)).unwrap().removed = true;
+        let drops_control = Step::RemoveLearner {
+            group: GroupId(0),
+            node: NodeId(3),
+        };
         let mut steps = plan(&cluster);
         steps.retain(|step| !matches!(step, Step::MoveLeader { .. }));
         assert_eq!(steps.last(), Some(&drops_control));
-        assert_eq!(undrained(&cluster), [0; 0]);
+        assert_eq!(undrained(&cluster), []);
 
         // An earlier release dropped it too early.
         let mut stuck = cluster.clone();
-        stuck.groups.get_mut(&0).unwrap().voters = set(&[1, 2, 4]);
-        assert_eq!(plan(&stuck)[0], Step::AddLearner { group: 0, node: 3 });
+        stuck.groups.get_mut(&GroupId(0)).unwrap().voters = set(&[1, 2, 4]);
+        assert_eq!(
+            plan(&stuck)[0],
+            Step::AddLearner {
+                group: GroupId(0),
+                node: NodeId(3)
+            }
+        );
 
-        cluster.groups.insert(5, GroupState::default());
-        assert_eq!(undrained(&cluster), [3]);
-        assert_eq!(carried_out(cluster).groups[&0].learners, set(&[3]));
+        cluster.groups.insert(GroupId(5), GroupState::default());
+        assert_eq!(undrained(&cluster), [NodeId(3)]);
+        assert_eq!(applied(cluster).groups[&GroupId(0)].learners, set(&[3]));
     }
 
     #[test]
@@ -647,10 +629,10 @@ mod tests {
             is_cold: true,
             ..HERE
         };
-        let mut cluster = founded();
-        cluster.nodes.extend([(2, cold), (3, cold)]);
+        let mut cluster = bootstrapped();
+        cluster.nodes.extend([(NodeId(2), cold), (NodeId(3), cold)]);
         assert_eq!(plan(&cluster), []);
-        cluster.nodes.insert(1, cold);
-        assert_eq!(plan(&cluster), plan(&founded()));
+        cluster.nodes.insert(NodeId(1), cold);
+        assert_eq!(plan(&cluster), plan(&bootstrapped()));
     }
 }

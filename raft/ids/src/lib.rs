@@ -1,7 +1,4 @@
-//! Names of groups, nodes and stores.
-//!
-//! Not addresses: where a node is reached is for [`crate::Peers`] to know.
-//! Invariant: a node id is never used for a second disk.
+//! The IDs of groups, nodes and stores, for code that must not link RocksDB.
 
 use std::fmt;
 
@@ -9,14 +6,13 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GroupId(pub u32);
 
-/// A node, that is one disk with the promises made on it. A wiped node gets a new id.
+/// A node, which is one disk with its votes and log. A wiped node gets a new ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(pub u64);
 
-/// A store, that is one data directory from its first open on. Made at random, kept with the data.
+/// A data directory. The ID is random, and is stored with the data.
 ///
-/// A node id with another store id than before is a disk that was replaced, with the promises on
-/// it lost: such a node has to come back under a new node id.
+/// A node whose store ID has changed has lost its votes, and must rejoin under a new node ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StoreId(pub [u8; 16]);
 

@@ -3,15 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::store::Placement;
+use raft_ids::{GroupId, NodeId};
 use state::layout::Layout;
+
+pub const CONTROL: GroupId = GroupId(0);
+
+/// The Raft group of a partition.
+pub fn group_of(partition: usize) -> GroupId {
+    GroupId(partition as u32 + 1)
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NodeState {
-    pub answers: bool,
+    pub reachable: bool,
     /// The node has been removed, and all its replicas must move.
-    pub leaves: bool,
+    pub removed: bool,
     /// The node should not lead, for example because it is shutting down or its disk is slow.
-    pub hands_over: bool,
+    pub draining: bool,
     /// The node has started so recently that it lacks the usage and errors that the others hold in memory.
     pub is_cold: bool,
 }
@@ -20,70 +28,78 @@ pub struct NodeState {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct GroupState {
     /// Without a leader, the membership cannot be changed.
-    pub leader: Option<u64>,
+    pub leader: Option<NodeId>,
     /// During an unfinished membership change, both the old and the new voters.
-    pub voters: BTreeSet<u64>,
+    pub voters: BTreeSet<NodeId>,
     /// The new voters of an unfinished change. Until it completes, the old voters must also form a quorum.
-    pub unfinished: Option<BTreeSet<u64>>,
-    pub learners: BTreeSet<u64>,
+    pub unfinished: Option<BTreeSet<NodeId>>,
+    pub learners: BTreeSet<NodeId>,
     /// Learners that are close enough to the leader to become voters.
-    pub caught_up: BTreeSet<u64>,
+    pub caught_up: BTreeSet<NodeId>,
 }
 
 impl GroupState {
-    pub(super) fn has(&self, node: u64) -> bool {
+    pub(crate) fn has(&self, node: NodeId) -> bool {
         self.voters.contains(&node) || self.learners.contains(&node)
     }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Cluster {
-    pub nodes: BTreeMap<u64, NodeState>,
-    /// By group ID; 0 is the control group.
-    pub groups: BTreeMap<u32, GroupState>,
-    /// By node ID. A node that is missing here has the defaults.
-    pub placements: BTreeMap<u64, Placement>,
+pub struct Topology {
+    pub nodes: BTreeMap<NodeId, NodeState>,
+    pub groups: BTreeMap<GroupId, GroupState>,
+    /// A node that is missing here has the defaults.
+    pub placements: BTreeMap<NodeId, Placement>,
     pub layout: Layout,
     /// Some node runs a version that cannot query remote partitions, so each control voter needs a replica of all of them.
     pub replicate_all: bool,
 }
 
-impl Cluster {
+impl Topology {
     /// The nodes that have not been removed.
-    pub fn staying(&self) -> impl Iterator<Item = u64> {
-        let staying = self.nodes.iter().filter(|(_, state)| !state.leaves);
+    pub fn staying(&self) -> impl Iterator<Item = NodeId> {
+        let staying = self.nodes.iter().filter(|(_, state)| !state.removed);
         staying.map(|(node, _)| *node)
     }
 
-    pub fn responds(&self, node: u64) -> bool {
-        self.nodes.get(&node).is_some_and(|state| state.answers)
+    pub fn responds(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|state| state.reachable)
     }
 
-    pub fn region_of(&self, node: u64) -> &str {
+    pub fn region_of(&self, node: NodeId) -> &str {
         let named = self.placements.get(&node).map_or("", |p| &p.region);
         self.layout.resolve(named)
     }
 
-    pub fn stores_partitions(&self, node: u64) -> bool {
+    pub fn stores_partitions(&self, node: NodeId) -> bool {
         self.placements.get(&node).is_none_or(|p| !p.control_only)
     }
 
     /// Whether the node has a partition replica. A leaderless partition's members are unknown, so its whole region counts.
-    pub(super) fn may_hold_partitions(&self, node: u64) -> bool {
+    pub(crate) fn may_hold_partitions(&self, node: NodeId) -> bool {
         self.groups
-            .range(1..)
+            .range(group_of(0)..)
             .any(|(group, state)| match state.leader {
                 Some(_) => state.has(node),
                 None => {
-                    let region = self.layout.region_of(*group as usize - 1);
+                    let region = self.layout.region_of(group.0 as usize - 1);
                     self.stores_partitions(node)
                         && region.is_some_and(|region| region.name == self.region_of(node))
                 }
             })
     }
 
-    pub fn may_lead(&self, node: u64) -> bool {
+    pub fn may_lead(&self, node: NodeId) -> bool {
         let state = self.nodes.get(&node);
-        state.is_some_and(|state| state.answers && !state.leaves && !state.hands_over)
+        state.is_some_and(|state| state.reachable && !state.removed && !state.draining)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub fn set(ids: &[u64]) -> BTreeSet<NodeId> {
+        ids.iter().copied().map(NodeId).collect()
     }
 }

@@ -10,23 +10,23 @@ use partition::{LinkChange, Partition};
 use proto::uid::Uid;
 use tokio::sync::mpsc;
 
-use super::TOGETHER;
+use super::BATCH_MAX;
 use crate::gateways::PresenceQueues;
 use crate::local::Node;
 
-/// The length of one partition's queue. Further signs are dropped: an agent that left times out, and one that is back
+/// The length of one partition's queue. Further changes are dropped: an agent that left times out, and one that is back
 /// reports again.
 const QUEUED_MAX: usize = 16_384;
 
 impl PresenceQueues {
-    /// Returns at once. A background task stores the signs in order, unless the node stops first.
+    /// Returns at once. A background task stores the changes in order, unless the node stops first.
     pub fn queue(
         &self,
         node: &Arc<Node>,
         partition: &Partition,
-        signs: impl IntoIterator<Item = (Uid, LinkChange)>,
+        changes: impl IntoIterator<Item = (Uid, LinkChange)>,
     ) {
-        for sign in signs {
+        for change in changes {
             let mut queues = self.queues();
             let queue = queues.entry(partition.number()).or_insert_with(|| {
                 let (queue, queued) = mpsc::channel(QUEUED_MAX);
@@ -34,7 +34,7 @@ impl PresenceQueues {
                 tokio::spawn(node.stopping().run_until_cancelled_owned(storing));
                 queue
             });
-            if queue.try_send(sign).is_err() {
+            if queue.try_send(change).is_err() {
                 node.gateways.unnoted.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -42,11 +42,11 @@ impl PresenceQueues {
 }
 
 async fn store(node: Arc<Node>, partition: usize, mut queued: mpsc::Receiver<(Uid, LinkChange)>) {
-    let mut signs = Vec::new();
-    while queued.recv_many(&mut signs, TOGETHER).await > 0 {
-        let signs = signs.drain(..);
+    let mut changes = Vec::new();
+    while queued.recv_many(&mut changes, BATCH_MAX).await > 0 {
+        let changes = changes.drain(..);
         if let Some(replica) = node.replica(partition) {
-            replica.store_link_changes(signs).await;
+            replica.store_link_changes(changes).await;
         }
     }
 }
@@ -77,22 +77,27 @@ mod tests {
         stored.await.unwrap();
         let link = || partition.agent(uid).unwrap().unwrap().1.link();
 
-        let signs = PresenceQueues::default();
-        signs.queue(
+        let changes = PresenceQueues::default();
+        changes.queue(
             &node,
             &partition,
             vec![(uid, LinkChange::Returned); QUEUED_MAX + 2],
         );
-        assert_eq!((signs.waiting(), link()), (QUEUED_MAX, Link::Lost));
+        assert_eq!((changes.waiting(), link()), (QUEUED_MAX, Link::Lost));
         assert_eq!(node.gateways.streams().unnoted, 2);
 
         let drained = async {
-            while signs.waiting() > 0 || link() != Link::Connected {
+            while changes.waiting() > 0 || link() != Link::Connected {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
         let drained = tokio::time::timeout(Duration::from_secs(30), drained).await;
-        assert!(drained.is_ok(), "{} waiting, {:?}", signs.waiting(), link());
+        assert!(
+            drained.is_ok(),
+            "{} waiting, {:?}",
+            changes.waiting(),
+            link()
+        );
         node.stop().await;
     }
 }

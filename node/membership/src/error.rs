@@ -1,0 +1,145 @@
+//! Why membership refuses a request, and how that is sent to another node.
+
+use partition::chain;
+use partition::ledger::{ProposeError, ReadError};
+use raft_ids::NodeId;
+use state::control::storage::{FIRST_RELEASE, FORMAT};
+use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
+
+/// The response header with the kind of a refused change.
+const KIND_HEADER: &str = "muster-refusal";
+const NOT_LEADER: &str = "not-leader";
+
+/// Why a step of a plan failed.
+#[derive(Debug, thiserror::Error)]
+pub enum ChangeError {
+    #[error("the group has no leader")]
+    NoLeader,
+    /// Releases up to 0.3.0 recognise this refusal by its text.
+    #[error("not the leader")]
+    NotLeader,
+    #[error("node {} is stopping or unreachable", .0.0)]
+    TargetUnavailable(NodeId),
+    #[error("node {} has not caught up within {seconds} s", .node.0)]
+    NotCaughtUp { node: NodeId, seconds: u64 },
+    #[error("region {0} exists already")]
+    RegionExists(String),
+    #[error("{}", chain(.0))]
+    Storage(ProposeError),
+    /// Any other refusal by this node's Raft group.
+    #[error(transparent)]
+    Raft(Box<dyn std::error::Error + Send + Sync>),
+    /// Any other failure of a call to the leader.
+    #[error("{}", .0.message())]
+    Remote(Status),
+}
+
+impl From<ChangeError> for Status {
+    fn from(error: ChangeError) -> Status {
+        let kind = MetadataValue::from_static(match error {
+            ChangeError::NotLeader => NOT_LEADER,
+            _ => "other",
+        });
+        let mut status = Status::failed_precondition(error.to_string());
+        status.metadata_mut().insert(KIND_HEADER, kind);
+        status
+    }
+}
+
+impl From<Status> for ChangeError {
+    fn from(status: Status) -> Self {
+        match status.metadata().get(KIND_HEADER) {
+            Some(kind) if kind == NOT_LEADER => ChangeError::NotLeader,
+            // Releases up to 0.3.0 send no kind.
+            None if status.message() == "not the leader" => ChangeError::NotLeader,
+            _ => ChangeError::Remote(status),
+        }
+    }
+}
+
+/// Why a node cannot join, take part or be removed.
+#[derive(Debug, thiserror::Error)]
+pub enum RegistryError {
+    #[error("node {id} has had another data directory: its Raft votes and log are lost, so this node ID cannot be reused. Remove it with `muster cluster remove {id}`, and start this node with an empty data directory and --join instead of --id", id = .0.0)]
+    DiskReplaced(NodeId),
+    #[error("node {} was removed from the cluster permanently, and the other nodes refuse it: stop it. To reuse the machine, start it with an empty data directory and --join", .0.0)]
+    Removed(NodeId),
+    #[error("--peer-cert does not name an unused node ID: issue a certificate with `muster certs issue --node {}`", .0.0)]
+    Uncertified(NodeId),
+    #[error(
+        "this cluster uses regions or its own partition settings, which the joining node's version lacks: upgrade it"
+    )]
+    PredatesRegions,
+    #[error(
+        "this cluster uses storage format {FORMAT}, which version {version} cannot read: upgrade the node to {FIRST_RELEASE} or later"
+    )]
+    PredatesFormat { version: String },
+    #[error("there is no node {}: list them with `muster cluster status`", .0.0)]
+    Unknown(NodeId),
+    #[error("node {} has left the cluster already", .0.0)]
+    AlreadyLeft(NodeId),
+    #[error("node {} is the last one: add another one first", .0.0)]
+    LastNode(NodeId),
+    #[error("other nodes are registering at the same time: try again")]
+    Contended,
+    #[error(transparent)]
+    Malformed(#[from] prost::DecodeError),
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("{}", chain(.0))]
+    Storage(ProposeError),
+}
+
+impl RegistryError {
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self, Self::Contended | Self::Read(_) | Self::Storage(_))
+    }
+}
+
+impl From<RegistryError> for Status {
+    fn from(error: RegistryError) -> Status {
+        let code = match error {
+            RegistryError::Unknown(_) => Code::NotFound,
+            RegistryError::Malformed(_) => Code::InvalidArgument,
+            RegistryError::Contended => Code::Aborted,
+            RegistryError::Read(_) | RegistryError::Storage(_) => Code::Unavailable,
+            _ => Code::FailedPrecondition,
+        };
+        Status::new(code, error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_not_leader(status: Status) -> bool {
+        matches!(status.into(), ChangeError::NotLeader)
+    }
+
+    #[test]
+    fn the_kind_of_a_refusal_decides_whatever_its_text() {
+        let metadata = Status::from(ChangeError::NotLeader).metadata().clone();
+        assert!(is_not_leader(Status::with_metadata(
+            Code::FailedPrecondition,
+            "reworded",
+            metadata
+        )));
+        assert!(!is_not_leader(
+            ChangeError::Raft("not the leader".into()).into()
+        ));
+    }
+
+    #[test]
+    fn older_peers_send_and_get_the_released_text() {
+        assert!(is_not_leader(Status::failed_precondition("not the leader")));
+        assert!(!is_not_leader(Status::failed_precondition(
+            "no quorum answered"
+        )));
+        assert_eq!(
+            Status::from(ChangeError::NotLeader).message(),
+            "not the leader"
+        );
+    }
+}

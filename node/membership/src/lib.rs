@@ -1,0 +1,24 @@
+//! Cluster membership: which nodes belong to the cluster, and where its replicas and leaders are.
+//!
+//! - [`registry`] stores joins and removals in the control group.
+//! - [`observe`] collects the nodes' statuses into a [`Topology`].
+//! - [`plan`] derives the steps towards a good placement, and [`reconcile`] executes them.
+//! - [`handover`] moves leadership away from a node that is stopping or unfit.
+//!
+//! The network is behind [`Peers`], and time comes from `partition::runtime`, so the simulator runs this code unchanged.
+
+mod error;
+pub mod handover;
+pub mod observe;
+mod peers;
+mod placement;
+pub mod plan;
+pub mod reconcile;
+pub mod regions;
+pub mod registry;
+mod topology;
+
+pub use error::{ChangeError, RegistryError};
+pub use peers::{Peers, Transfers};
+pub use raft_ids::{GroupId, NodeId};
+pub use topology::{CONTROL, GroupState, NodeState, Topology, group_of};
