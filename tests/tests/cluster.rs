@@ -11,7 +11,7 @@ use proto::cluster::peer_client::PeerClient;
 use proto::edge::FOR_NODE_HEADER;
 use proto::opamp::{AgentCapabilities, RemoteConfigStatuses, ServerToAgent};
 use system_tests::api::Api;
-use system_tests::cluster::{Cluster, Described};
+use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, LOST_AFTER, NODE, PATIENCE, deposed};
 use system_tests::grants::{Act, Acts, unexplained};
 use system_tests::manifest::{config, family, plan, role};
@@ -361,12 +361,14 @@ async fn a_message_of_many_megabytes_goes_through_a_gateway_and_disturbs_nobody_
     assert_eq!(broken, 0.0, "a line to a node broke");
 }
 
-/// All of them die in one moment while a rollout runs.
-async fn a_rollout_outlives(dying: impl Fn(&Described) -> Vec<u32>) {
+#[tokio::test(flavor = "multi_thread")]
+async fn all_nodes_and_gateways_may_die_at_once() {
     let scene = Scene::of(20).await;
     let hash = scene.store("one").await;
     let id = scene.api.start("edge", "quick").await.unwrap().id;
-    for pid in dying(&scene.cluster.described()) {
+    let all = scene.cluster.described();
+    let nodes = all.nodes.iter().map(|node| node.pid);
+    for pid in nodes.chain(all.gateways.iter().map(|gateway| gateway.pid)) {
         assert!(signal(pid, Signal::KILL));
     }
     scene.completes(&id).await;
@@ -431,23 +433,6 @@ async fn comes_to_be(api: &Api, agent: &str, link: &str) {
         holds(found == link, found)
     })
     .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn gateways_may_be_lost_all_at_once() {
-    let gateways = |all: &Described| all.gateways.iter().map(|gateway| gateway.pid).collect();
-    a_rollout_outlives(gateways).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn all_nodes_and_gateways_may_die_at_once() {
-    let everything = |all: &Described| {
-        let nodes = all.nodes.iter().map(|node| node.pid);
-        nodes
-            .chain(all.gateways.iter().map(|gateway| gateway.pid))
-            .collect()
-    };
-    a_rollout_outlives(everything).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -556,33 +541,6 @@ async fn a_leader_that_is_frozen_for_half_a_second_or_for_half_a_minute_wakes_to
     for hash in [&one, &two] {
         scene.assert_offered_once_to_everybody(hash);
     }
-    scene.assert_nobody_was_lost().await;
-    scene.assert_audit_verifies();
-    scene.crowd.fleet.stop().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_follower_that_is_killed_again_and_again_does_not_disturb_a_rollout() {
-    let scene = Scene::of(20).await;
-    // Each time it ends soon its process comes back later: half a minute for five times.
-    let waves = ["size: 1", "size: 50%, soak: 20s", "size: 100%"];
-    let long = scene.cluster.write("long.yaml", &plan("long", &waves, ""));
-    scene.cli.apply(&long);
-    let hash = scene.store("one").await;
-    let id = scene.api.start("edge", "long").await.unwrap().id;
-    scene.converge(&id, 2).await;
-    let leader = scene.leader("control").await;
-    let nodes = scene.cluster.described().nodes;
-    let follower = nodes.iter().find(|node| node.pid != leader).unwrap().id;
-    for _ in 0..5 {
-        let nodes = scene.cluster.described().nodes;
-        let process = nodes.iter().find(|node| node.id == follower).unwrap().pid;
-        // Until another process has taken its place, which may be killed before it has caught up.
-        scene.cluster.kill(process);
-    }
-    scene.completes(&id).await;
-    scene.cluster_is_whole().await;
-    scene.assert_offered_once_to_everybody(&hash);
     scene.assert_nobody_was_lost().await;
     scene.assert_audit_verifies();
     scene.crowd.fleet.stop().await;

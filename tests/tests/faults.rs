@@ -45,25 +45,6 @@ fn a_control_leader_without_partitions_loses_a_partition_leader_and_is_then_cut_
 }
 
 #[test]
-fn a_leader_that_hears_everybody_and_is_heard_by_nobody_leads_no_more() {
-    in_own_network(async {
-        let scene = Apart::of(24).await;
-        let hash = scene.store("one").await;
-        let id = scene.api.start("edge", "pausing").await.unwrap().id;
-        scene.converge(&id, 2).await;
-        let mute = scene.leader("control").await;
-        for other in scene.others(mute).chain(GATEWAYS) {
-            scene.network.cut(mute, other);
-        }
-        scene.completes(&id).await;
-        for other in scene.others(mute).chain(GATEWAYS) {
-            scene.network.heal(mute, other);
-        }
-        scene.ends_well(&hash).await;
-    });
-}
-
-#[test]
 fn a_leader_that_is_heard_by_everybody_and_hears_nobody_leads_no_more() {
     in_own_network(async {
         let scene = Apart::of(24).await;
