@@ -14,10 +14,10 @@ export MUSTER_COLLECTOR := $(CARGO_TARGET_DIR)/otelcol-muster
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The releases whose API and stored data must keep working.
 RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
-# The one server that every test suite runs.
+# The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -25,14 +25,12 @@ help: ## list the targets
 setup: ## install the build dependencies, or name what is missing
 	@scripts/setup build
 
-# Tuned for a first build. Set CARGO_INCREMENTAL=1 if you build again after each edit.
+# Set CARGO_INCREMENTAL=1 if you build again after each edit.
 build: setup ## build muster and muster-loadtest quickly, without optimisation or jemalloc
-	@scripts/cargo build -p muster -p muster-loadtest --no-default-features --features muster/server $(if $(CI),--timings) \
-		$(foreach setting,incremental debug-assertions overflow-checks,--config profile.dev.$(setting)=false)
+	@scripts/build dev
 
-# Selecting a test gives the dependencies the features that all tests need, so that they are compiled once.
-test-server: setup ## build both for the test suites, unless MUSTER_BIN names a server
-	@$(if $(MUSTER_BIN),true,scripts/cargo build --profile testing --workspace --bins --test system $(if $(CI),--timings))
+test-server: setup ## build both for the longer suites, unless MUSTER_BIN names a server
+	@$(if $(MUSTER_BIN),true,scripts/build testing)
 
 release-lite: setup ## build both with optimisation
 	@scripts/cargo build --profile release-lite -p muster -p muster-loadtest $(if $(CI),--timings)
@@ -75,10 +73,16 @@ docs: test-server ## regenerate the CLI and RPC references
 	@"$(TEST_SERVER)" manual >docs/reference/cli.md
 	@scripts/api-reference
 
-test: test-server ## run unit, simulation and system tests; TESTS=name selects some
+test: setup ## run the unit tests and take the binary through its main job, on the build of `make run`; TESTS=name selects some
 	@scripts/test default $(TESTS)
 
-test-full: test-server ## run the slow tests, and those that depend on cluster timers on the default ones
+test-system: test-server ## test servers and clusters as real processes, with faults
+	@scripts/test system $(TESTS)
+
+test-sim: setup ## run the scenarios, and each simulation on its first seeds
+	@scripts/test sim $(TESTS)
+
+test-full: test-server ## run the slow tests, and one test of each kind of fault on the default timers
 	@scripts/test full $(TESTS)
 
 test-dist: dist ## run the quickstart with the binaries of the .deb and of `cargo install`

@@ -5,6 +5,9 @@ export CI=${CI:-true} CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never} CARGO_TERM_PRO
 # A directory in which each target that passes leaves a file. Such a target is not made again.
 PASSED=
 
+# Targets that run at the lowest priority, beside all steps from the third on.
+IDLE=
+
 # run_target DIRECTORY TARGET: makes it, and records its output and its result in the directory.
 run_target() {
     local start=$SECONDS result=ok
@@ -23,7 +26,7 @@ run_target() {
 # run_steps STEP...: goes on after a failure, and ends with the times and the skipped checks. A step is a target, or
 # 'A & B C' for B and then C beside A. The first step builds the server that the others test.
 run_steps() {
-    local step target beside work
+    local step target beside idle work
     work=$(mktemp -d)
     run_target "$work" "$1"
     shift
@@ -40,7 +43,18 @@ run_steps() {
         else
             run_target "$work" "$step"
         fi
+        if [[ -z ${idle:-} ]]; then
+            (
+                chrt --idle --pid 0 "$BASHPID" || true
+                for target in $IDLE; do run_target "$work" "$target"; done
+            ) >"$work/idle" &
+            idle=$!
+        fi
     done
+    if [[ -n ${idle:-} ]]; then
+        wait "$idle"
+        cat "$work/idle"
+    fi
     printf '\n%s\n%-24s %5d s\n' "$(<"$work/report")" total "$SECONDS"
     sed -n '/^SKIPPED: /p' "$work/log" | sort -u
     local code=0

@@ -303,8 +303,14 @@ mod tests {
         let overlay =
             with("sensitive: {action: mask, native: [web], patterns: [email, card, token]}")
                 .unwrap();
-        let generated = generated_manifest("", &overlay);
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/src/sensitive/generated.yaml");
+        assert_is_recorded(&overlay, "generated.yaml");
+        let shipped = read(include_str!("../../deploy/overlays/personal-data.yaml")).unwrap();
+        assert_is_recorded(&shipped, "personal-data.generated.yaml");
+    }
+
+    fn assert_is_recorded(overlay: &Overlay, file: &str) {
+        let generated = generated_manifest("", overlay);
+        let path = &format!("{}/src/sensitive/{file}", env!("CARGO_MANIFEST_DIR"));
         if std::env::var_os("MUSTER_BLESS").is_some() {
             std::fs::write(path, &generated).unwrap();
         }

@@ -1,6 +1,6 @@
 //! Each file in `scenarios/` is a transcript: commands begin with `$ `, and their output is indented.
 //!
-//! `MUSTER_BLESS=1 cargo test -p sim scenarios` rewrites the output. Review the diff.
+//! `MUSTER_BLESS=1 cargo test -p sim --features suites scenarios` rewrites the output. Review the diff.
 
 use std::path::Path;
 

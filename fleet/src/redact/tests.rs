@@ -412,6 +412,7 @@ fn cpu_ms() -> usize {
 /// A scan that restarts at each repetition takes billions of steps on these inputs, and exceeds the budget.
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "needs an optimised build and an idle machine: make test-full"]
 fn slow_repetitive_input_stays_within_a_cpu_budget() {
     const BYTES: usize = 128 << 10;
     const BUDGET_MS: usize = 4_000;

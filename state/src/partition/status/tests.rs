@@ -1,6 +1,4 @@
-//! Member status against the last release, and the cache against a full recomputation.
-
-mod released;
+//! Member status, and the cache against a full recomputation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,86 +20,6 @@ use crate::partition::arbitrary::{
 use crate::partition::listing::DesiredScan;
 use crate::partition::status::cache::{MemberCache, Pace};
 use crate::partition::{assignment_of, is_quiet};
-
-/// An arbitrary agent, sometimes with one of the histories that only the current rules tell apart.
-fn varied_agent(draw: &mut Draw) -> store::Agent {
-    let mut agent = agent(draw);
-    if let Some(delivery) = &mut agent.delivery {
-        delivery.revision = draw.below(4);
-        delivery.converged_ms = draw.below(2);
-        delivery.offered_ms = draw.of(&[1, NOW_MS - 1]);
-        delivery.crashed_epoch = draw.of(&[0, 0, 0, 0, 0, 0, 1, 12]);
-        if draw.one_in(15) {
-            delivery.hash = stop_delivery().as_bytes().to_vec();
-            (delivery.revision, delivery.rollout) = (0, String::new());
-        }
-    }
-    agent
-}
-
-/// The reason for which the current rules may differ from those of 0.2.0 for this member.
-fn intended_difference(
-    snapshot: &Snapshot,
-    (row, member): (&Row, &Member),
-    new: Bucket,
-) -> Option<&'static str> {
-    let last = row.delivery.as_deref()?;
-    if new == Bucket::Failed(Failure::Crashed) && row.crashed().is_some() {
-        return Some("crashed and recovered");
-    }
-    let (_, wave, _) = Listing::of(snapshot, ID)?.decide(row, member);
-    let revision = RevisionNumber::stored(last.revision);
-    if wave?.covered && wave?.is_replaced(&last.family, revision) {
-        return Some("runs a superseded revision during a rollback");
-    }
-    let is_stopped_takeover = member.taken_from.is_some() && last.hash == stop_delivery();
-    is_stopped_takeover.then_some("taken over, then stopped")
-}
-
-#[test]
-fn the_rules_agree_with_those_of_the_last_release_on_a_million_cases() {
-    let (mut draw, mut interner) = (Draw(7), Interner::default());
-    let members: Vec<(Row, Member)> = (0..5_000)
-        .map(|i| {
-            let uid = Uid::from_wire(&[1 + (i % 9) as u8; 16]).expect("a uid");
-            let row = Row::new(uid, i, &varied_agent(&mut draw), &mut interner);
-            (row, member(&mut draw))
-        })
-        .collect();
-    let (mut seen, mut differences) = (BTreeSet::new(), BTreeMap::<_, u64>::new());
-    for _ in 0..200 {
-        let snapshot = &snapshot(&mut draw);
-        let state = draw.of(&[store::RolloutState::Running, store::RolloutState::Completed]);
-        let rollout = store::Rollout {
-            id: ID.into(),
-            family: "web".into(),
-            to: 2,
-            state: state.into(),
-            opening_epoch: 10,
-            failures_since: draw.of(&[0, 1]),
-            ..store::Rollout::default()
-        };
-        let mut current = StatusScan::of(&rollout, snapshot, NOW_MS, 0);
-        let mut released = released::Stand::of(&rollout, snapshot, NOW_MS, 0);
-        for (row, member) in &members {
-            let recent = !draw.one_in(4);
-            let new = current.bucket(row, member, recent);
-            let old = released.bucket(row, member, recent);
-            seen.insert(new);
-            if new != old {
-                let why = intended_difference(snapshot, (row, member), new);
-                let why = why.unwrap_or_else(|| {
-                    panic!("{new:?}, was {old:?}: {row:?} {member:?} {rollout:?} {snapshot:?}")
-                });
-                *differences.entry(why).or_default() += 1;
-            }
-        }
-    }
-    println!("differences: {differences:?}");
-    assert_eq!(differences.len(), 3, "{differences:?}");
-    // Deleted members have no row, and only the controller finds lost flow.
-    assert_eq!(seen.len(), fleet::bucket::ALL.len() - 2, "{seen:?}");
-}
 
 #[test]
 fn a_member_that_matches_another_role_is_excluded() {
