@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn the_seeds_of_the_websocket_fuzzer_are_talked_through_in_any_pieces() {
-        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../fuzz/corpus/ws");
+        let seeds = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fuzz/corpus/ws");
         for seed in std::fs::read_dir(seeds).unwrap() {
             let mut bytes = std::fs::read(seed.unwrap().path()).unwrap();
             for pieces in [1, 2, 7, 64, 255] {

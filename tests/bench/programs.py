@@ -103,7 +103,7 @@ class Programs:
 
     @functools.cached_property
     def fleet(self) -> Path:
-        """api/benches/fleet, which calls a node without a network."""
+        """crates/api/benches/fleet, which calls a node without a network."""
         built = cargo("bench", "--no-run", "-p", "api", *PACKAGES, "--bench", "fleet")
         return Path(shutil.copy2(built["fleet"], self.work))
 

@@ -1,4 +1,4 @@
-"""The steps of api/benches/fleet, which fills a node's memory with agents and calls it without a network."""
+"""The steps of crates/api/benches/fleet, which fills a node's memory with agents and calls it without a network."""
 
 import json
 from collections.abc import Iterator

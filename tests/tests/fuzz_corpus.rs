@@ -1,17 +1,17 @@
 //! The committed fuzz corpus, replayed without a fuzzer. Add the input of each finding to it.
 
-#[path = "../../fuzz/checks/manifest.rs"]
+#[path = "../fuzz/checks/manifest.rs"]
 mod manifest_target;
-#[path = "../../fuzz/checks/redact.rs"]
+#[path = "../fuzz/checks/redact.rs"]
 mod redact_target;
-#[path = "../../fuzz/checks/selector.rs"]
+#[path = "../fuzz/checks/selector.rs"]
 mod selector_target;
 
 use gateway::fuzzing;
 
 #[test]
 fn every_input_passes_the_checks_of_its_target() {
-    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../fuzz/corpus"));
+    let corpus = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/corpus"));
     for target in corpus.unwrap().map(Result::unwrap) {
         for input in target.path().read_dir().unwrap().map(Result::unwrap) {
             println!("{}", input.path().display());

@@ -291,10 +291,10 @@ mod tests {
     use crate::fuzzing::fuzz_otlp;
 
     // Exports of collector 0.158.0 after it received 7 log records. One of its two exporters was answered 400.
-    const CUMULATIVE: &[u8] = include_bytes!("../../../fuzz/corpus/otlp/cumulative");
+    const CUMULATIVE: &[u8] = include_bytes!("../../../tests/fuzz/corpus/otlp/cumulative");
     const DELTAS: [&[u8]; 2] = [
-        include_bytes!("../../../fuzz/corpus/otlp/delta"),
-        include_bytes!("../../../fuzz/corpus/otlp/delta-idle"),
+        include_bytes!("../../../tests/fuzz/corpus/otlp/delta"),
+        include_bytes!("../../../tests/fuzz/corpus/otlp/delta-idle"),
     ];
 
     fn only_sample(request: &[u8]) -> Sample {

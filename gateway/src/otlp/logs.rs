@@ -233,7 +233,7 @@ mod tests {
 
     /// From collector 0.158.0, after it received one log record with an email address. It has a failing `transform`, a
     /// detailed `debug` exporter and five backends that fail in different ways.
-    const REAL: &[u8] = include_bytes!("../../../fuzz/corpus/otlp/logs");
+    const REAL: &[u8] = include_bytes!("../../../tests/fuzz/corpus/otlp/logs");
 
     #[test]
     fn a_real_export_is_reduced_to_its_errors() {

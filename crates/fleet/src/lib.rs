@@ -2,7 +2,7 @@
 //!
 //! Read in this order: who an agent is and how it is selected, what a family delivers, what follows for one agent,
 //! how one offer lives, who may change what, how a rollout moves, how far the fleet is from what it should be, and how it
-//! is all written down. `sim/tests/scenarios` shows it at work.
+//! is all written down. `tests/sim/tests/scenarios` shows it at work.
 
 pub mod digest;
 pub mod duration;

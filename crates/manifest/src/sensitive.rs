@@ -304,7 +304,7 @@ mod tests {
             with("sensitive: {action: mask, native: [web], patterns: [email, card, token]}")
                 .unwrap();
         assert_is_recorded(&overlay, "generated.yaml");
-        let shipped = read(include_str!("../../deploy/overlays/personal-data.yaml")).unwrap();
+        let shipped = read(include_str!("../../../deploy/overlays/personal-data.yaml")).unwrap();
         assert_is_recorded(&shipped, "personal-data.generated.yaml");
     }
 

@@ -530,7 +530,7 @@ fn a_gate_that_says_the_defaults_is_not_written() {
 
 #[test]
 fn every_manifest_in_the_documentation_is_read() {
-    let page = include_str!("../../docs/reference/manifests.md");
+    let page = include_str!("../../../docs/reference/manifests.md");
     let blocks = page.split("```yaml\n").skip(1);
     let blocks = blocks.filter_map(|block| block.split("```").next());
     let whole: Vec<&str> = blocks.filter(|block| !block.contains('…')).collect();

@@ -53,7 +53,7 @@ pub struct Partitions {
 ///
 /// Filter, count and truncate in `run`: a reply should not grow with the fleet unless the caller needs every agent.
 /// Nodes of different releases exchange queries and replies. Give a new field `#[serde(default)]`, and give a query
-/// a new name if an older node would answer it wrongly. `api/tests/queries.rs` freezes the names and types.
+/// a new name if an older node would answer it wrongly. `crates/api/tests/queries.rs` freezes the names and types.
 pub trait Query: Named + Serialize + DeserializeOwned + Send + Sync {
     type Reply: Serialize + DeserializeOwned + Send + 'static;
 

@@ -5,7 +5,7 @@ mod faults;
 mod governance;
 mod incidents;
 mod scenarios;
-#[path = "../../fleet/tests/seeds.rs"]
+#[path = "../../../crates/fleet/tests/seeds.rs"]
 mod seeds;
 mod standalone;
 mod world;
