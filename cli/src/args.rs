@@ -14,11 +14,11 @@ Roll out a config change:
   muster rollout halt pii-redaction        stop offering the revision
   muster rollout back pii-redaction        go back to the previous stable revision
 
-Make one change in every family:
-  muster apply -f mask-emails.yaml         store an overlay
-  muster rollout start overlay/mask-emails preview, confirm and start it in stages
-  muster compliance                        list the agents that still lack it
-  muster leaks                             count the sensitive data that still leaves
+Mask personal data in every family:
+  muster apply -f personal-data.yaml           store an overlay with `sensitive`
+  muster rollout start overlay/personal-data   preview, confirm and start it in stages
+  muster compliance                            list the agents that still lack it
+  muster leaks                                 count the sensitive data that still leaves
 
 Inspect the fleet:
   muster agents list -l 'role = agent, env = prod' --state failed

@@ -23,7 +23,7 @@ Examples:
   muster approve pii-redaction
   muster approve pii-redaction --revision 4 --plan careful --hash 0123456789ab
   muster approve pii-redaction --reason 'tried it in staging'
-  muster approve overlay/mask-emails";
+  muster approve overlay/personal-data";
 
 #[derive(Args)]
 #[command(after_help = APPROVE_EXAMPLES)]

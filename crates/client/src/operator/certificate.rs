@@ -23,7 +23,7 @@ repeats the check offline with `muster rollout verify`.
 
 Examples:
   muster rollout certificate pii-redaction --json certificate.json --html certificate.html
-  muster rollout certificate overlay/mask-emails --json certificate.json --html certificate.html
+  muster rollout certificate overlay/personal-data --json certificate.json --html certificate.html
   muster rollout certificate pii-redaction --agent web-1 -o json > web-1.json";
 
 pub const VERIFY_EXAMPLES: &str = "\

@@ -20,7 +20,7 @@ there is no rule or no agent to judge.
 
 Examples:
   muster compliance
-  muster compliance -l 'env = prod' --rule overlay/mask-emails
+  muster compliance -l 'env = prod' --rule overlay/personal-data
   muster compliance -o json | jq -r '.violations[].name'";
 
 #[derive(Args)]

@@ -21,15 +21,15 @@ overlay/NAME in place of a family, and its version as the revision.
 
 Examples:
   muster overlays list
-  muster overlays get mask-emails
-  muster rollout start overlay/mask-emails --wait";
+  muster overlays get personal-data
+  muster rollout start overlay/personal-data --wait";
 
 const DELETE_EXAMPLES: &str = "\
 Stores a version that selects no family. Families keep the overlay until that version is rolled out.
 
 Examples:
-  muster overlays delete mask-emails --reason 'the applications mask addresses now'
-  muster rollout start overlay/mask-emails";
+  muster overlays delete personal-data --reason 'the applications mask addresses now'
+  muster rollout start overlay/personal-data";
 
 #[derive(Subcommand)]
 pub enum Command {
@@ -38,7 +38,7 @@ pub enum Command {
     List(WatchOption),
     /// Show one overlay: its versions and the families that have it
     #[command(
-        after_help = "Examples:\n  muster overlays get mask-emails\n  muster overlays get mask-emails -o wide"
+        after_help = "Examples:\n  muster overlays get personal-data\n  muster overlays get personal-data -o wide"
     )]
     Get {
         /// Name of the overlay
@@ -47,7 +47,7 @@ pub enum Command {
     },
     /// Print a version as a manifest that `muster apply` accepts
     #[command(
-        after_help = "Examples:\n  muster overlays export mask-emails > overlay.yaml\n  muster overlays export mask-emails --revision 1"
+        after_help = "Examples:\n  muster overlays export personal-data > overlay.yaml\n  muster overlays export personal-data --revision 1"
     )]
     Export {
         /// Name of the overlay

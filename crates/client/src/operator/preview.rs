@@ -19,7 +19,7 @@ Examples:
   muster preview pii-redaction
   muster preview pii-redaction --revision 4 --plan careful
   muster preview pii-redaction --revision 3 --back
-  muster preview overlay/mask-emails
+  muster preview overlay/personal-data
   muster rollout start pii-redaction --preview \"$(muster preview pii-redaction -o json | jq -r .id)\"";
 
 #[derive(Args)]

@@ -85,7 +85,7 @@ pub enum Command {
     Rollback(RollbackArgs),
     /// Leave families out of an overlay's open rollout, as named exceptions
     #[command(
-        after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/mask-emails legacy --reason 'frozen until the audit ends'"
+        after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/personal-data legacy --reason 'frozen until the audit ends'"
     )]
     Skip(SkipArgs),
     /// Let a rollout go on past the `promote` step of its open waves

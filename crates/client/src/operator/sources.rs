@@ -17,7 +17,7 @@ ownership sends nothing to agents.
 Examples:
   muster adopt pii-redaction web --source platform-git
   muster adopt pii-redaction plan/careful --source platform-git
-  muster adopt overlay/mask-emails policy/no-pii --source security-git
+  muster adopt overlay/personal-data policy/no-pii --source security-git
   muster adopt pii-redaction --to-api";
 
 #[derive(Subcommand)]

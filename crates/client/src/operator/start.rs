@@ -40,8 +40,8 @@ Examples:
   muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline
-  muster rollout start overlay/mask-emails --wait                  # in stages across families
-  muster rollout start overlay/mask-emails --skip legacy --reason 'retired in May'";
+  muster rollout start overlay/personal-data --wait                # in stages across families
+  muster rollout start overlay/personal-data --skip legacy --reason 'retired in May'";
 
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a

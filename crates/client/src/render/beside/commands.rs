@@ -105,7 +105,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::LacksOverlay => vec![roll_back],
         Kind::Outage => vec![("go on without them", accept.1)],
         Kind::TooManyUnreachable => vec![forget],
-        Kind::Refill => vec![("if none will come, pick other agents", restart.1)],
+        Kind::Refill => vec![("pick other agents if none will come", restart.1)],
         Kind::RegionSkipped => vec![restart],
         Kind::Untestable => vec![fix, restart],
         Kind::RoleBehind => vec![fix],
