@@ -39,6 +39,9 @@ const NOTICE_BATCHES_MAX: usize = 4096;
 /// How long shutdown waits for background tasks before it aborts them.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// How long shutdown waits for committed entries to be applied. The rest are applied at the next start.
+const APPLY_TIMEOUT: Duration = Duration::from_millis(200);
+
 #[derive(Clone)]
 pub struct Config {
     /// The result of [`open`].
@@ -197,10 +200,17 @@ impl Node {
         if self.cluster.is_none() {
             futures::future::join_all(partitions.iter().map(|p| p.save_sessions())).await;
         }
-        for partition in partitions {
+        for partition in &partitions {
             partition.storage().group().shutdown().await;
         }
         self.control_ledger.group().shutdown().await;
+        let applying = async {
+            for partition in partitions {
+                partition.storage().group().release().await;
+            }
+            self.control_ledger.group().release().await;
+        };
+        let _late = tokio::time::timeout(APPLY_TIMEOUT, applying).await;
         let store = lock(&self.store).take();
         if let Some(store) = store {
             store.close();

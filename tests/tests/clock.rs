@@ -1,5 +1,5 @@
 //! A wall clock that is set under the node that moves rollouts, while they run and agents poll. Ages, ends of freezes and of
-//! pins are made of wall times, and the clock that they go by follows the system's only slowly (node/src/clock.rs).
+//! pins are made of wall times, and the clock that they go by follows the system's only slowly (crates/partition/src/clock.rs).
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};

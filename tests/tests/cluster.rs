@@ -14,7 +14,7 @@ use system_tests::api::Api;
 use system_tests::cluster::Cluster;
 use system_tests::crowd::{Crowd, LOST_AFTER, NODE, PATIENCE, deposed};
 use system_tests::grants::{Act, Acts, unexplained};
-use system_tests::manifest::{config, family, plan, role};
+use system_tests::manifest::{config, family, role};
 use system_tests::metrics::Exposed;
 use system_tests::otlp::Receiver;
 use system_tests::process::{Signal, signal};

@@ -23,7 +23,8 @@ use crate::peers::Peers;
 /// How often [`resign_if_unfit`] should run.
 pub const FITNESS_INTERVAL: Duration = Duration::from_secs(1);
 
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
+/// A frozen voter costs one status timeout for the transfer, and another for the check.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(3);
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Changes a group that this node leads, at its own request or a peer's.

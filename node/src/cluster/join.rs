@@ -59,7 +59,8 @@ pub async fn join(
         if !may_retry || began.elapsed() > JOIN_TIMEOUT {
             return Err(error);
         }
-        tracing::warn!(why = %error, "cannot join the cluster yet; will retry");
+        let why = error.to_string();
+        tracing::warn!(why, "cannot join the cluster yet; will retry");
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }

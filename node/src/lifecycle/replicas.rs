@@ -124,7 +124,8 @@ impl Node {
     async fn collect_replicas(&self, store: &Store) -> Result<(), StartError> {
         let mut moved = self.hosted();
         moved.retain(|replica| !replica.storage().leads());
-        if moved.is_empty() {
+        // A removed node gets no Raft messages, so only a call of its own lets it log that it is refused.
+        if moved.is_empty() && !self.has_lost_control_leader() {
             return Ok(());
         }
         let found = observe::nodes(self).await;

@@ -136,7 +136,7 @@ impl RaftTransport {
 
 impl Cluster {
     /// Logs a peer's refusal once, because it needs an operator's attention.
-    fn log_refusal(&self, by: NodeId, status: &Status) {
+    pub(super) fn log_refusal(&self, by: NodeId, status: &Status) {
         let message = status.message();
         if status.code() == Code::PermissionDenied && self.refusals.is_new(by.0, message) {
             tracing::warn!(%by, why = message, "another node refuses this one");

@@ -70,6 +70,7 @@ impl Cluster {
         // A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
         let described = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe(request)).await;
         let described = described.map_err(|_| Status::deadline_exceeded("it does not answer"))?;
+        let described = described.inspect_err(|status| self.log_refusal(to, status));
         Ok(described?.into_inner())
     }
 

@@ -36,21 +36,22 @@ impl NodeStream {
             let relay = is_cut_off.then(|| cluster.relay_to(address)).flatten();
             let route = relay.unwrap_or_else(|| NodeRoute::direct(config, address));
             connection.connect(cluster.uptime(), route.is_relayed(), rand::random());
-            let Err(why) = tokio::select! {
+            let Err(cause) = tokio::select! {
                 ended = self.serve(cluster, &route, &mut connection) => ended,
                 () = node_route::reachable(config, address), if route.is_relayed() => Err(Disconnect::DirectRoute),
             };
             self.reset();
-            tracing::debug!(address, %why, "the stream to a node has ended");
-            if connection.is_established() && !why.is_planned() {
+            let why = cause.to_string();
+            tracing::debug!(address, why, "the stream to a node has ended");
+            if connection.is_established() && !cause.is_planned() {
                 self.breaks.fetch_add(1, Ordering::Relaxed);
-                tracing::warn!(address, %why, "lost the stream to a node");
+                tracing::warn!(address, why, "lost the stream to a node");
             }
-            let pause = connection.disconnect(&why, rand::random());
+            let pause = connection.disconnect(&cause, rand::random());
             // The node may be refusing this gateway, which an operator has to fix. Log each reason once.
-            if connection.needs_relay() && why.to_string() != last_logged {
-                tracing::warn!(address, %why, "a node is unreachable");
-                last_logged = why.to_string();
+            if connection.needs_relay() && why != last_logged {
+                tracing::warn!(address, why, "a node is unreachable");
+                last_logged = why;
             }
             sleep(pause).await;
         }
