@@ -7,7 +7,6 @@ use fleet::bucket::Counts;
 use fleet::desired_state::{
     Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole, SnapshotRollout, desired,
 };
-use fleet::offer::Failure;
 use prost::Message;
 use proto::uid::Uid;
 
