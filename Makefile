@@ -17,10 +17,10 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth polling newest-supervisor upgrade console examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth polling newest-supervisor upgrade console console-unit console-e2e examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
 
 setup: ## install the build dependencies, or name what is missing
 	@scripts/setup build
@@ -108,9 +108,15 @@ newest-supervisor: test-server ## repeat the Supervisor tests on the newest vers
 upgrade: test-server ## build the released commits, or OLD=commit, and upgrade their clusters
 	@for commit in $(or $(OLD),$(RELEASED)); do scripts/upgrade "$$commit"; done
 
-console: test-server ## lint, type-check and test the web console, in Chromium too
+console: console-unit console-e2e ## run both of the next two
+
+console-unit: ## lint, type-check and unit-test the web console
 	@scripts/setup console
-	@MUSTER_BIN="$(TEST_SERVER)" scripts/console
+	@scripts/console lint typecheck test
+
+console-e2e: test-server ## test the web console in Chromium
+	@scripts/setup console
+	@MUSTER_BIN="$(TEST_SERVER)" scripts/console e2e
 
 examples: test-server ## run the API examples and check the manifest schema
 	@scripts/setup interop
