@@ -33,5 +33,6 @@ export default defineConfig({
     fs: { allow: ['.', '../deploy/overlays'] },
     proxy: { '^/muster\\.v1\\.': server, '/auth/config': server, '/console/opamp': server },
   },
-  test: { include: ['src/**/*.test.ts'] },
+  // The tested modules are pure, so the test files can share a worker.
+  test: { include: ['src/**/*.test.ts'], isolate: false },
 })

@@ -1,4 +1,4 @@
-//! Waiting with a deadline. Nothing here sleeps for longer than it takes.
+//! Waiting with a deadline.
 
 use std::fmt::Debug;
 use std::time::{Duration, Instant};
@@ -6,8 +6,10 @@ use std::time::{Duration, Instant};
 /// Long enough for everything that should happen at once, also on a loaded machine.
 pub const SOON: Duration = Duration::from_secs(20);
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(25);
+/// A poll costs the server a query, and often the test a process. Long waits therefore poll less often.
+fn pause(waited: Duration) -> Duration {
+    (waited / 5).clamp(Duration::from_millis(25), Duration::from_millis(300))
+}
 
 /// Looks until the closure answers `Ok`; its last `Err` is shown when it does not within `within`.
 pub async fn eventually<T>(
@@ -15,14 +17,14 @@ pub async fn eventually<T>(
     what: &str,
     mut look: impl AsyncFnMut() -> Result<T, String>,
 ) -> T {
-    let deadline = Instant::now() + within;
+    let began = Instant::now();
     loop {
         match look().await {
             Ok(found) => return found,
-            Err(seen) if Instant::now() >= deadline => {
+            Err(seen) if began.elapsed() >= within => {
                 panic!("waited {within:?} for {what}; last seen: {seen}")
             }
-            Err(_) => tokio::time::sleep(PAUSE).await,
+            Err(_) => tokio::time::sleep(pause(began.elapsed())).await,
         }
     }
 }
@@ -33,14 +35,14 @@ pub fn eventually_blocking<T>(
     what: &str,
     mut look: impl FnMut() -> Result<T, String>,
 ) -> T {
-    let deadline = Instant::now() + within;
+    let began = Instant::now();
     loop {
         match look() {
             Ok(found) => return found,
-            Err(seen) if Instant::now() >= deadline => {
+            Err(seen) if began.elapsed() >= within => {
                 panic!("waited {within:?} for {what}; last seen: {seen}")
             }
-            Err(_) => std::thread::sleep(PAUSE),
+            Err(_) => std::thread::sleep(pause(began.elapsed())),
         }
     }
 }

@@ -715,7 +715,7 @@ async fn with_certificates_only_nodes_and_gateways_of_the_cluster_are_heard() {
 async fn a_gateway_of_another_cluster_is_refused_with_where_to_look() {
     let cluster = Cluster::start(&NODE, &[]);
     let stranger = cluster.start_gateway(&["--cluster=other"]);
-    let said = "this is a node of cluster `local`, not of `other`: look at --cluster and --nodes of the gateway";
+    let said = "this is a node of cluster `local`, not of `other`: check --cluster and --nodes of the gateway";
     eventually(SOON, "the gateway to say why", async || {
         let log = cluster.log("extra-gateway");
         holds(log.contains(said), log)

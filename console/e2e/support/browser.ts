@@ -1,9 +1,9 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 
-const chromium = (process.env.PATH ?? '')
-  .split(delimiter)
-  .map((directory) => join(directory, 'chromium'))
+const directories = (process.env.PATH ?? '').split(delimiter)
+const chromium = ['chromium-headless-shell', 'chromium']
+  .flatMap((name) => directories.map((directory) => join(directory, name)))
   .find(existsSync)
 if (!chromium) throw new Error('chromium is not on PATH. On Debian, run: apt-get install chromium')
 
