@@ -104,7 +104,7 @@ class Programs:
     @functools.cached_property
     def fleet(self) -> Path:
         """crates/api/benches/fleet, which calls a node without a network."""
-        built = cargo("bench", "--no-run", "-p", "api", *PACKAGES, "--bench", "fleet")
+        built = cargo("bench", "--no-run", "-p", "api", "--features", "api/jemalloc", *PACKAGES, "--bench", "fleet")
         return Path(shutil.copy2(built["fleet"], self.work))
 
     @functools.cached_property
