@@ -5,7 +5,7 @@ export CI=${CI:-true} CARGO_TERM_COLOR=${CARGO_TERM_COLOR:-never} CARGO_TERM_PRO
 # A directory in which each target that passes leaves a file. Such a target is not made again.
 PASSED=
 
-# Targets that run at the lowest priority, beside all steps from the third on.
+# Targets that run at the lowest priority, beside the steps from the third to the last but one.
 IDLE=
 
 # run_target DIRECTORY TARGET: makes it, and records its output and its result in the directory.
@@ -34,6 +34,8 @@ run_steps() {
     ! grep -q FAILED "$work/report" || set --
     export MUSTER_BIN=${MUSTER_BIN:-${CARGO_TARGET_DIR:-${MUSTER_CACHE:-$HOME/.cache/muster}/target}/testing/muster}
     for step in "$@"; do
+        # Even idle work slows the other thread of its core, and real collectors have deadlines.
+        [[ $step != "${*: -1}" || -z ${idle:-} ]] || wait "$idle"
         if [[ $step == *'&'* ]]; then
             (for target in ${step#*&}; do run_target "$work" "$target"; done) >"$work/beside" &
             beside=$!
@@ -51,10 +53,7 @@ run_steps() {
             idle=$!
         fi
     done
-    if [[ -n ${idle:-} ]]; then
-        wait "$idle"
-        cat "$work/idle"
-    fi
+    [[ -z ${idle:-} ]] || cat "$work/idle"
     printf '\n%s\n%-24s %5d s\n' "$(<"$work/report")" total "$SECONDS"
     sed -n '/^SKIPPED: /p' "$work/log" | sort -u
     local code=0
