@@ -26,3 +26,6 @@ export const insertable = (lacks?: string) =>
     // A bare type gets a name, because a family may define that ID with other settings.
     return [{ kind, type, id: term.includes('/') ? term.slice(kind.length + 1) : `${type}/overlay` }]
   })
+
+export const canFixWithOverlay = (lacks?: string) =>
+  insertable(lacks).length > 0 || terms(lacks).some((term) => term.startsWith('mask:'))

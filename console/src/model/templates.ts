@@ -101,7 +101,7 @@ spec:
     - size: 100%
 `
 
-/** An overlay that adds what a search found lacking. `undefined` for redaction alone, which has a finished example. */
+/** An overlay that adds what a search found lacking. `undefined` for masking or redaction alone, which `sensitive` does. */
 export function overlayAdding(lacks: string, signal: string): string | undefined {
   const components = insertable(lacks)
   if (components.every(({ id }) => id === 'redaction/overlay')) return undefined
@@ -142,12 +142,14 @@ spec:
 export const POLICY_TEMPLATE = `apiVersion: muster/v1
 kind: Policy
 metadata:
-  name: redact-logs
+  name: masks-email
 spec:
   # warn: violations are reported. enforce: they also block a family's apply and start.
   mode: warn
   rules:
-    - require: {pipeline: logs, processor: redaction}
+    # An overlay with \`sensitive\` meets this rule.
+    - require: {mask: email}
+    # - require: {pipeline: logs, processor: memory_limiter}
   # Exporters may send only to these hosts.
   # destinations: ["*.example.com"]
 `

@@ -8,6 +8,7 @@ mod topology;
 
 use crate::components::{Kind, canonical_type, type_of};
 use crate::selector::Pattern;
+use crate::sensitive::masks;
 
 pub use allowlist::{Allowlist, Stray};
 pub use destinations::AGENT_SPECIFIC;
@@ -43,7 +44,7 @@ struct Component {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     #[error(
-        "`{0}` is not a component: write KIND:ID, such as processor:redaction or exporter:otlp/backend. KIND is receiver, processor, exporter, connector or extension"
+        "`{0}` is not a component: write KIND:ID, such as processor:batch or exporter:otlp/backend. KIND is receiver, processor, exporter, connector or extension. For masking, write mask:PATTERN, such as mask:email"
     )]
     Component(String),
     #[error("there is no signal `{0}`: use logs, metrics, traces or profiles")]
@@ -129,7 +130,20 @@ impl Component {
         }
     }
 
+    /// Stands for any processor that masks this pattern.
+    fn mask(pattern: &str) -> Self {
+        Component {
+            kind: Kind::Processor,
+            canonical_type: masks::PREFIX.to_owned(),
+            name: (pattern != masks::ANY).then(|| pattern.to_owned()),
+        }
+    }
+
     fn parse(term: &str) -> Result<Self, Error> {
+        let pattern = term.trim().strip_prefix(masks::PREFIX);
+        if let Some(pattern) = pattern.filter(|it| masks::is_pattern(it)) {
+            return Ok(Component::mask(pattern));
+        }
         let (kind, id) = term.trim().split_once(':').unwrap_or_default();
         let kind = Kind::of_section(kind).or_else(|| Kind::of_section(&format!("{kind}s")));
         // A list or a glob would match no component, and `--lacks` would then match every config.

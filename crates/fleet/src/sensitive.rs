@@ -8,6 +8,7 @@ mod engine;
 mod finder;
 pub mod gap;
 pub mod keys;
+pub mod masks;
 mod native;
 mod statements;
 pub mod status;

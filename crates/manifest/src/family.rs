@@ -6,6 +6,7 @@ use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::family::{self, ConfigFile, ConfigMap, Role};
 use fleet::selector::Version;
+use fleet::sensitive::masks;
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
 use fleet::{components, drift, versions};
@@ -404,25 +405,11 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         return None;
     }
     if map.contains_key("require") {
-        let rule = reader.field(map, at, "require")?;
-        let at = join(at, "require");
-        reader.known(rule, &at, &["pipeline", "processor"]);
-        let (pipeline, processor) = (
-            reader.text(rule, &at, "pipeline"),
-            reader.text(rule, &at, "processor"),
+        return requirement(
+            reader.field(map, at, "require")?,
+            &join(at, "require"),
+            reader,
         );
-        let pipeline = pipeline?;
-        if !SIGNALS.contains(&pipeline.split('/').next().unwrap_or_default()) {
-            reader.mistake(format!(
-                "{at}.pipeline is `{pipeline}`, which is not a valid pipeline: use {}",
-                SIGNALS.join(", ")
-            ));
-            return None;
-        }
-        return Some(Rule::RequireProcessor {
-            pipeline,
-            processor: processor?,
-        });
     }
     if map.contains_key("forbid") {
         let rule = reader.field(map, at, "forbid")?;
@@ -443,14 +430,59 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         return Some(Rule::ForbidComponent { kind, component });
     }
     reader.mistake(format!(
-        "{at} is not a valid rule: use `require: {{pipeline, processor}}` or `forbid: {{kind, component}}`"
+        "{at} is not a valid rule: use `require: {{mask}}`, `require: {{pipeline, processor}}` or `forbid: {{kind, component}}`"
     ));
     None
+}
+
+fn requirement(rule: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
+    reader.known(rule, at, &["pipeline", "processor", "mask"]);
+    let is_mask = rule.contains_key("mask");
+    let (pipeline, processor) = match is_mask {
+        true => (
+            reader.optional(rule, at, "pipeline"),
+            masking_processor(rule, at, reader),
+        ),
+        false => (
+            reader.text(rule, at, "pipeline"),
+            reader.text(rule, at, "processor"),
+        ),
+    };
+    if let Some(pipeline) = pipeline
+        .as_ref()
+        .filter(|it| !SIGNALS.contains(&it.split('/').next().unwrap_or_default()))
+    {
+        reader.mistake(format!(
+            "{at}.pipeline is `{pipeline}`, which is not a valid pipeline: use {}",
+            SIGNALS.join(", ")
+        ));
+        return None;
+    }
+    Some(Rule::RequireProcessor {
+        pipeline: pipeline.or(is_mask.then(String::new))?,
+        processor: processor?,
+    })
+}
+
+fn masking_processor(rule: &Map, at: &str, reader: &mut Reader) -> Option<String> {
+    if rule.contains_key("processor") {
+        reader.mistake(format!(
+            "{at} has both `mask` and `processor`: split it into two rules"
+        ));
+    }
+    let pattern = reader.text(rule, at, "mask")?;
+    if !masks::is_pattern(&pattern) {
+        reader.mistake(format!(
+            "{at}.mask is `{pattern}`: name one pattern, such as email"
+        ));
+    }
+    Some(format!("{}{pattern}", masks::PREFIX))
 }
 
 /// A policy as a phrase for messages, such as "no `debug` exporter where env = prod".
 pub fn policy_text(policy: &Policy) -> String {
     let rule = match &policy.rule {
+        rule if rule.mask().is_some() => return policy.to_string(),
         Rule::RequireProcessor {
             pipeline,
             processor,

@@ -245,8 +245,12 @@ pub(super) fn policy(policy: &Policy) -> Value {
             pipeline,
             processor,
         } => {
-            let rule = map([("pipeline", text(pipeline)), ("processor", text(processor))]);
-            ("require", rule)
+            let mut fields = match rule.mask() {
+                Some((_, pattern)) => map([("mask", text(pattern))]),
+                None => map([("processor", text(processor))]),
+            };
+            fields.extend((!pipeline.is_empty()).then(|| ("pipeline".to_owned(), text(pipeline))));
+            ("require", fields)
         }
         Rule::ForbidComponent { kind, component } => {
             let kind = text(&kind.to_string());

@@ -3,7 +3,7 @@ import { useDenial, useFleetEditDenial } from '../../api/caller'
 import { SelectorInput } from '../../components/SelectorInput'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { printable } from '../../model/format'
-import { insertable } from '../../model/search'
+import { canFixWithOverlay } from '../../model/search'
 import { CONFIG_FILTERS, paths } from '../../paths'
 import { Button, LinkButton } from '../../ui/Button'
 import { useDraft, useUrlState } from '../../ui/hooks'
@@ -37,7 +37,7 @@ export default function AgentsPage() {
             </button>
           )}
           <Tabs compact label="View" param="view" options={VIEWS} />
-          {insertable(filter.lacks).length > 0 && (
+          {canFixWithOverlay(filter.lacks) && (
             <LinkButton
               variant="primary"
               to={paths.newOverlay({ lacks: filter.lacks, pipeline: filter.pipeline })}

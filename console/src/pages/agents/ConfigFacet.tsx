@@ -11,8 +11,8 @@ import { useUrlState } from '../../ui/hooks'
 import { useRowsTotal } from './useAgentRows'
 
 const PRESETS: [label: string, search: AgentFilter][] = [
-  ['Logs without the redaction processor', { lacks: 'processor:redaction', pipeline: 'logs' }],
-  ['Traces without the redaction processor', { lacks: 'processor:redaction', pipeline: 'traces' }],
+  ['No masking', { lacks: 'mask:*' }],
+  ['Emails not masked', { lacks: 'mask:email' }],
   ['Unknown config', { unknown: 'yes' }],
 ]
 
@@ -70,7 +70,7 @@ function SearchForm({ filter }: { filter: AgentFilter }) {
       }}
     >
       <TextField label="Has" placeholder="exporter:debug" {...bind('has')} />
-      <TextField label="Lacks" placeholder="processor:redaction" {...bind('lacks')} />
+      <TextField label="Lacks" placeholder="mask:email" {...bind('lacks')} />
       <TextField label="Sends to" placeholder="*.vendor.example" {...bind('sendsTo')} />
       <Select label="Signal" options={[['', 'any'], 'logs', 'metrics', 'traces', 'profiles']} {...bind('pipeline')} />
       <Button type="submit">Find</Button>

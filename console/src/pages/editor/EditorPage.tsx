@@ -1,6 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
 import { useParams } from 'react-router'
-import redactionTemplate from '../../../../deploy/overlays/mask-emails.yaml?raw'
 import overlayTemplate from '../../../../deploy/overlays/personal-data.yaml?raw'
 import { call, rpc } from '../../api/client'
 import { namedQuery, useApi } from '../../api/query'
@@ -32,7 +31,7 @@ export function EditorPage({ kind }: { kind: Kind }) {
   const revision = parseRevision(url.get('revision'))
   const { list } = KINDS[kind]
   const lacks = kind === 'overlay' && url.get('lacks')
-  const template = lacks ? (overlayAdding(lacks, url.get('pipeline')) ?? redactionTemplate) : KINDS[kind].template
+  const template = lacks ? (overlayAdding(lacks, url.get('pipeline')) ?? overlayTemplate) : KINDS[kind].template
   if (!name) return <ManifestEditor title={`New ${kind}`} parent={list} initialText={template} wholeFleet />
   return <StoredEditor key={`${name} ${revision}`} kind={kind} name={name} revision={revision} />
 }

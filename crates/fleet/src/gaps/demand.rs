@@ -149,8 +149,10 @@ fn breach(config: &Value, rule: &Rule, finding: &Finding) -> Option<String> {
             let pipeline = config.at(&["service", "pipelines", id])?;
             let list = pipeline.at(&["processors"]).unwrap_or(pipeline);
             let mut items = list.as_list().unwrap_or_default().iter().chain([list]);
-            (!items.any(is_unresolved))
-                .then(|| format!("pipeline {id} has no {processor} processor"))
+            (!items.any(is_unresolved)).then(|| match rule.mask() {
+                Some((_, pattern)) => format!("pipeline {id} does not mask {pattern}"),
+                None => format!("pipeline {id} has no {processor} processor"),
+            })
         }
         (Rule::ForbidComponent { kind, component }, [_, _, ..]) => {
             Some(format!("it has the forbidden {kind} {component}"))

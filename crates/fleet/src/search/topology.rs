@@ -6,6 +6,7 @@ use super::destinations::{self, Destination, Purpose};
 use super::{Allowlist, Component, Stray};
 use crate::components::{Kind, type_of};
 use crate::selector::Pattern;
+use crate::sensitive::masks;
 use crate::spelling::has_reference;
 use crate::value::Value;
 
@@ -20,12 +21,13 @@ pub struct Topology {
     destinations: Vec<(String, Vec<Destination>)>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pipeline {
+    id: String,
     signal: String,
     components: Vec<Component>,
-    /// It has a receiver that is not a connector.
-    receives: bool,
+    /// The IDs of those that are not connectors.
+    receivers: Vec<String>,
     /// Indexes into [`Topology::destinations`]. Connectors and `nop` are not exporters.
     exporters: Vec<usize>,
     /// Indexes into [`Topology::connectors`].
@@ -41,10 +43,19 @@ fn connector_indexes(config: &Value) -> Option<BTreeMap<&str, usize>> {
     Some(names.zip(0..).collect())
 }
 
+/// A stand-in for each pattern that these processors mask. `routing` exports by itself, so later ones see no data.
+fn masked(config: &Value, processors: &[&str]) -> Vec<Component> {
+    let reached = processors.iter().take_while(|id| type_of(id) != "routing");
+    reached
+        .flat_map(|id| masks::patterns(config, id))
+        .map(Component::mask)
+        .collect()
+}
+
 impl Topology {
     /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
-    pub fn of(config: &Value) -> Option<Self> {
-        let config = &*crate::sensitive::branch::without(config);
+    pub fn of(whole: &Value) -> Option<Self> {
+        let config = &*crate::sensitive::branch::without(whole);
         let connectors = connector_indexes(config)?;
         let extensions = ids(config.at(&["service", "extensions"]))?;
         let mut topology = Topology {
@@ -65,11 +76,10 @@ impl Topology {
         {
             let stages = stages.as_map().filter(|_| !has_reference(id))?;
             let mut pipeline = Pipeline {
+                id: id.clone(),
                 signal: type_of(id).to_owned(),
-                components: vec![],
-                receives: false,
-                exporters: vec![],
-                connectors: vec![],
+                components: masked(whole, &ids(stages.get("processors"))?),
+                ..Pipeline::default()
             };
             for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
                 for id in ids(stages.get(kind.section()))? {
@@ -82,7 +92,7 @@ impl Topology {
                         (Kind::Receiver, Some(connector)) => {
                             topology.connectors[*connector].push(index)
                         }
-                        (Kind::Receiver, None) => pipeline.receives = true,
+                        (Kind::Receiver, None) => pipeline.receivers.push(id.to_owned()),
                         (Kind::Exporter, Some(connector)) => pipeline.connectors.push(*connector),
                         (Kind::Exporter, None) if type_of(id) != "nop" => {
                             pipeline
@@ -115,6 +125,17 @@ impl Topology {
         self.carrying(signal, avoided)
             .iter()
             .any(|pipeline| !pipeline.exporters.is_empty())
+    }
+
+    /// The pipelines that export data in which this pattern was not masked.
+    pub(crate) fn unmasked(&self, pattern: &str) -> BTreeSet<&str> {
+        let carrying = self
+            .carrying("", Some(&Component::mask(pattern)))
+            .into_iter();
+        carrying
+            .filter(|it| !it.exporters.is_empty())
+            .map(|it| it.id.as_str())
+            .collect()
     }
 
     /// Whether any data can get from a receiver to an exporter.
@@ -174,7 +195,7 @@ impl Topology {
             .pipelines
             .iter()
             .enumerate()
-            .filter(|(_, pipeline)| pipeline.receives);
+            .filter(|(_, pipeline)| !pipeline.receivers.is_empty());
         let mut pending: Vec<_> = sources
             .map(|(index, _)| (index, signal.is_empty()))
             .collect();

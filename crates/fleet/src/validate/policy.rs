@@ -5,7 +5,9 @@
 
 use super::Finding;
 use crate::components::{Kind, is_same_type, type_of};
+use crate::search::Topology;
 use crate::selector::Selector;
+use crate::sensitive::masks;
 use crate::spelling::is_unresolved;
 use crate::value::{Map, Path, Value};
 use std::collections::BTreeMap;
@@ -21,7 +23,7 @@ pub struct Policy {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub enum Rule {
-    /// Every pipeline of that signal (`logs`), or the one of that id (`logs/audit`), has the processor.
+    /// Every pipeline of that signal (`logs`), or the one of that id (`logs/audit`), has the processor. See also [`Rule::mask`].
     RequireProcessor { pipeline: String, processor: String },
     /// No component of that kind and type is defined, used or not.
     ForbidComponent { kind: Kind, component: String },
@@ -30,10 +32,13 @@ pub enum Rule {
 /// What in `config` is against `policies`: one finding per policy and place. A config without a pipeline of the signal
 /// has nothing that would need the processor. Shapes that are no pipelines are `validate`'s to name.
 pub fn check_policies(config: &Value, policies: &[Policy]) -> Vec<Finding> {
-    let config = &*crate::sensitive::branch::without(config);
+    let own = &*crate::sensitive::branch::without(config);
     policies
         .iter()
-        .flat_map(|policy| policy.check(config))
+        .flat_map(|policy| match policy.rule.mask() {
+            Some((pipeline, pattern)) => policy.require_mask(config, pipeline, pattern),
+            None => policy.check(own),
+        })
         .collect()
 }
 
@@ -91,6 +96,29 @@ impl Policy {
         findings
     }
 
+    fn require_mask(&self, config: &Value, pipeline: &str, pattern: &str) -> Vec<Finding> {
+        let pipelines = Path::of(["service", "pipelines"]);
+        let Some(topology) = Topology::of(config) else {
+            return Vec::from_iter(
+                config
+                    .get(&pipelines)
+                    .is_some()
+                    .then(|| self.hidden(pipelines)),
+            );
+        };
+        let finding = |id: &str| {
+            let message = format!(
+                "pipeline {id} exports unmasked data, which violates the policy \"{self}\": roll out an overlay with `sensitive` and `action: mask` to this family"
+            );
+            Finding::error(pipelines.key(id).key("processors"), message)
+        };
+        let unmasked = topology.unmasked(pattern).into_iter();
+        unmasked
+            .filter(|id| ["", id, type_of(id)].contains(&pipeline))
+            .map(finding)
+            .collect()
+    }
+
     fn forbid(&self, config: &Value, kind: Kind, component: &str) -> Vec<Finding> {
         let mut findings = Vec::new();
         if config.at(&[kind.section()]).is_some_and(is_unresolved) {
@@ -121,6 +149,17 @@ impl Policy {
 }
 
 impl Rule {
+    /// The pipeline and pattern of `require: {mask: PATTERN}`. An empty pipeline stands for all.
+    pub fn mask(&self) -> Option<(&str, &str)> {
+        match self {
+            Rule::RequireProcessor {
+                pipeline,
+                processor,
+            } => Some((pipeline, processor.strip_prefix(masks::PREFIX)?)),
+            Rule::ForbidComponent { .. } => None,
+        }
+    }
+
     /// The rule for every role.
     pub const fn always(self) -> Policy {
         Policy {
@@ -136,7 +175,11 @@ impl fmt::Display for Policy {
             Rule::RequireProcessor {
                 pipeline,
                 processor,
-            } => write!(f, "{pipeline} pipelines contain the {processor} processor")?,
+            } => match self.rule.mask() {
+                Some(("", pattern)) => write!(f, "all pipelines mask {pattern}")?,
+                Some((_, pattern)) => write!(f, "{pipeline} pipelines mask {pattern}")?,
+                None => write!(f, "{pipeline} pipelines contain the {processor} processor")?,
+            },
             Rule::ForbidComponent { kind, component } => write!(f, "no {component} {kind}")?,
         }
         match &self.only {

@@ -11,7 +11,7 @@ const LIST_EXAMPLES: &str = "\
 Examples:
   muster agents list -l 'role = agent, env in (prod, staging)'
   muster agents list --state failed -o wide
-  muster agents list --lacks processor:redaction --pipeline logs
+  muster agents list --lacks mask:email --pipeline logs
   muster agents list --rollout pii-redaction --bucket rejected
   muster agents list --state unhealthy --watch
   muster agents list --state unhealthy -o name | xargs muster agents restart

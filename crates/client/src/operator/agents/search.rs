@@ -13,7 +13,7 @@ pub struct SearchArgs {
     /// Only agents whose effective config uses this component, e.g. exporter:debug; repeatable
     #[arg(long, value_name = "KIND:ID")]
     has: Vec<String>,
-    /// Only agents that do not use this component or, for a processor, export some data without passing it; repeatable
+    /// Only agents that do not use this component or, for a processor, export some data without passing it; mask:email stands for any that masks email addresses; repeatable
     #[arg(long, value_name = "KIND:ID")]
     lacks: Vec<String>,
     /// Only agents that export this signal, and apply the other options to it: logs, metrics, traces or profiles
