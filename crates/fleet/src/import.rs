@@ -83,10 +83,27 @@ pub fn import(agent: &Source<'_>, peers: &[Source<'_>], delivered: &Value) -> Im
 
 /// A collector prints all sections, even empty ones. Other agents report the config as it was written.
 fn has_defaults(agent: &Source<'_>) -> bool {
-    !agent.is_raw
-        && Kind::ALL
-            .iter()
-            .all(|kind| agent.effective.at(&[kind.section()]).is_some())
+    !agent.is_raw && has_all_sections(&agent.effective)
+}
+
+fn has_all_sections(config: &Value) -> bool {
+    Kind::ALL
+        .iter()
+        .all(|kind| config.at(&[kind.section()]).is_some())
+}
+
+/// A reported config without the protocols that are off.
+pub fn without_disabled_protocols(reported: &Value) -> Value {
+    let mut config = reported.clone();
+    let sections = map(&mut config).filter(|_| has_all_sections(reported));
+    let receivers = sections
+        .and_then(|it| child(it, "receivers"))
+        .into_iter()
+        .flat_map(Map::values_mut);
+    for protocols in receivers.filter_map(|it| child(map(it)?, "protocols")) {
+        protocols.retain(|_, settings| !settings.is_null());
+    }
+    config
 }
 
 /// The agent's config as a file could have it, without what its Supervisor adds.

@@ -131,7 +131,7 @@ impl Filter {
             return Err(Status::invalid_argument(format!(
                 "there is no state `{given}`: use one of {}, {}, {UNVALIDATED}, {}",
                 STATES.join(", "),
-                conditions().collect::<Vec<_>>().join(", "),
+                Vec::from_iter(BTreeSet::from_iter(conditions())).join(", "),
                 drifts.join(", ")
             )));
         }

@@ -302,10 +302,12 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
     };
     let idle = overlay.exceptions.iter().filter(is_idle);
     let idle = idle.map(|it| {
-        format!(
-            "the exception for {} has ended, or names no family",
-            it.subject()
-        )
+        let why = if it.is_live(now_ms()) {
+            "names no family"
+        } else {
+            "has ended"
+        };
+        format!("the exception for {} {why}", it.subject())
     });
     globs
         .chain(native)

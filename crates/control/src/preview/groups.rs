@@ -396,7 +396,9 @@ impl<'a> Comparer<'a> {
         if self.parsed.len() == PARSED_MAX {
             self.parsed.clear();
         }
-        let parsed = self.parse(bodies)?.map(Arc::new);
+        let parsed = self
+            .parse(bodies)?
+            .map(|it| Arc::new(fleet::import::without_disabled_protocols(&it)));
         self.parsed.insert(bodies.clone(), parsed.clone());
         Ok(parsed)
     }

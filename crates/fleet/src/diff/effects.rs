@@ -290,6 +290,12 @@ fn named(
     setting: Option<&Path>,
 ) -> (String, Subject) {
     let address = destination.address();
+    let location = location(exporter, exporter.settings);
+    let is_derived =
+        destination.is_private_link() || setting.is_none() && location == exporter.name();
+    if let Some(host) = destination.host().filter(|_| is_derived) {
+        return (host.clone(), Subject::Text(host));
+    }
     match setting.cloned() {
         Some(setting) if destination.purpose == Purpose::Proxy => {
             (format!("proxy {address}"), Subject::Proxy(setting))
@@ -298,7 +304,7 @@ fn named(
             let rest = address.split_once("://").map_or(address, |(_, rest)| rest);
             (rest.trim_matches('/').to_owned(), Subject::Setting(setting))
         }
-        None => (location(exporter, exporter.settings), Subject::Location),
+        None => (location, Subject::Location),
     }
 }
 

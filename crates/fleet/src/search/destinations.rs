@@ -52,6 +52,8 @@ pub(crate) enum Purpose {
     Authentication,
     /// The default of a reference. It applies only on hosts that lack the variable.
     Fallback,
+    /// A URL in a setting that is not named like an address. Previews show it, but searches and policies ignore it.
+    Unclear,
 }
 
 #[derive(Debug)]
@@ -84,6 +86,10 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
         .or(config.at(&["exporters", id]))
         .unwrap_or(&Value::Null);
     collect(settings, "", Purpose::Backend, &mut found);
+    if settings.at(&["private_link"]) == Some(&Value::Bool(true)) {
+        let domains = found.iter_mut().filter(|it| !it.subdomain.is_empty());
+        domains.for_each(|it| it.subdomain = vendors::PRIVATE_LINK);
+    }
     // The address comes from a default or from other settings, such as a cloud region.
     if !found
         .iter()
@@ -101,7 +107,11 @@ pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
                 .then(|| Destination::new(IMPLIED, "", "", Purpose::Backend)),
         );
     }
-    let specific: Vec<_> = found.iter().filter_map(|it| it.only).collect();
+    let specific: Vec<_> = found
+        .iter()
+        .filter(|it| it.purpose != Purpose::Unclear)
+        .filter_map(|it| it.only)
+        .collect();
     found
         .iter_mut()
         .filter(|it| it.only.is_none() && it.purpose != Purpose::Proxy)
@@ -160,6 +170,13 @@ fn collect(value: &Value, key: &str, purpose: Purpose, found: &mut Vec<Destinati
                     .flat_map(one_host_each);
                 found.extend(addresses.map(|it| Destination::new(&it, text, key, purpose)));
             }
+        }
+        Value::String(text)
+            if ["http://", "https://"]
+                .iter()
+                .any(|it| text.starts_with(it)) =>
+        {
+            found.push(Destination::new(text, text, key, Purpose::Unclear));
         }
         _ => {}
     }
@@ -262,6 +279,19 @@ impl Destination {
 
     pub(crate) fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Its host and port, or the whole address of a socket. `None` if only the agent knows the host.
+    pub(crate) fn host(&self) -> Option<String> {
+        self.has_known_host
+            .then(|| match self.address.starts_with("unix:") {
+                true => self.address.clone(),
+                false => format!("{}{}", self.subdomain, authority(&self.address)),
+            })
+    }
+
+    pub(crate) fn is_private_link(&self) -> bool {
+        self.subdomain == vendors::PRIVATE_LINK
     }
 
     pub(crate) fn written(&self) -> &str {

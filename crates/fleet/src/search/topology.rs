@@ -180,7 +180,9 @@ impl Topology {
         }
         uses.into_iter().flat_map(|(exporter, signal)| {
             let (id, destinations) = &self.destinations[exporter];
-            let taking = destinations.iter().filter(|it| it.takes(signal));
+            let taking = destinations
+                .iter()
+                .filter(|it| it.takes(signal) && it.purpose != Purpose::Unclear);
             taking.map(|destination| (id.as_str(), destination))
         })
     }

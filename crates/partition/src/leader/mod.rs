@@ -132,7 +132,7 @@ pub enum Error {
     Overloaded { uid: Uid },
     /// The agent enrolled with a different token.
     #[error(
-        "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first, or replace the secret with `muster tokens rotate {enrolled}`"
+        "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first or, unless that token is revoked, replace its secret with `muster tokens rotate {enrolled}`"
     )]
     Token {
         uid: Uid,

@@ -84,7 +84,9 @@ async fn errors(selector: String, client: &Client, out: Output) -> Result<(), Fa
     warn_unreadable(&response.unreadable);
     let names = names::lookup(groups::examples(&response), client, out).await;
     out.show_named(&response, names, groups::errors)?;
-    hints::losing_data(&request.selector, client).await;
+    if response.collector_errors.is_empty() {
+        hints::losing_data(&request.selector, client).await;
+    }
     Ok(())
 }
 

@@ -146,7 +146,10 @@ pub(super) fn is_file(component: &Component, path: &Path, text: &str) -> bool {
 
 /// Whether the setting says where an exporter without an address sends, as with a cloud service.
 pub(super) fn is_location(path: &Path) -> bool {
-    matches!(last_word(path), "bucket" | "project" | "realm" | "region")
+    matches!(
+        last_word(path),
+        "bucket" | "cloudid" | "project" | "realm" | "region"
+    )
 }
 
 /// The references in a text that may hold a secret, without their defaults.

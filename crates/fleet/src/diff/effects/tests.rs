@@ -260,3 +260,64 @@ fn data_that_stops_and_tls_that_a_host_decides_are_effects() {
         ["ListenerRemoved 0.0.0.0:514 [logs]"]
     );
 }
+
+#[test]
+fn another_account_of_a_vendor_is_a_new_destination() {
+    let azure =
+        "connection_string: \"InstrumentationKey=k;IngestionEndpoint=https://VALUE.example/\"";
+    let coralogix = "domain: eu2.coralogix.com, private_link: VALUE";
+    for (exporter, settings, values, subject) in [
+        (
+            "elasticsearch",
+            "cloudid: VALUE",
+            ["a", "b"],
+            "exporter elasticsearch (b)",
+        ),
+        ("azuremonitor", azure, ["a", "b"], "b.example"),
+        (
+            "azuredataexplorer",
+            "cluster_uri: https://VALUE.example",
+            ["a", "b"],
+            "https://b.example",
+        ),
+        (
+            "coralogix",
+            coralogix,
+            ["true", "false"],
+            "eu2.coralogix.com",
+        ),
+        (
+            "coralogix",
+            coralogix,
+            ["false", "true"],
+            "ingress.private.eu2.coralogix.com",
+        ),
+    ] {
+        let config = format!(
+            "{{exporters: {{{exporter}: {{{settings}}}}}, service: {{pipelines: {{logs: {{exporters: [{exporter}]}}}}}}}}"
+        );
+        let [before, after] = values.map(|it| config.replace("VALUE", it));
+        assert_eq!(
+            lines(&before, &after),
+            [format!("NewDestination {subject} [logs]")]
+        );
+    }
+}
+
+#[test]
+fn a_protocol_that_is_reported_as_null_is_off() {
+    let with = |protocols: &str| {
+        flow(&edited(&[
+            ("grpc: {endpoint: localhost:4317}", protocols),
+            ("service:", "connectors: {}, extensions: {}, service:"),
+        ]))
+    };
+    let both = with("grpc: null, http: {}");
+    let running = crate::import::without_disabled_protocols(&both);
+    assert_eq!(effects(&running, &with("http: {}")), []);
+    let opened = effects(&running, &both).remove(0);
+    assert_eq!(
+        (opened.kind, &*opened.subject),
+        (EffectKind::NewListener, "localhost:4317")
+    );
+}

@@ -11,6 +11,17 @@ pub(super) fn subdomain(key: &str) -> &'static str {
     }
 }
 
+/// Replaces Coralogix's [`subdomain`] with `private_link: true`.
+pub(super) const PRIVATE_LINK: &str = "ingress.private.";
+
+/// The address in an Application Insights connection string, whose other parts are secret.
+fn ingestion_endpoint(connection: &str) -> Option<String> {
+    let mut parts = connection.split(';').filter_map(|it| it.split_once('='));
+    let (_, address) =
+        parts.find(|(key, _)| key.trim().eq_ignore_ascii_case("IngestionEndpoint"))?;
+    Some(address.trim().to_owned())
+}
+
 /// Where an exporter of this type sends if it has no address. Empty if that is not known.
 pub(super) fn addresses(exporter: &str, settings: &Value) -> Vec<String> {
     let text = |path: &[&str]| {
@@ -32,6 +43,9 @@ pub(super) fn addresses(exporter: &str, settings: &Value) -> Vec<String> {
             let domains = ["signalfx.com", "observability.splunkcloud.com"];
             domains.map(|it| format!("ingest.{realm}.{it}")).into()
         }),
+        "azuremonitor" => {
+            return Vec::from_iter(text(&["connection_string"]).and_then(ingestion_endpoint));
+        }
         "awsxray" => aws("xray", &["region"]),
         "awsemf" | "awscloudwatchlogs" => aws("logs", &["region"]),
         "awss3" => aws("s3", &["s3uploader", "region"]),

@@ -12,7 +12,7 @@ const TEXT_BYTES_MAX: usize = 400;
 const CONSTANT_WORDS_MAX: usize = 16;
 
 /// Parts of an error's text with the cause that they show. The first one found counts.
-const CAUSES: [(&str, &str); 12] = [
+const CAUSES: [(&str, &str); 14] = [
     ("signed by unknown authority", "untrusted certificate"),
     ("certificate has expired", "expired certificate"),
     ("failed to verify certificate", "invalid certificate"),
@@ -22,6 +22,9 @@ const CAUSES: [(&str, &str); 12] = [
     ("connection refused", "connection refused"),
     ("connection reset", "connection reset"),
     ("no such host", "unknown host"),
+    // What gRPC says when a name has no address.
+    ("no children to pick from", "unknown host"),
+    ("produced zero addresses", "unknown host"),
     ("queue is full", "queue full"),
     ("deadline exceeded", "timeout"),
     ("i/o timeout", "timeout"),
