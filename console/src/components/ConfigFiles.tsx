@@ -1,11 +1,32 @@
+import { useState } from 'react'
 import type { ConfigFile } from '../gen/muster/v1/agents_pb'
 import { YamlEditor } from '../ui/YamlEditor'
 
-export function ConfigFiles({ label, files }: { label: string; files: ConfigFile[] }) {
-  return files.map(({ name, body, note }) => (
-    <div key={name}>
-      {(files.length > 1 || note) && <p className="file-name">{[name, note].filter(Boolean).join(': ')}</p>}
-      <YamlEditor label={`${label} ${name}`.trim()} initialText={body} />
-    </div>
-  ))
+/** Files that are `folded` open on a click. */
+export function ConfigFiles({
+  label,
+  files,
+  folded,
+}: {
+  label: string
+  files: ConfigFile[]
+  folded?: (file: ConfigFile) => boolean
+}) {
+  const [opened, setOpened] = useState<string[]>([])
+  return files.map((file) => {
+    const { name, body, note } = file
+    const title = [name, note].filter(Boolean).join(': ')
+    const text = <YamlEditor label={`${label} ${name}`.trim()} initialText={body} />
+    return folded?.(file) ? (
+      <details key={name} onToggle={() => setOpened((names) => [...names, name])}>
+        <summary className="file-name">{title}</summary>
+        {opened.includes(name) && text}
+      </details>
+    ) : (
+      <div key={name}>
+        {(files.length > 1 || note) && <p className="file-name">{title}</p>}
+        {text}
+      </div>
+    )
+  })
 }

@@ -55,12 +55,12 @@ export function LeakTests({ tests }: { tests: LeakTestResult[] }) {
   )
   return (
     <Card title="Leak tests" aside={tally.filter(Boolean).join(', ')} flush>
-      {passed < tests.length ? (
+      {passed < run ? (
         table
       ) : (
         <>
           <details className="folded">
-            <summary>Show {plural(passed, 'passed test')}</summary>
+            <summary>Show {plural(tests.length, passed === tests.length ? 'passed test' : 'test')}</summary>
             {table}
           </details>
           {accepted.length > 0 && <p className="pager muted">Accepted leaks: {accepted.join(', ')}</p>}

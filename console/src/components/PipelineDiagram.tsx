@@ -68,8 +68,9 @@ function arrange({ nodes, edges }: PipelineGraph, withRates: boolean, vertical: 
 interface Props {
   graph: PipelineGraph
   components?: ComponentUsage[]
-  /** For a config that no agent runs yet: drawn from top to bottom, without health. */
+  /** For a config without an agent: drawn without health, and from top to bottom unless it is `wide`. */
   draft?: boolean
+  wide?: boolean
 }
 
 export function PipelineDiagram(props: Props) {
@@ -80,16 +81,16 @@ export function PipelineDiagram(props: Props) {
   return <Diagram {...props} />
 }
 
-function Diagram({ graph, components = [], draft = false }: Props) {
+function Diagram({ graph, components = [], draft = false, wide = false }: Props) {
   const withRates = components.length > 0
   const [measure, room] = useWidth()
   const { boxes, curves, width, height } = useMemo(() => {
-    const preferred = arrange(graph, withRates, draft)
+    const preferred = arrange(graph, withRates, draft && !wide)
     if (draft || room === 0 || preferred.width * SCALE_MIN <= room - PADDING) return preferred
     // A long pipeline would hide its exporter beyond the edge.
     const upright = arrange(graph, withRates, true)
     return upright.width < preferred.width ? upright : preferred
-  }, [graph, withRates, draft, room])
+  }, [graph, withRates, draft, wide, room])
   const textX = draft ? 20 : 28
   return (
     <div ref={measure} className="pipelines" tabIndex={0} role="group" aria-label="Pipeline graph">

@@ -22,7 +22,11 @@ export function pipelineGraph(configs: string[], health: Health | undefined): Pi
   const parsed = configs.map(tryParse)
   const entries = (value: unknown) => (isRecord(value) ? Object.entries(value) : [])
   const connectors = new Set(parsed.flatMap((config) => entries(field(config, 'connectors')).map(([name]) => name)))
-  const pipelines = new Map(parsed.flatMap((config) => entries(field(field(config, 'service'), 'pipelines'))))
+  // A later file replaces only the stages that it names.
+  const pipelines = new Map<string, object>()
+  for (const [name, stages] of parsed.flatMap((config) => entries(field(field(config, 'service'), 'pipelines')))) {
+    pipelines.set(name, { ...pipelines.get(name), ...Object.fromEntries(entries(stages)) })
+  }
 
   const nodes = new Map<string, PipelineNode>()
   const edges: PipelineGraph['edges'] = []

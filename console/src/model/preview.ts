@@ -1,4 +1,4 @@
-import type { PreviewResponse, Requirement } from '../gen/muster/v1/families_pb'
+import type { DiffGroup, PreviewResponse, Requirement } from '../gen/muster/v1/families_pb'
 import type { OverlayPreview } from '../gen/muster/v1/overlay_types_pb'
 import { capitalize } from './format'
 import { RequirementKind } from '../gen/muster/v1/types_pb'
@@ -40,4 +40,25 @@ export function withStages({ families, stages }: OverlayPreview) {
       .filter(({ blocked }) => !blocked)
       .map((family, index) => ({ ...family, stage: slots[index] ?? stages.length })),
   ]
+}
+
+/** Shows a diff that several roles have in common once, and the unchanged agents last. */
+export function mergeRoles(groups: DiffGroup[]): DiffGroup[] {
+  const merged: DiffGroup[] = []
+  const content = ({ changes, unchanged, rows, rowExamples }: DiffGroup) =>
+    JSON.stringify([changes, unchanged, String(rows), rowExamples])
+  const first = new Map<string, DiffGroup>()
+  for (const group of groups.map((it) => ({ ...it }))) {
+    const same = first.get(content(group))
+    // Two groups of one role that look the same differ in a secret.
+    if (same && !same.role.split(', ').includes(group.role)) {
+      same.role += `, ${group.role}`
+      same.agents += group.agents
+      if (same.against !== group.against) same.against += `, ${group.against}`
+    } else {
+      first.set(content(group), group)
+      merged.push(group)
+    }
+  }
+  return merged.sort((a, b) => Number(a.unchanged) - Number(b.unchanged))
 }

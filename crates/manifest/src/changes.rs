@@ -49,6 +49,29 @@ pub fn setting_changes(before: Option<&FamilySpec>, after: &FamilySpec) -> Vec<C
     changes
 }
 
+/// What an author changed between two versions of an overlay. Its config is compared key by key, and secrets are redacted.
+pub fn overlay_changes(before: &Manifest, after: &Manifest) -> Vec<Change> {
+    let config = Path::of(["config"]);
+    let [old, new] = [before, after].map(|it| {
+        let settings = settings(it);
+        let text = settings.get(&config).and_then(Value::as_str);
+        text.and_then(|it| proto::yaml::parse(it).ok())
+            .unwrap_or_else(|| Value::Map(Map::new()))
+    });
+    let mut in_config = Vec::new();
+    compare(Some(&old), Some(&new), Path::root(), &mut in_config);
+    let in_config = redact_changes(&in_config, &old, &new)
+        .into_iter()
+        .map(|it| Change {
+            path: config.join(&it.path),
+            ..it
+        });
+    let others = changes(Some(before), after)
+        .into_iter()
+        .filter(|it| it.path != config);
+    others.chain(in_config).collect()
+}
+
 /// One change as a line of text: `approvals: 2 → 0`.
 pub fn change_text(change: &Change) -> String {
     let path = &change.path;

@@ -37,7 +37,7 @@ use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
 use fleet::variables::Variables;
 
-pub use changes::{change_text, changes, setting_changes};
+pub use changes::{change_text, changes, overlay_changes, setting_changes};
 pub use family::policy_text;
 pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};

@@ -1,14 +1,17 @@
+import { useMemo } from 'react'
 import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
 import { OverlayLinks, RevisionLink } from '../../components/links'
+import { PipelineDiagram } from '../../components/PipelineDiagram'
 import type { ConfigFile } from '../../gen/muster/v1/agents_pb'
 import type { Family, Revision, RoleCollector } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { GENERATED_FILE, version } from '../../model/overlay'
+import { pipelineGraph, withoutCounting } from '../../model/pipeline'
 import { revisionBadge } from '../../model/revisions'
 import { COLLECTOR_FILE } from '../../model/versions'
 import { paths } from '../../paths'
@@ -91,7 +94,9 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
           }
         >
           {collector && <Collector collector={collector} />}
+          <Pipelines config={config} />
           <ConfigFiles
+            folded={isGenerated}
             label={`Config of role ${role}`}
             files={config.filter((file) => !collector || file.name !== COLLECTOR_FILE).map(withOrigin)}
           />
@@ -99,6 +104,22 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
       ))}
     </>
   )
+}
+
+const isGenerated = ({ name }: ConfigFile) => name.startsWith('~muster-')
+
+function Pipelines({ config }: { config: ConfigFile[] }) {
+  const graph = useMemo(
+    () =>
+      withoutCounting(
+        pipelineGraph(
+          config.map(({ body }) => body),
+          undefined,
+        ),
+      ),
+    [config],
+  )
+  return graph.nodes.length > 0 && <PipelineDiagram graph={graph} draft wide />
 }
 
 /** The API reports only the family's own setting, so an overlay's shows in the file that it generates. */

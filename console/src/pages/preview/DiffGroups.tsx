@@ -4,15 +4,19 @@ import { ConfigChanges } from '../../components/ConfigChanges'
 import type { DiffGroup, PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { plural } from '../../model/format'
 import { withExamples } from '../../model/plan'
+import { mergeRoles } from '../../model/preview'
 import { Badge } from '../../ui/Badge'
 import { Button } from '../../ui/Button'
 import { Empty } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 
+/** More would push the effects and warnings far down. */
+const GROUPS_FIRST = 3
 const GROUPS_STEP = 10
 
-export function DiffGroups({ preview: { groups, truncated } }: { preview: PreviewResponse }) {
-  const [shown, setShown] = useState(GROUPS_STEP)
+export function DiffGroups({ preview: { groups: all, truncated } }: { preview: PreviewResponse }) {
+  const groups = truncated ? all : mergeRoles(all)
+  const [shown, setShown] = useState(GROUPS_FIRST)
   return (
     <Card title="Config changes" aside="Agents with the same diff are grouped" flush>
       {truncated && (
@@ -34,7 +38,7 @@ export function DiffGroups({ preview: { groups, truncated } }: { preview: Previe
 }
 
 function Group({ group, withDiff }: { group: DiffGroup; withDiff: boolean }) {
-  const title = `${plural(group.agents, 'agent')} in role ${group.role}`
+  const title = `${plural(group.agents, 'agent')} in ${group.role.includes(', ') ? 'roles' : 'role'} ${group.role}`
   return (
     <div className="diff-group">
       <div className="row">

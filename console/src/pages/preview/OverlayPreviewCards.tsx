@@ -12,10 +12,9 @@ import { Message } from '../../ui/Message'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
-import { YamlEditor } from '../../ui/YamlEditor'
 
 export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResponse; overlay: OverlayPreview }) {
-  const { families, stages, escapes, excluded, manifest, removal } = overlay
+  const { families, stages, escapes, excluded, removal } = overlay
   const blocked = blockedFamilies(preview).length
   return (
     <>
@@ -67,17 +66,13 @@ export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResp
           <GapGroups label="Not covered" groups={escapes} />
         </Card>
       )}
-      {manifest && (
-        <Card title="Manifest" flush>
-          <YamlEditor label="Overlay manifest" initialText={manifest} />
-        </Card>
-      )}
     </>
   )
 }
 
 function Changes({ family: { family, blocked, waitsFor, roles } }: { family: FamilyPreview }) {
   if (blocked) return <Message text={capitalize(blocked)} />
+  const inPipelines = roles.filter(({ changes }) => changes.length > 0)
   return (
     <>
       {waitsFor && (
@@ -85,7 +80,8 @@ function Changes({ family: { family, blocked, waitsFor, roles } }: { family: Fam
           <Badge tone="warn" label="waits" /> <Message text={capitalize(waitsFor)} />
         </p>
       )}
-      {roles.map(({ role, changes }) => (
+      {roles.length > 0 && inPipelines.length === 0 && <span className="muted">Only the overlay's own components</span>}
+      {inPipelines.map(({ role, changes }) => (
         <details key={role}>
           <summary>
             Role {role}: {plural(changes.length, 'change')}

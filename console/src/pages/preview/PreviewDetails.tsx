@@ -7,22 +7,24 @@ import { RestartRisks } from '../../components/RestartRisks'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { count, plural, sum } from '../../model/format'
+import { version } from '../../model/overlay'
 import { DataTable } from '../../ui/DataTable'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
+import { YamlEditor } from '../../ui/YamlEditor'
 import { BeforeCanary } from './BeforeCanary'
 import { DiffGroups } from './DiffGroups'
 import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { RolePreviewCard } from './RolePreviewCard'
 
-/** A whole preview without its controls: effects, then `children`, then reach, diffs and waves. */
+/** A whole preview without its controls: the change and its effects, then `children`, then reach and waves. */
 export function PreviewDetails({ preview, children }: { preview: PreviewResponse; children?: ReactNode }) {
   const { overlay, schedule } = preview
   return (
     <>
       <BeforeCanary preview={preview} />
-      <Effects effects={preview.effects} />
+      <PreviewChanges preview={preview} />
       <RestartRisks risks={preview.restartRisks} />
       {children}
       {overlay ? <OverlayPreviewCards preview={preview} overlay={overlay} /> : <FamilyPreviewCards preview={preview} />}
@@ -39,14 +41,20 @@ export function PreviewDetails({ preview, children }: { preview: PreviewResponse
   )
 }
 
-/** Only what a family's rollout changes, for a page that shows its progress. */
+/** Only what a rollout changes. An overlay that has no version to compare with shows its manifest. */
 export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
+  const { overlay, comparedRevision, settingChanges } = preview
   return (
-    <>
+    <div className="stack changes">
+      <SettingChanges from={comparedRevision} changes={settingChanges} label={overlay && version} />
+      {!overlay && <DiffGroups preview={preview} />}
+      {overlay?.manifest && settingChanges.length === 0 && (
+        <Card title="Manifest" flush>
+          <YamlEditor label="Overlay manifest" initialText={overlay.manifest} />
+        </Card>
+      )}
       <Effects effects={preview.effects} />
-      <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
-      <DiffGroups preview={preview} />
-    </>
+    </div>
   )
 }
 
@@ -75,12 +83,10 @@ function FamilyPreviewCards({ preview }: { preview: PreviewResponse }) {
           />
         </Card>
       )}
-      <LeakTests tests={preview.tests} />
-      <SettingChanges from={preview.comparedRevision} changes={preview.settingChanges} />
-      <DiffGroups preview={preview} />
       {preview.roles.map((role) => (
         <RolePreviewCard key={role.role} role={role} />
       ))}
+      <LeakTests tests={preview.tests} />
     </>
   )
 }

@@ -92,6 +92,8 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
     ...segment,
     to: listed && segment.tone === 'ok' ? paths.agents({ rollout: rollout.id, bucket: segment.label }) : undefined,
   }))
+  // Every certificate of a `sensitive` overlay says what its engine cannot see. That is its scope, and not a fault.
+  const limits = summary.caveats.filter(({ subject }) => subject === 'sensitive data').slice(0, 1)
   const others = [
     summary.lateJoiners > 0n && plural(summary.lateJoiners, 'late joiner'),
     summary.absent > 0n && `${count(summary.absent)} absent`,
@@ -104,18 +106,6 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
         <Meter segments={segments} />
         <Legend segments={segments} />
       </section>
-      {summary.caveats.map(({ kind, subject, detail, by }, index) =>
-        // That detail begins with an operator's name, which must keep its case.
-        subject === 'approval' ? (
-          <Notice key={index} tone="warn" title="The approval may not be independent">
-            {detail}
-          </Notice>
-        ) : (
-          <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
-            {capitalize(detail)}
-          </Notice>
-        ),
-      )}
       <Facts
         facts={{
           Recorded: timestamp(summary.observedMs),
@@ -123,9 +113,24 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
           Families: summary.families > 0 && count(summary.families),
           'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
           'Live traffic': summary.counts && <WithTimes text={capitalize(summary.counts.summary)} />,
+          'Not covered': limits.map(({ detail }) => capitalize(detail)).join(),
           'Not members': others.filter(Boolean).join(', '),
         }}
       />
+      {summary.caveats
+        .filter((it) => !limits.includes(it))
+        .map(({ kind, subject, detail, by }, index) =>
+          // That detail begins with an operator's name, which must keep its case.
+          subject === 'approval' ? (
+            <Notice key={index} tone="warn" title="The approval may not be independent">
+              {detail}
+            </Notice>
+          ) : (
+            <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
+              {capitalize(detail)}
+            </Notice>
+          ),
+        )}
       {discrepancies(rollout, summary).map((note) => (
         <small key={note}>{note}</small>
       ))}

@@ -40,7 +40,8 @@ export function RolloutChange({ rollout, forApproval }: { rollout: Rollout; forA
             </>
           )
         }
-        if (preview.overlay) return <OverlayChange preview={preview} families={preview.overlay.families} />
+        if (preview.overlay && preview.settingChanges.length === 0)
+          return <OverlayChange preview={preview} families={preview.overlay.families} />
         return preview.truncated ? <RevisionChange rollout={rollout} /> : <PreviewChanges preview={preview} />
       }}
     </Loaded>
@@ -49,7 +50,9 @@ export function RolloutChange({ rollout, forApproval }: { rollout: Rollout; forA
 
 function OverlayChange({ preview, families }: { preview: PreviewResponse; families: FamilyPreview[] }) {
   const roles = families.flatMap(({ family, roles }) =>
-    roles.map(({ role, changes }) => ({ name: `${family}/${role}`, changes })),
+    roles
+      .filter(({ changes }) => changes.length > 0)
+      .map(({ role, changes }) => ({ name: `${family}/${role}`, changes })),
   )
   return (
     <>

@@ -237,7 +237,7 @@ fn object_chapter(diff: &api::ObjectDiff, diff_lines: usize, style: &Style) -> C
         let overlay = it
             .overlay
             .iter()
-            .flat_map(|it| overlays::preview::sections(it, false, style));
+            .flat_map(|it| overlays::preview::sections(it, false, false, style));
         // The diff of the manifest is shown above.
         let overlay = overlay.filter(|(title, _)| *title != "Manifest");
         sections.extend(overlay.map(|(title, body)| (title, Preformatted, body)));

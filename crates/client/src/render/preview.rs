@@ -33,7 +33,8 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         (compared.as_str(), head(&setting_changes, limit(DIFF_LINES))),
     ];
     let overlay = preview.overlay.iter();
-    let overlay = overlay.flat_map(|it| overlays::preview::sections(it, full, style));
+    let overlay = overlay
+        .flat_map(|it| overlays::preview::sections(it, !setting_changes.is_empty(), full, style));
     let effects = effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND));
     let risks = restart_risks::lines(&preview.restart_risks);
     let decisions = [

@@ -69,6 +69,7 @@ pub(crate) fn compute(
     let mut shown = response(request, &version, &previews);
     (shown.findings, shown.effects) = (findings, effects.finish());
     shown.restart_risks = restart_risks(cx, documents, &revisions, &reach)?;
+    compare_with_stable(documents, &overlay.name, &mut shown);
     shown.before_canary = canary::before_canary(&first);
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
@@ -92,6 +93,22 @@ pub(crate) fn compute(
         blocked: None,
         against: vec![],
     })
+}
+
+/// A first version and a removal have nothing to compare.
+fn compare_with_stable(documents: &Documents, name: &str, shown: &mut api::PreviewResponse) {
+    let stable = documents
+        .head(&shown.family)
+        .map_or(0, |it| it.value.stable);
+    let manifests =
+        [stable, shown.revision].map(|it| manifest::overlay_manifest(documents, name, it));
+    if let (1.., [Some(before), Some(after)]) = (stable, manifests) {
+        shown.compared_revision = stable;
+        shown.setting_changes = manifest::overlay_changes(&before, &after)
+            .iter()
+            .map(typed::change)
+            .collect();
+    }
 }
 
 fn planned_parent(
@@ -415,16 +432,16 @@ fn merged(role: &store::Role) -> Value {
     merged_config(&config_map(&role.config)).unwrap_or_default()
 }
 
-/// The changes to each role's pipelines. The components' settings are the same everywhere, and the manifest shows them.
+/// The changes to each role's own pipelines. The components' settings are the same everywhere, and the manifest shows them.
 fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api::RoleChanges> {
     let service = |role: &store::Role| {
-        let mut service = merged(role).at(&["service"]).cloned().unwrap_or_default();
+        let mut service = branch::without(&merged(role))
+            .at(&["service"])
+            .cloned()
+            .unwrap_or_default();
         if let Value::Map(service) = &mut service {
-            // The preview has a sentence for a counter's reader, and shows its branch as the connector that leads there.
+            // The preview has a sentence for a counter's reader.
             service.remove("telemetry");
-            if let Some(Value::Map(pipelines)) = service.get_mut("pipelines") {
-                pipelines.retain(|id, it| !branch::is_pipeline(id, it));
-            }
         }
         Value::Map([("service".to_owned(), service)].into())
     };

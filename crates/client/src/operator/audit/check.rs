@@ -309,6 +309,8 @@ mod tests {
             let (next, entry) = append(head, record);
             head = next;
             let line = proto::api::AuditEntry {
+                revision: 0,
+                position: String::new(),
                 group: group.into(),
                 seq: entry.seq,
                 hash: entry.digest.to_hex(),

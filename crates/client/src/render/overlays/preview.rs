@@ -16,9 +16,10 @@ const CHANGE_LINES: usize = 20;
 const MANIFEST_LINES: usize = 30;
 const CHANGE_WIDTH: usize = 160;
 
-/// The titles and bodies of the sections.
+/// The titles and bodies of the sections. Where the preview `shows_settings` that changed, those stand for the manifest and the pipelines.
 pub fn sections(
     overlay: &OverlayPreview,
+    shows_settings: bool,
     full: bool,
     style: &Style,
 ) -> [(&'static str, String); 7] {
@@ -29,9 +30,13 @@ pub fn sections(
         head(&text, if full { usize::MAX } else { FAMILIES })
     };
     let excluded = names(overlay.excluded.iter().map(String::as_str), full);
+    let (manifest, changes) = match shows_settings && !full && !style.wide {
+        true => Default::default(),
+        false => (manifest(overlay, full), changes(overlay, full, style)),
+    };
     [
-        ("Manifest", manifest(overlay, full)),
-        ("Changes", changes(overlay, full, style)),
+        ("Manifest", manifest),
+        ("Changes", changes),
         ("Blocked families", notes(|it| &it.blocked)),
         ("Stages", stages(overlay, full)),
         ("Families that must wait", notes(|it| &it.waits_for)),
@@ -89,7 +94,7 @@ fn changes(overlay: &OverlayPreview, full: bool, style: &Style) -> String {
     for family in &overlay.families {
         for role in &family.roles {
             let diff = match role.changes.as_slice() {
-                [] => "only the components' settings change".to_owned(),
+                [] => "only the overlay's own components change".to_owned(),
                 changes => settings(changes, &Style::default()),
             };
             let roles = roles_by_diff.entry(diff).or_default();
@@ -151,7 +156,7 @@ mod tests {
     }
 
     fn text(overlay: &OverlayPreview, full: bool) -> String {
-        Style::default().sections(sections(overlay, full, &Style::default()))
+        Style::default().sections(sections(overlay, false, full, &Style::default()))
     }
 
     #[test]
