@@ -234,7 +234,7 @@ fn status_json(status: &Status) -> serde_json::Value {
     let bad_request = status.get_details_bad_request().map(|bad| {
         let violations = bad.field_violations.iter();
         let violations: Vec<_> = violations
-            .map(|v| json!({"field": v.field, "description": v.description}))
+            .map(|v| json!({"field": v.field, "description": v.description, "reason": v.reason}))
             .collect();
         json!({"@type": "type.googleapis.com/google.rpc.BadRequest", "fieldViolations": violations})
     });

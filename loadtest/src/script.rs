@@ -262,7 +262,8 @@ impl ScriptFile {
     ///
     /// What is wrong in the YAML, with its place.
     pub fn parse(yaml: &str) -> Result<Self, String> {
-        serde_saphyr::from_str(yaml).map_err(|error| error.to_string())
+        serde_saphyr::from_str_with_options(yaml, proto::yaml::limits())
+            .map_err(|error| error.to_string())
     }
 
     /// The script of the agent number `index` in `role`.

@@ -103,7 +103,12 @@ pub fn to_yaml(value: &Value) -> String {
     text
 }
 
-fn options(nodes_max: usize) -> Options {
+/// The limits of [`parse`], for a reader that deserialises into a type of its own.
+pub fn limits() -> Options {
+    limits_of(NODES_MAX)
+}
+
+fn limits_of(nodes_max: usize) -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: DEPTH_MAX,
@@ -123,13 +128,18 @@ fn options(nodes_max: usize) -> Options {
         alias_limits: serde_saphyr::alias_limits! {
             max_total_replayed_events: REPLAYED_MAX,
         },
-        duplicate_keys: DuplicateKeyPolicy::Error,
-        strict_booleans: true,
-        legacy_octal_numbers: true,
         non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
-        emit_comments: false,
-        with_snippet: false,
     }
+}
+
+fn options(nodes_max: usize) -> Options {
+    let mut options = limits_of(nodes_max);
+    options.duplicate_keys = DuplicateKeyPolicy::Error;
+    options.strict_booleans = true;
+    options.legacy_octal_numbers = true;
+    options.emit_comments = false;
+    options.with_snippet = false;
+    options
 }
 
 impl Error {

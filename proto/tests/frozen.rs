@@ -636,6 +636,7 @@ fn revisions_are_frozen() {
         versions: texts(&["0.155.0"]),
         commit: text("abc123"),
         findings: vec![store::Finding {
+            kind: 0,
             severity: text("error"),
             path: text("roles.agent"),
             message: text("unknown processor"),

@@ -17,24 +17,14 @@ export function useAuthorDenial(author: string | undefined): string | undefined 
   return useIsCaller(author) ? 'You wrote this revision, so another operator must approve it.' : undefined
 }
 
-/** A grant does not say whether it holds outside a team, so these name the roles that have it. */
-const FLEET_ROLES: Partial<Record<Permission, string[]>> = {
-  [Permission.EDIT]: ['editor', 'admin'],
-  [Permission.MOVE_ROLLOUT]: ['editor', 'approver', 'admin'],
-  [Permission.APPROVE]: ['approver', 'admin'],
-}
-
 /**
  * Why the caller lacks a permission, or `undefined` if they have it. The server enforces it regardless.
  * With `wholeFleet`, a role that is limited to a team does not count.
  */
 export function denial(caller: Caller | undefined, permission: Permission | undefined, wholeFleet = false) {
-  const grant = caller?.grants.find((candidate) => candidate.permission === permission)
+  const grant = caller?.grants.find((candidate) => candidate.permission === (permission ?? Permission.READ))
   if (permission !== undefined && !grant?.allowed) return grant?.reason || 'Your role does not allow this.'
-  const roles = caller?.roles ?? []
-  if (!wholeFleet || !roles.some((role) => role.includes('@'))) return undefined
-  const needed = permission === undefined ? undefined : FLEET_ROLES[permission]
-  if (roles.some((role) => needed?.includes(role) ?? !role.includes('@'))) return undefined
+  if (!wholeFleet || !grant || grant.fleetWide) return undefined
   return 'This concerns the whole fleet. Ask an operator whose role is not limited to a team.'
 }
 
@@ -45,11 +35,6 @@ export const useDenial = (permission: Permission | undefined, wholeFleet?: boole
 export const useFleetEditDenial = () => useDenial(Permission.EDIT, true)
 
 /** The caller's teams, if every role is limited to one. Empty for a caller who can read the whole fleet. */
-export function teamsOf({ roles }: Pick<Caller, 'roles'>): string[] {
-  const teams = roles.map((role) => role.split('@')[1] ?? '')
-  return teams.includes('') ? [] : [...new Set(teams)]
-}
-
-export const useTeams = () => teamsOf(useContext(CallerContext) ?? { roles: [] })
+export const useTeams = () => useContext(CallerContext)?.teams ?? []
 
 export const useReadsFleet = () => useTeams().length === 0

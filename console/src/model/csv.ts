@@ -5,6 +5,8 @@ const cell = (value: string) => `"${(FORMULA.test(value) ? `'${value}` : value).
 
 export const csvLine = (values: string[]) => `${values.map(cell).join(',')}\r\n`
 
-/** Removes the `'` that `csvLine` puts before a value such as `-1`. */
-export const unguard = (value: string) =>
-  value.startsWith("'") && FORMULA.test(value.slice(1)) ? value.slice(1) : value
+/** As `csvLine`, for a file that the server reads again. It takes `="-1"` for `-1`, and a spreadsheet shows that as text. */
+export function valuesLine(values: string[]): string {
+  const exact = (value: string) => (FORMULA.test(value) && !value.includes('"') ? `"=""${value}"""` : cell(value))
+  return `${values.map(exact).join(',')}\r\n`
+}

@@ -25,8 +25,8 @@ spec:
       config: "a: 1\\nb: 2"
 `)
 
-const lineOf = (role: string, path: string, line = 0, message = '') =>
-  manifest.findingLine('Family', 'logs', { role, path, line, message })
+const lineOf = (role: string, path: string, line = 0, file = '') =>
+  manifest.findingLine('Family', 'logs', { role, path, line, file })
 
 test('a path has plain keys, quoted keys and indexes', () => {
   expect(parsePath('exporters."otlp/a.b".headers[0]')).toEqual(['exporters', 'otlp/a.b', 'headers', 0])
@@ -51,8 +51,8 @@ test('finds a key inside a config', () => {
 
 test('finds a syntax error in the config that it names', () => {
   expect(lineOf('agent', 'config', 3)).toBe(12)
-  expect(lineOf('split', 'config', 2, 'config `two` is not valid YAML')).toBe(20)
-  expect(lineOf('split', 'config', 9, 'config `one` is not valid YAML')).toBe(17)
+  expect(lineOf('split', 'config', 2, 'two')).toBe(20)
+  expect(lineOf('split', 'config', 9, 'one')).toBe(17)
 })
 
 test('falls back to the config key when the text has no such line', () => {
@@ -68,8 +68,8 @@ test('reports a syntax error at its line', () => {
 
 test('finds the row that lacks a value', () => {
   const family = readManifest('spec:\n  variables:\n    values:\n      eu: {a: 1}\n      us: {}\n    default: {}\n')
-  const find = (rows: string) => family.missingValue(1, `uses \`\${var:a}\` at \`x.y\`, which has no value in ${rows}`)
-  expect(find('row `us`, the default row')).toEqual({ missing: 'a', line: 5 })
-  expect(find('the default row')).toEqual({ missing: 'a', line: 6 })
-  expect(family.missingValue(1, 'uses `${var:b}` at `x.y`, which no row defines')).toBeUndefined()
+  const find = (row: string, variable = 'a') => family.missingValue({ document: 1, variable, row })
+  expect(find('us')).toEqual({ missing: 'a', line: 5 })
+  expect(find('')).toEqual({ missing: 'a', line: 6 })
+  expect(find('', '')).toBeUndefined()
 })

@@ -1,8 +1,8 @@
 import { isMap, isNode, isScalar, isSeq, parseAllDocuments, parseDocument, Scalar } from 'yaml'
-import type { Finding } from '../gen/muster/v1/families_pb'
+import type { Finding, ManifestProblem } from '../gen/muster/v1/families_pb'
 
 type Segment = string | number
-type Located = Pick<Finding, 'role' | 'path' | 'line' | 'message'>
+type Located = Pick<Finding, 'role' | 'path' | 'line' | 'file'>
 
 export interface Problem {
   severity: 'error' | 'warning'
@@ -43,9 +43,6 @@ function textAt(root: unknown, path: Segment[]): string {
   const { node } = descend(root, path)
   return isScalar(node) ? (node.source ?? '') : ''
 }
-
-/** The server reports this at the config that uses the variable, and names the rows only in its message. */
-const MISSING_VALUE = /uses `\$\{var:([^}]+)\}` at .*, which has no value in (?:row `([^`]*)`|the default row)/
 
 const KINDS = ['Family', 'Overlay', 'Plan', 'Policy', 'Budget']
 
@@ -95,7 +92,7 @@ export function readManifest(text: string) {
     })
 
   /** The line of a finding in the config of `owner`, which is YAML inside a YAML string. */
-  function configLine(owner: unknown, { path, line, message }: Located): number {
+  function configLine(owner: unknown, { path, line, file: named }: Located): number {
     const isBaseline = line > 0 && path === 'baseline'
     const config = descend(owner, [isBaseline ? 'baseline' : 'config'])
     // Only a literal block keeps its line breaks.
@@ -103,8 +100,7 @@ export function readManifest(text: string) {
     const header = ({ node }: (typeof files)[number]) => lineAt(text, node.range?.[0] ?? 0)
     let best = { depth: 0, line: lineAt(text, config.offset) }
     if (line > 0) {
-      // Of several files, only the message names the one with the syntax error.
-      const file = files.find(({ name }) => name === undefined || message.includes(`\`${name}\``))
+      const file = files.find(({ name }) => name === undefined || name === named)
       return file ? header(file) + Math.min(line, file.body.trimEnd().split('\n').length) : best.line
     }
     for (const file of files) {
@@ -132,10 +128,13 @@ export function readManifest(text: string) {
       return contents ? lineAt(text, descend(contents, parsePath(path)).offset) : undefined
     },
 
-    /** If the message says that rows lack a variable: its name, and the line of the first such row. */
-    missingValue(document: number, message: string): Pick<Problem, 'line' | 'missing'> | undefined {
-      const [, missing, key] = MISSING_VALUE.exec(message) ?? []
-      const row = key === undefined ? ['default'] : ['values', key]
+    /** If rows lack a variable: its name, and the line of the first such row. */
+    missingValue({
+      document,
+      variable: missing,
+      row: key,
+    }: Pick<ManifestProblem, 'document' | 'variable' | 'row'>): Pick<Problem, 'line' | 'missing'> | undefined {
+      const row = key ? ['values', key] : ['default']
       const { node, offset } = descend(documents[document - 1]?.contents, ['spec', 'variables', ...row])
       return missing && node ? { missing, line: lineAt(text, offset) } : undefined
     },

@@ -8,10 +8,13 @@ export const field = (value: unknown, key: string): unknown =>
 
 export const list = (value: unknown): unknown[] => (Array.isArray(value) ? value : [])
 
+/** As in the server's reader, `proto/src/yaml.rs`. */
+const REPLAYED_MAX = 100_000
+
 /** An agent can report anything as its config, so invalid YAML is `undefined` and not an error. */
 export function tryParse(text: string): unknown {
   try {
-    return parse(text, { merge: true, uniqueKeys: false, logLevel: 'error' })
+    return parse(text, { merge: true, uniqueKeys: false, logLevel: 'error', maxAliasCount: REPLAYED_MAX })
   } catch {
     return undefined
   }

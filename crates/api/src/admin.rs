@@ -52,10 +52,16 @@ impl AdminService for Api {
             api::caller::Grant {
                 permission: permission.into(),
                 allowed,
+                fleet_wide: caller.grants.fleet_role(act).is_some(),
                 reason,
             }
         });
+        let is_limited = caller.grants.fleet_role(Act::Read).is_none();
+        let teams = caller.grants.team_roles(Act::Read).filter(|_| is_limited);
+        let teams: fleet::governance::grants::Teams =
+            teams.map(|(_, team)| team.to_owned()).collect();
         Ok(Response::new(api::Caller {
+            teams: teams.into_iter().collect(),
             role: typed::operator_role(role).into(),
             roles: caller.grants.iter().map(Grant::to_string).collect(),
             name: caller.name,

@@ -30,6 +30,7 @@ type Entries = (Vec<api::AuditEntry>, u64);
 fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
     let act = record.act.unwrap_or_default();
     api::AuditEntry {
+        revision: saved_revision(&act).unwrap_or(0),
         group: group.to_owned(),
         seq: record.seq,
         hash: hex::encode(&record.hash),
@@ -40,6 +41,15 @@ fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
         at_ms: act.at_ms,
         prev: String::new(),
     }
+}
+
+/// The hash chain fixes the form of stored events, and only their detail has the number.
+fn saved_revision(act: &proto::store::Act) -> Option<u64> {
+    let rest = act
+        .detail
+        .strip_prefix("new revision: revision ")
+        .filter(|_| act.action == "family.apply")?;
+    rest.split(' ').next()?.parse().ok()
 }
 
 fn check_time_range(since_ms: u64, until_ms: u64) -> Result<(), Status> {

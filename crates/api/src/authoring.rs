@@ -57,6 +57,16 @@ impl AuthoringService for Api {
         Ok(Response::new(response.await))
     }
 
+    async fn parse_values(
+        &self,
+        request: Request<api::ParseValuesRequest>,
+    ) -> Reply<api::ParseValuesResponse> {
+        let operator = self.operator(&request, Act::Edit)?;
+        let _permit = heavy::APPLIES.acquire(&operator.0).await;
+        let read = heavy::run(|| manifest::variables::read_upload(request.into_inner()));
+        read.map(Response::new).map_err(Status::invalid_argument)
+    }
+
     async fn run_sample(
         &self,
         request: Request<api::RunSampleRequest>,

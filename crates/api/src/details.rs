@@ -3,13 +3,16 @@
 use std::collections::HashMap;
 
 use http::HeaderMap;
+use proto::api::Finding;
 use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt};
+use tonic_types::{ErrorDetails, FieldViolation, StatusExt};
 
 const DOMAIN: &str = "muster";
 
 /// Details repeat the message, and both must fit into the 4 KiB that nginx allows for response headers.
 const MESSAGE_BYTES_MAX: usize = 700;
+/// What that leaves for field violations.
+const VIOLATION_BYTES_MAX: usize = 450;
 
 /// Adds an `ErrorInfo` with this reason. A status with a very long message is left without details.
 pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
@@ -26,7 +29,32 @@ pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, Strin
 /// INVALID_ARGUMENT for one field of the request.
 pub(super) fn bad_field(field: &str, reason: &str, message: String) -> Status {
     let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
-    details.add_bad_request_violation(field, "see the status message");
+    details.add_bad_request_violation(
+        field,
+        &message[..message.floor_char_boundary(VIOLATION_BYTES_MAX)],
+    );
+    attach(Status::invalid_argument(message), details)
+}
+
+/// INVALID_ARGUMENT with the kind, path and place of as many errors as fit.
+pub(super) fn bad_manifests(message: String, errors: &[Finding]) -> Status {
+    let violation = |it: &Finding| {
+        let place = [&*it.object, &it.role, &it.file]
+            .into_iter()
+            .filter(|it| !it.is_empty());
+        FieldViolation {
+            reason: it.kind().as_str_name().to_owned(),
+            ..FieldViolation::new(&it.path, Vec::from_iter(place).join(", "))
+        }
+    };
+    let mut bytes = 0;
+    let fitting = errors.iter().map(violation).take_while(|it| {
+        bytes += it.field.len() + it.description.len() + it.reason.len();
+        bytes <= VIOLATION_BYTES_MAX
+    });
+    let mut details =
+        ErrorDetails::with_error_info(code_name(Code::InvalidArgument), DOMAIN, HashMap::new());
+    details.set_bad_request(Vec::from_iter(fitting));
     attach(Status::invalid_argument(message), details)
 }
 

@@ -1,7 +1,8 @@
 //! Keeps error messages within the metadata limits of gRPC clients and proxies, which otherwise reset the stream.
 
+use control::ops;
 use http::{HeaderMap, HeaderValue};
-use proto::api::ExplainApplyResponse;
+use proto::api::{ExplainApplyResponse, Finding};
 use proto::operator::TRUNCATED_HEADER;
 use tonic::Status;
 
@@ -11,6 +12,9 @@ const ENCODED_BYTES_MAX: usize = 3_500;
 const NOTE_BYTES: usize = 200;
 /// The most errors in one `ExplainApply` response.
 const ERRORS_MAX: usize = 10_000;
+/// Findings repeat the errors, and gRPC clients accept 4 MiB by default.
+const FINDINGS_MAX: usize = 1000;
+const FINDING_BYTES_MAX: usize = 512 << 10;
 
 /// Shortens the gRPC error message in these response headers if it is too long.
 pub fn limit(headers: &mut HeaderMap) {
@@ -36,8 +40,21 @@ pub(super) fn in_full(message: &str) -> ExplainApplyResponse {
     ExplainApplyResponse {
         errors,
         patch: patch.to_owned(),
-        problems: vec![],
+        ..Default::default()
     }
+}
+
+/// The errors of validation as data.
+pub(super) fn findings(error: &ops::Error) -> Vec<Finding> {
+    let ops::Error::Invalid(ops::Invalid::Manifests(errors)) = error else {
+        return vec![];
+    };
+    let mut bytes = 0;
+    let fitting = errors.iter().take(FINDINGS_MAX).take_while(|it| {
+        bytes += prost::Message::encoded_len(*it);
+        bytes <= FINDING_BYTES_MAX
+    });
+    fitting.cloned().collect()
 }
 
 fn split_patch(message: &str) -> (&str, &str) {

@@ -75,6 +75,9 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
     let code = match &error {
         Error::Store(cause) | Error::Verb(VerbError::Store(cause)) => return write_error(cause),
         Error::NotFound(_) | Error::Verb(VerbError::Unknown(_)) => Code::NotFound,
+        Error::Invalid(ops::Invalid::Manifests(errors)) => {
+            return details::bad_manifests(chain(&error), errors);
+        }
         Error::Invalid(_) => Code::InvalidArgument,
         Error::Refused(Refused::StalePreview { .. } | Refused::PreviewPlan { .. }) => {
             reason = Some("STALE_PREVIEW");

@@ -9,6 +9,7 @@ use manifest::{FamilySpec, Manifest};
 use partition::control::files;
 use partition::control::{Documents, masks};
 use partition::merged_config;
+use proto::api::FindingKind;
 use proto::{api, store, yaml};
 use tonic::{Request, Status};
 
@@ -62,11 +63,12 @@ pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
                 "literal secret in {} is stored unencrypted: use ${{env:NAME}} or ${{file:PATH}}",
                 checks::summed(&paths)
             );
-            checks::warning(&role.name, message)
+            checks::warning(FindingKind::Secret, &role.name, message)
         })
     };
     let in_variables = manifest::variables::secret_warning(family);
-    let in_variables = in_variables.map(|message| checks::warning("", message));
+    let in_variables =
+        in_variables.map(|message| checks::warning(FindingKind::Secret, "", message));
     let in_configs = family.roles.iter().filter_map(warn);
     in_configs.chain(in_variables).collect()
 }

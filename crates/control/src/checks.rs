@@ -8,7 +8,7 @@ use fleet::family::{Role, check_precedence};
 use fleet::source::{Kind, Object};
 use fleet::validate::Policy;
 use fleet::variables::Variables;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 use proto::store::{self, RevisionState};
 
 use crate::Context;
@@ -33,8 +33,8 @@ const ERRORS_TOLD: usize = 5;
 pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
     let soften = |it: Finding| match back {
         true => Finding {
-            path: it.path,
-            ..warning(&it.role, it.message)
+            path: it.path.clone(),
+            ..warning(it.kind(), &it.role, it.message)
         },
         false => it,
     };
@@ -43,12 +43,23 @@ pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
 
 /// Everything that stands in the way, a line each.
 pub fn errors(family: &str, findings: &[Finding]) -> Vec<String> {
-    let line = |finding: &Finding| match finding.role.as_str() {
-        // What is about the whole family names it.
-        "" => finding.message.clone(),
-        role => format!("family {family}, role {role}: {}", finding.message),
-    };
-    findings.iter().filter(|f| is_error(f)).map(line).collect()
+    refusals(family, findings).map(|it| it.message).collect()
+}
+
+/// The errors among the findings, with messages that name their family and role.
+pub fn refusals(family: &str, findings: &[Finding]) -> impl Iterator<Item = Finding> {
+    findings
+        .iter()
+        .filter(|it| is_error(it))
+        .map(move |it| Finding {
+            message: match it.role.as_str() {
+                // What is about the whole family names it.
+                "" => it.message.clone(),
+                role => format!("family {family}, role {role}: {}", it.message),
+            },
+            object: format!("family/{family}"),
+            ..it.clone()
+        })
 }
 
 /// Why a draft is neither approved nor started, with the way out; none: it is no draft.
@@ -76,21 +87,29 @@ pub fn summed(errors: &[String]) -> String {
 
 /// What the checks of a revision found when they last ran.
 pub fn found(revision: &store::Revision) -> Vec<Finding> {
-    let found = revision.findings.iter().cloned();
-    let told = |store::Finding {
-                    severity,
-                    path,
-                    message,
-                    role,
-                }| Finding {
-        level: crate::typed::severity(&severity).into(),
-        severity,
-        path,
-        message,
-        role,
-        line: 0,
+    let shown = |stored: &store::Finding| Finding {
+        kind: match stored.kind {
+            0 => kind_before_0_4(stored).into(),
+            kind => kind,
+        },
+        level: crate::typed::severity(&stored.severity).into(),
+        severity: stored.severity.clone(),
+        path: stored.path.clone(),
+        message: stored.message.clone(),
+        role: stored.role.clone(),
+        ..Finding::default()
     };
-    found.map(told).collect()
+    revision.findings.iter().map(shown).collect()
+}
+
+/// Earlier releases stored no kind, but their wording can no longer change.
+fn kind_before_0_4(stored: &store::Finding) -> FindingKind {
+    match stored {
+        _ if stored.message.contains("(policy/") => FindingKind::Policy,
+        _ if stored.message.contains(" was not validated: ") => FindingKind::Collector,
+        _ if !stored.path.is_empty() => FindingKind::Config,
+        _ => FindingKind::Unspecified,
+    }
 }
 
 /// The same revision with what its checks have found now.
@@ -102,6 +121,7 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
     let mut errors_first = findings.to_vec();
     errors_first.sort_by_key(|finding| !is_error(finding));
     let stored = errors_first.iter().map(|finding| store::Finding {
+        kind: finding.kind,
         severity: finding.severity.clone(),
         path: finding.path.clone(),
         message: finding.message.clone(),
@@ -118,7 +138,10 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
 pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding> {
     let mut findings: Vec<Finding> = precedences
         .conflict(family)
-        .map(|message| error("", message))
+        .map(|message| Finding {
+            path: "spec.precedence".to_owned(),
+            ..error(FindingKind::Manifest, "", message)
+        })
         .into_iter()
         .collect();
     findings.extend(manifest::checks::by_itself(family));
@@ -147,7 +170,13 @@ pub fn fleet_policies(
 pub fn weakened(number: u64, before: &FamilySpec, after: &FamilySpec) -> Vec<Finding> {
     let found = manifest::weakened(before, after).into_iter();
     found
-        .map(|what| warning("", format!("compared with r{number}, {what}")))
+        .map(|what| {
+            warning(
+                FindingKind::Safeguard,
+                "",
+                format!("compared with r{number}, {what}"),
+            )
+        })
         .collect()
 }
 
@@ -199,7 +228,7 @@ impl Precedences {
 pub fn overlaps(family: &str, census: &Census<'_>) -> Vec<Finding> {
     let overlaps = census.overlaps(family).into_iter();
     overlaps
-        .map(|overlap| error("", overlap.to_string()))
+        .map(|overlap| error(FindingKind::Agents, "", overlap.to_string()))
         .collect()
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::reasons::AgentCondition;
 use fleet::versions::{self, Spread};
-use proto::api;
+use proto::api::{self, FindingKind};
 use proto::uid::Uid;
 use state::drift::version;
 
@@ -137,7 +137,7 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
         .skip(FINDINGS)
         .map(|(_, (agents, _))| agents)
         .sum();
-    let warning = |message: String| crate::checks::warning("", message);
+    let warning = |message: String| crate::checks::warning(FindingKind::Agents, "", message);
     let subject = |agents: u64| match agents {
         1 => "1 agent is".to_owned(),
         agents => format!("{agents} agents are"),

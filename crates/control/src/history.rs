@@ -1,7 +1,7 @@
 //! What became of a revision's rollouts: its last failure, and whether a source's commit is what the fleet runs.
 
 use partition::control::{Documents, rollout_state};
-use proto::api::{Finding, RevisionFailure, SyncDetail, SyncState};
+use proto::api::{Finding, FindingKind, RevisionFailure, SyncDetail, SyncState};
 use proto::store::{self, RolloutState};
 
 use crate::checks;
@@ -69,7 +69,7 @@ pub(crate) fn warning(documents: &Documents, revision: &store::Revision) -> Opti
         false => format!("r{}, which has the same content,", last.to),
     };
     let message = format!("{subject} {}", ending(&failure));
-    Some(checks::warning("", message))
+    Some(checks::warning(FindingKind::EarlierFailure, "", message))
 }
 
 /// Such as `was rolled back in rollout ro-1: unknown type "bacth"`.

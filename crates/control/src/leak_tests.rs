@@ -11,7 +11,7 @@ use futures::future::{BoxFuture, join_all};
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::now_ms;
-use proto::api::{self, LeakTestResult, TestOutcome};
+use proto::api::{self, FindingKind, LeakTestResult, TestOutcome};
 use proto::store;
 use state::control::{Documents, config_map, overlays, variables};
 
@@ -237,10 +237,11 @@ pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::F
             policy.map(|it| overlays::fleet_policy(&it.value).for_family(&result.family, now_ms()));
         let finding = match result.outcome() {
             TestOutcome::Failed if policy.is_some_and(|it| !it.enforced) => {
-                checks::warning(role, failure(result))
+                checks::warning(FindingKind::LeakTest, role, failure(result))
             }
-            TestOutcome::Failed => checks::error(role, failure(result)),
+            TestOutcome::Failed => checks::error(FindingKind::LeakTest, role, failure(result)),
             TestOutcome::Inconclusive => checks::warning(
+                FindingKind::LeakTest,
                 role,
                 format!("the leak test of {origin} is inconclusive. {detail}"),
             ),
@@ -254,7 +255,11 @@ pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::F
     {
         let message = "not tested for leaks: start the server with --otelcol for the collector that the agents run, or \
                        run `muster test`";
-        findings.push(checks::warning("", message.to_owned()));
+        findings.push(checks::warning(
+            FindingKind::LeakTest,
+            "",
+            message.to_owned(),
+        ));
     }
     findings
 }

@@ -10,6 +10,7 @@ use manifest::FamilySpec;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, collector};
+use proto::api::FindingKind;
 use proto::store::Link;
 use proto::{api, store};
 use state::inventory::Row;
@@ -36,7 +37,7 @@ pub fn forbidden_hosts(
             let message = format!(
                 "packages from {host} are not allowed: add that host to the server's --package-hosts"
             );
-            checks::error(&role.name, message)
+            checks::error(FindingKind::Policy, &role.name, message)
         }));
     }
     findings

@@ -17,17 +17,15 @@ pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
     reader.known(spec, "spec", &["label", "size", "urgent"]);
     let name = reader.text(metadata, "metadata", "name")?;
     if name != BUDGET_KEY {
-        reader.mistake(format!(
-            "metadata.name is `{name}`: there is one budget, name it `{BUDGET_KEY}`"
-        ));
+        reader.mistake(
+            "metadata.name",
+            format!("is `{name}`: there is one budget, name it `{BUDGET_KEY}`"),
+        );
     }
     let default = Budget::default();
     let label = reader.optional(spec, "spec", "label");
     if label.as_ref().is_some_and(|label| label.trim().is_empty()) {
-        reader.mistake(format!(
-            "spec.label is empty: name the label whose values are failure domains, or leave it out for `{}`",
-            default.label
-        ));
+        reader.mistake("spec.label", format!("is empty: name the label whose values are failure domains, or leave it out for `{}`", default.label));
     }
     let budget = Budget {
         label: label.unwrap_or(default.label),
@@ -40,11 +38,14 @@ pub(super) fn budget(document: &Map, reader: &mut Reader) -> Option<Budget> {
         _ => false,
     };
     if lowered && reader.mistakes.is_empty() {
-        reader.mistake(format!(
-            "spec.urgent is {}, less than the {} of spec.size: it must be at least as large",
-            size_text(budget.urgent),
-            size_text(budget.size)
-        ));
+        reader.mistake(
+            "spec.urgent",
+            format!(
+                "is {}, less than the {} of spec.size: it must be at least as large",
+                size_text(budget.urgent),
+                size_text(budget.size)
+            ),
+        );
     }
     Some(budget)
 }
@@ -57,10 +58,7 @@ fn share(spec: &Map, key: &str, reader: &mut Reader) -> Option<Size> {
         Size::Percent(percent) => (1..=WHOLE).contains(percent),
     });
     if share.is_none() {
-        reader.mistake(format!(
-            "{} is not a valid share of a failure domain: use a count of at least 1, or more than 0 % and at most 100 %",
-            join("spec", key)
-        ));
+        reader.mistake(join("spec", key), "is not a valid share of a failure domain: use a count of at least 1, or more than 0 % and at most 100 %");
     }
     share
 }

@@ -11,7 +11,7 @@ use fleet::search::Allowlist;
 use fleet::validate::{self, Policy, Severity, check_policies};
 use fleet::value::Value;
 use fleet::variables::{Values, Variables, may_refer, row_names, substitute};
-use proto::api::{self, Finding};
+use proto::api::{self, Finding, FindingKind};
 use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
 
@@ -24,17 +24,18 @@ const ERROR: &str = "error";
 const WARNING: &str = "warning";
 
 /// An error, of a role or of the whole family.
-pub fn error(role: &str, message: String) -> Finding {
-    finding(role, ERROR, message)
+pub fn error(kind: FindingKind, role: &str, message: String) -> Finding {
+    finding(kind, role, ERROR, message)
 }
 
 /// Something that is worth a look.
-pub fn warning(role: &str, message: String) -> Finding {
-    finding(role, WARNING, message)
+pub fn warning(kind: FindingKind, role: &str, message: String) -> Finding {
+    finding(kind, role, WARNING, message)
 }
 
-fn finding(role: &str, severity: &str, message: String) -> Finding {
+fn finding(kind: FindingKind, role: &str, severity: &str, message: String) -> Finding {
     Finding {
+        kind: kind.into(),
         severity: severity.to_owned(),
         level: match severity {
             ERROR => api::Severity::Error.into(),
@@ -43,6 +44,13 @@ fn finding(role: &str, severity: &str, message: String) -> Finding {
         message,
         role: role.to_owned(),
         ..Finding::default()
+    }
+}
+
+fn of_field(path: &str, message: String) -> Finding {
+    Finding {
+        path: path.to_owned(),
+        ..warning(FindingKind::Manifest, "", message)
     }
 }
 
@@ -56,12 +64,12 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     if family.approvals > 0 && family.settings.owner_change == OwnerChange::Auto {
         let message = "ownerChange `auto` counts as `ask` in a family that asks for approvals";
-        findings.push(warning("", message.to_owned()));
+        findings.push(of_field("spec.ownerChange", message.to_owned()));
     }
     let has_references = |role: &Role| role.config.values().any(|file| may_refer(&file.body));
     if family.variables.is_some() && !family.roles.iter().any(has_references) {
         let message = "spec.variables has no effect: no config uses ${var:NAME}";
-        findings.push(warning("", message.to_owned()));
+        findings.push(of_field("spec.variables", message.to_owned()));
     }
     if let Some(variables) = &family.variables {
         findings.extend(family.paths.guessed_key_column.iter().map(|column| {
@@ -69,7 +77,7 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
                 "no column is named like {}, so the keys are from the first, `{column}`: confirm it with spec.variables.keyColumn",
                 variables.by
             );
-            warning("", message)
+            of_field("spec.variables.valuesFile", message)
         }));
         let of_role = |role| told(role, crate::variables::types::warnings(role, variables));
         findings.extend(family.roles.iter().flat_map(of_role));
@@ -137,7 +145,14 @@ pub fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
         files.filter_map(|(key, (name, file))| {
             let mistake = proto::yaml::paste_mistake(&file.body)?;
             let name = family.paths.of(&role.name, key).unwrap_or(name);
-            Some(warning(&role.name, format!("{key} `{name}`: {mistake}")))
+            Some(Finding {
+                file: name.to_owned(),
+                ..warning(
+                    FindingKind::Syntax,
+                    &role.name,
+                    format!("{key} `{name}`: {mistake}"),
+                )
+            })
         })
     });
     warnings.collect()
@@ -254,8 +269,8 @@ pub fn told(role: &Role, found: Vec<validate::Finding>) -> Vec<Finding> {
     let told = |found: validate::Finding| Finding {
         path: found.path.to_string(),
         ..match found.severity {
-            Severity::Error => error(&role.name, found.message),
-            Severity::Warning => warning(&role.name, found.message),
+            Severity::Error => error(FindingKind::Config, &role.name, found.message),
+            Severity::Warning => warning(FindingKind::Config, &role.name, found.message),
         }
     };
     found.into_iter().map(told).collect()
@@ -271,13 +286,17 @@ fn parsed(
     let mut bodies = BTreeMap::new();
     for (name, file) in config {
         let shown = path.unwrap_or(name);
+        let in_file = |message| Finding {
+            file: shown.to_owned(),
+            ..error(FindingKind::Syntax, role, message)
+        };
         if file.body.trim().is_empty() {
             let message =
                 format!("{key} `{shown}` is empty, which would stop the collector: give it a body");
-            return Err(error(role, message).into());
+            return Err(in_file(message).into());
         }
         let body = proto::yaml::parse(&file.body).map_err(|found| {
-            let mut finding = error(role, format!("{key} `{shown}` is not valid YAML: {found}"));
+            let mut finding = in_file(format!("{key} `{shown}` is not valid YAML: {found}"));
             if let proto::yaml::Error::At { line, .. } = found {
                 (finding.path, finding.line) = (key.to_owned(), u32::try_from(line).unwrap_or(0));
             }
@@ -349,7 +368,7 @@ pub fn conditional(
                     None => format!("; {} selects such agents only", role.selector),
                 });
             }
-            findings.extend(told(role, found));
+            findings.extend(told(role, found).into_iter().map(of_policy));
         }
     }
     findings
@@ -398,13 +417,24 @@ pub fn fleet_policies(
                     .chain(forbidden)
                     .collect()
             });
-            findings.extend(told(
-                role,
-                found.into_iter().map(|it| attributed(policy, it)).collect(),
-            ));
+            findings.extend(
+                told(
+                    role,
+                    found.into_iter().map(|it| attributed(policy, it)).collect(),
+                )
+                .into_iter()
+                .map(of_policy),
+            );
         }
     }
     findings
+}
+
+fn of_policy(finding: Finding) -> Finding {
+    Finding {
+        kind: FindingKind::Policy.into(),
+        ..finding
+    }
 }
 
 fn destinations(

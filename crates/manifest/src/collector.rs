@@ -27,17 +27,18 @@ pub(super) fn read(
     let fields = reader.map(role.get("collector")?, at)?;
     reader.known(fields, at, &["version", "packages"]);
     if !fields.contains_key("version") {
-        reader.mistake(format!(
-            "{at}.version is missing: name the version that the collector reports, such as 0.160.0"
-        ));
+        reader.mistake(
+            format!("{at}.version"),
+            "is missing: name the version that the collector reports, such as 0.160.0",
+        );
     }
     let version = version(fields, at, "version", reader);
     let listed = reader.list(fields, at, "packages");
     if listed.len() > PACKAGES_MAX {
-        reader.mistake(format!(
-            "{at}.packages has {} entries: the limit is {PACKAGES_MAX}",
-            listed.len()
-        ));
+        reader.mistake(
+            format!("{at}.packages"),
+            format!("has {} entries: the limit is {PACKAGES_MAX}", listed.len()),
+        );
         return None;
     }
     let read = |(i, value)| package(value, &format!("{at}.packages[{i}]"), files, reader);
@@ -46,9 +47,10 @@ pub(super) fn read(
     for pair in packages.windows(2) {
         let Package { os, arch, .. } = &pair[0];
         if (os, arch) == (&pair[1].os, &pair[1].arch) {
-            reader.mistake(format!(
-                "{at}.packages has two entries for {os}/{arch}: keep one"
-            ));
+            reader.mistake(
+                format!("{at}.packages"),
+                format!("has two entries for {os}/{arch}: keep one"),
+            );
         }
     }
     Some(Collector {
@@ -71,9 +73,10 @@ fn package(
     let url = reader.text(fields, at, "url");
     // The URL is not quoted, since it may hold a secret.
     if url.as_deref().is_some_and(|url| !is_url(url)) {
-        reader.mistake(format!(
-            "{at}.url is not valid: use an http or https URL without credentials or a query"
-        ));
+        reader.mistake(
+            format!("{at}.url"),
+            "is not valid: use an http or https URL without credentials or a query",
+        );
     }
     let sha256 = sha256(fields, at, reader);
     let signature = signature(fields, at, files, reader);
@@ -90,9 +93,10 @@ fn platform(fields: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<St
     let name = reader.text(fields, at, key)?.to_ascii_lowercase();
     let is_plain = name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
     if !is_plain || !(1..=PLATFORM_BYTES_MAX).contains(&name.len()) {
-        reader.mistake(format!(
-            "{at}.{key} is not valid: use a name such as linux, windows, amd64 or arm64"
-        ));
+        reader.mistake(
+            format!("{at}.{key}"),
+            "is not valid: use a name such as linux, windows, amd64 or arm64",
+        );
     }
     Some(platform_name(&name).to_owned())
 }
@@ -114,9 +118,12 @@ fn sha256(fields: &Map, at: &str, reader: &mut Reader) -> Option<[u8; 32]> {
             true => "is not valid",
             false => "is missing",
         };
-        reader.mistake(format!(
-            "{at}.sha256 {problem}: give the 64 hex digits that `sha256sum` prints for the file, in quotes"
-        ));
+        reader.mistake(
+            format!("{at}.sha256"),
+            format!(
+                "{problem}: give the 64 hex digits that `sha256sum` prints for the file, in quotes"
+            ),
+        );
     }
     hash
 }
@@ -148,7 +155,7 @@ fn signature(
         )),
     });
     limited.unwrap_or_else(|why| {
-        reader.mistake(format!("{at} {why}"));
+        reader.mistake(at, why.to_string());
         String::new()
     })
 }
@@ -159,13 +166,15 @@ pub(super) fn add_marker(role: &mut Role, at: &str, reader: &mut Reader) {
         return;
     };
     if state::bridge::resource_keys(&role.config).is_some() {
-        reader.mistake(format!(
-            "{at}.collector does not apply to an opamp-bridge: set `spec.image` in its resources"
-        ));
+        reader.mistake(
+            format!("{at}.collector"),
+            "does not apply to an opamp-bridge: set `spec.image` in its resources",
+        );
     } else if role.config.contains_key(FILE) {
-        reader.mistake(format!(
-            "{at}.config has the file `{FILE}`, which Muster generates from `collector`: rename it"
-        ));
+        reader.mistake(
+            format!("{at}.config"),
+            format!("has the file `{FILE}`, which Muster generates from `collector`: rename it"),
+        );
     } else {
         role.config.insert(FILE.to_owned(), collector.marker());
     }

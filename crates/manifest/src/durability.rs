@@ -18,17 +18,17 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Durability> {
         Value::Bool(false) => return None,
         Value::Map(options) => options,
         other => {
-            reader.mistake(format!(
-                "{AT} is {}: use `{{directory: PATH}}` or `false`",
-                other.kind()
-            ));
+            reader.mistake(
+                AT,
+                format!("is {}: use `{{directory: PATH}}` or `false`", other.kind()),
+            );
             return None;
         }
     };
     reader.known(options, AT, &["directory"]);
     let directory = reader.text(options, AT, "directory")?;
     if let Err(why) = check_directory(&directory) {
-        reader.mistake(format!("{AT}.directory {why}"));
+        reader.mistake(format!("{AT}.directory"), why.to_string());
     }
     Some(Durability { directory })
 }
@@ -61,10 +61,13 @@ pub(super) fn write(durability: &Durability) -> Value {
 /// Adds the generated file to a role's config.
 pub(super) fn inject(durability: &Durability, role: &mut Role, reader: &mut Reader) {
     if let Err(why) = add_file(durability, role) {
-        reader.mistake(format!(
-            "{AT} cannot be added to the config of role `{}`: {why}",
-            role.name
-        ));
+        reader.mistake(
+            AT,
+            format!(
+                "cannot be added to the config of role `{}`: {why}",
+                role.name
+            ),
+        );
     }
 }
 

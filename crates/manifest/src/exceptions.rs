@@ -15,9 +15,10 @@ const REASON_BYTES_MAX: usize = 200;
 pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<Exception> {
     let written = reader.list(spec, "spec", "exceptions");
     if written.len() > EXCEPTIONS_MAX {
-        reader.mistake(format!(
-            "spec.exceptions has more than {EXCEPTIONS_MAX} entries: remove those that have ended"
-        ));
+        reader.mistake(
+            "spec.exceptions",
+            format!("has more than {EXCEPTIONS_MAX} entries: remove those that have ended"),
+        );
         return vec![];
     }
     let entries = written.iter().enumerate();
@@ -31,32 +32,33 @@ fn exception(value: &Value, at: &str, reader: &mut Reader) -> Option<Exception> 
     reader.known(fields, at, &["family", "selector", "reason", "until"]);
     let family = reader.optional(fields, at, "family");
     if let Some(Err(error)) = family.as_ref().map(|it| check_name("family", it)) {
-        reader.mistake(format!("{at}: {error}"));
+        reader.mistake(at, format!(": {error}"));
     }
     let selector = reader.optional(fields, at, "selector");
     let selector = selector.filter(|it| !it.trim().is_empty());
     if family.is_none() && selector.is_none() {
-        reader.mistake(format!(
-            "{at} covers no agents: give `family`, `selector` or both"
-        ));
+        reader.mistake(at, "covers no agents: give `family`, `selector` or both");
     }
     let selector = selector.map(|it| Selector::parse(&it)).transpose();
-    let selector = selector.map_err(|error| reader.mistake(format!("{at}.selector: {error}")));
+    let selector =
+        selector.map_err(|error| reader.mistake(format!("{at}.selector"), format!(": {error}")));
     let reason = reader.text(fields, at, "reason");
     if reason
         .as_ref()
         .is_some_and(|it| !(1..=REASON_BYTES_MAX).contains(&it.trim().len()))
     {
-        reader.mistake(format!(
-            "{at}.reason must have 1 to {REASON_BYTES_MAX} bytes"
-        ));
+        reader.mistake(
+            format!("{at}.reason"),
+            format!("must have 1 to {REASON_BYTES_MAX} bytes"),
+        );
     }
     let until = reader.text(fields, at, "until")?;
     let until_ms = parse_day(&until);
     if until_ms.is_none() {
-        reader.mistake(format!(
-            "{at}.until is `{until}`: use a date, such as 2027-06-01"
-        ));
+        reader.mistake(
+            format!("{at}.until"),
+            format!("is `{until}`: use a date, such as 2027-06-01"),
+        );
     }
     Some(Exception {
         family: family.unwrap_or_default(),

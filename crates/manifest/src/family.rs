@@ -79,7 +79,15 @@ pub(super) fn family(
     // Only whole roles can be judged together; a role with a mistake has told it already.
     let mut roles: Vec<Role> = roles.into_iter().collect::<Option<_>>()?;
     for error in family::check(&name, &roles) {
-        reader.mistake(error.to_string());
+        let is_named = family::check_name("family", &name).is_ok();
+        reader.mistake_in(
+            if is_named {
+                "spec.roles"
+            } else {
+                "metadata.name"
+            },
+            error.to_string(),
+        );
     }
     if let Some(settings) = &settings.telemetry {
         telemetry::inject(settings, &mut roles, reader);
@@ -115,7 +123,11 @@ fn config_paths(spec: &Map, roles: &[Role], reader: &mut Reader) -> ConfigPaths 
     }
     ConfigPaths {
         paths,
-        guessed_key_column: reader.guessed_key_column.take(),
+        guessed_key_column: reader
+            .key_column
+            .take()
+            .filter(|it| it.is_guessed)
+            .map(|it| it.name),
     }
 }
 
@@ -123,14 +135,17 @@ fn precedence(spec: &Map, reader: &mut Reader) -> Option<i64> {
     match spec.get("precedence") {
         Some(value) if let Some(number) = integer(value) => Some(number),
         Some(other) => {
-            reader.mistake(format!(
-                "spec.precedence is {}: expected a whole number that no other family uses",
-                other.kind()
-            ));
+            reader.mistake(
+                "spec.precedence",
+                format!(
+                    "is {}: expected a whole number that no other family uses",
+                    other.kind()
+                ),
+            );
             None
         }
         None => {
-            reader.mistake("spec.precedence is missing: set a whole number that no other family uses; the highest precedence wins when families overlap");
+            reader.mistake("spec.precedence", "is missing: set a whole number that no other family uses; the highest precedence wins when families overlap");
             None
         }
     }
@@ -144,9 +159,7 @@ pub(super) fn approvals(spec: &Map, reader: &mut Reader) -> u32 {
     count
         .filter(|count| *count <= APPROVALS_MAX)
         .unwrap_or_else(|| {
-            reader.mistake(format!(
-                "spec.approvals must be a whole number from 0 to {APPROVALS_MAX}: the number of other operators who must approve a revision"
-            ));
+            reader.mistake("spec.approvals", format!("must be a whole number from 0 to {APPROVALS_MAX}: the number of other operators who must approve a revision"));
             0
         })
 }
@@ -157,9 +170,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         None | Some("ask") => OwnerChange::Ask,
         Some("auto") => OwnerChange::Auto,
         Some(other) => {
-            reader.mistake(format!(
-                "spec.ownerChange is `{other}`: use `ask` (an operator resolves it) or `auto` (agents move to the family that claims them)"
-            ));
+            reader.mistake("spec.ownerChange", format!("is `{other}`: use `ask` (an operator resolves it) or `auto` (agents move to the family that claims them)"));
             OwnerChange::Ask
         }
     };
@@ -167,9 +178,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         None | Some("report") => drift::Policy::Report,
         Some("re-offer") => drift::Policy::ReOffer,
         Some(other) => {
-            reader.mistake(format!(
-                "spec.drift is `{other}`: use `report` (it is shown) or `re-offer` (the config is sent once more)"
-            ));
+            reader.mistake("spec.drift", format!("is `{other}`: use `report` (it is shown) or `re-offer` (the config is sent once more)"));
             drift::Policy::Report
         }
     };
@@ -180,10 +189,8 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         None | Some("exclude") => components::Policy::Exclude,
         Some("block") => components::Policy::Block,
         Some(other) => {
-            reader.mistake(format!(
-                "spec.missingComponents is `{other}`: use `exclude` (agents whose build lacks a component are left out) \
-                 or `block` (no rollout starts while there are any)"
-            ));
+            reader.mistake("spec.missingComponents", format!("is `{other}`: use `exclude` (agents whose build lacks a component are left out) \
+                 or `block` (no rollout starts while there are any)"));
             components::Policy::Exclude
         }
     };
@@ -206,14 +213,18 @@ fn identity(spec: &Map, reader: &mut Reader) -> Vec<String> {
     keys.sort();
     keys.dedup();
     if keys.len() > IDENTITY_KEYS_MAX {
-        reader.mistake(format!(
-            "spec.identity has {} attributes: use at most {IDENTITY_KEYS_MAX}",
-            keys.len()
-        ));
+        reader.mistake(
+            "spec.identity",
+            format!(
+                "has {} attributes: use at most {IDENTITY_KEYS_MAX}",
+                keys.len()
+            ),
+        );
     }
     if keys.iter().any(|key| key.trim().is_empty()) {
         reader.mistake(
-            "spec.identity has an empty entry: use attribute names, such as k8s.deployment.name",
+            "spec.identity",
+            "has an empty entry: use attribute names, such as k8s.deployment.name",
         );
     }
     keys
@@ -227,9 +238,7 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
         None => None,
         Some(Some(count)) => Some(u64::from(count)),
         Some(_) => {
-            reader.mistake(
-                "spec.versions.behind is not a valid count: set how many releases an agent may be behind the newest in the family",
-            );
+            reader.mistake("spec.versions.behind", "is not a valid count: set how many releases an agent may be behind the newest in the family");
             None
         }
     };
@@ -239,26 +248,26 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
         behind_max,
     };
     if let Err(empty) = policy.check(family) {
-        reader.mistake(empty.to_string());
+        reader.mistake_in(at, empty.to_string());
     }
     Some(policy)
 }
 
 pub(super) fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
     if let Some(Value::Float(_)) = map.get(key) {
-        reader.mistake(format!(
-            "{} is a number, so 0.150 and 0.15 are the same: write the version in quotes",
-            join(at, key)
-        ));
+        reader.mistake(
+            join(at, key),
+            "is a number, so 0.150 and 0.15 are the same: write the version in quotes",
+        );
         return None;
     }
     let text = reader.optional(map, at, key)?;
     let version = Version::parse(&text);
     if version.is_none() {
-        reader.mistake(format!(
-            "{} is `{text}`, which is not a valid version: use one like 0.150.0",
-            join(at, key)
-        ));
+        reader.mistake(
+            join(at, key),
+            format!("is `{text}`, which is not a valid version: use one like 0.150.0"),
+        );
     }
     version
 }
@@ -292,9 +301,10 @@ fn role(
     let config = body(map, at, "config", files, reader);
     let baseline = body(map, at, "baseline", files, reader);
     if config.is_none() && !map.contains_key("config") && !map.contains_key("configFile") {
-        reader.mistake(format!(
-            "{at} has no config: give `config` (inline text) or `configFile` (a relative path)"
-        ));
+        reader.mistake(
+            at,
+            "has no config: give `config` (inline text) or `configFile` (a relative path)",
+        );
     }
     let collector = collector::read(map, at, files, reader);
     let mut role = Role {
@@ -314,9 +324,7 @@ fn feature_gates(role: &Map, at: &str, reader: &mut Reader) -> Vec<String> {
     const GATES_MAX: usize = 32;
     let gates = reader.words(role, at, "featureGates");
     if gates.len() > GATES_MAX || !gates.iter().all(|it| family::is_feature_gate(it)) {
-        reader.mistake(format!(
-            "{at}.featureGates must list up to {GATES_MAX} IDs, such as service.profilesSupport, each with `-` in front to turn it off"
-        ));
+        reader.mistake(format!("{at}.featureGates"), format!("must list up to {GATES_MAX} IDs, such as service.profilesSupport, each with `-` in front to turn it off"));
     }
     gates
 }
@@ -336,16 +344,19 @@ pub(super) fn body(
     };
     match (map.get(key), reader.optional(map, at, &file_key)) {
         (Some(_), Some(_)) => {
-            reader.mistake(format!("{at} has both {key} and {file_key}: use one"));
+            reader.mistake(at, format!("has both {key} and {file_key}: use one"));
             None
         }
         (None, None) => None,
         (None, Some(path)) => match files.get(&path) {
             Some(body) => Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file(body))])),
             None => {
-                reader.mistake(format!(
-                    "{file_key} `{path}` was not found: it is read relative to the manifest"
-                ));
+                reader.mistake_in(
+                    &join(at, &file_key),
+                    format!(
+                        "{file_key} `{path}` was not found: it is read relative to the manifest"
+                    ),
+                );
                 None
             }
         },
@@ -356,28 +367,34 @@ pub(super) fn body(
             let mut config = ConfigMap::new();
             for (name, value) in named {
                 match value.as_str() {
-                    _ if name == fleet::overlay::FILE => reader.mistake(format!(
-                        "{} has the file `{name}`, which Muster generates from overlays: remove it",
-                        join(at, key)
-                    )),
+                    _ if name == fleet::overlay::FILE => reader.mistake(
+                        join(at, key),
+                        format!(
+                            "has the file `{name}`, which Muster generates from overlays: remove it"
+                        ),
+                    ),
                     Some(text) => {
                         config.insert(name.clone(), file(text));
                     }
-                    None => reader.mistake(format!(
-                        "{}.{name} is {}: expected the config as a string (use `|`)",
-                        join(at, key),
-                        value.kind()
-                    )),
+                    None => reader.mistake(
+                        format!("{}.{name}", join(at, key)),
+                        format!(
+                            "is {}: expected the config as a string (use `|`)",
+                            value.kind()
+                        ),
+                    ),
                 }
             }
             Some(config)
         }
         (Some(other), None) => {
-            reader.mistake(format!(
-                "{} is {}: expected the config as a string (use `|`)",
+            reader.mistake(
                 join(at, key),
-                other.kind()
-            ));
+                format!(
+                    "is {}: expected the config as a string (use `|`)",
+                    other.kind()
+                ),
+            );
             None
         }
     }
@@ -399,9 +416,10 @@ const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
 
 fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
     if map.contains_key("require") && map.contains_key("forbid") {
-        reader.mistake(format!(
-            "{at} has both `require` and `forbid`: split it into two rules"
-        ));
+        reader.mistake(
+            at,
+            "has both `require` and `forbid`: split it into two rules",
+        );
         return None;
     }
     if map.contains_key("require") {
@@ -422,16 +440,15 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         let Some(kind) = fleet::components::Kind::of_section(&format!("{kind}s"))
             .or_else(|| fleet::components::Kind::of_section(&kind))
         else {
-            reader.mistake(format!(
-                "{at}.kind is `{kind}`: use receiver, processor, exporter, extension or connector"
-            ));
+            reader.mistake(
+                format!("{at}.kind"),
+                format!("is `{kind}`: use receiver, processor, exporter, extension or connector"),
+            );
             return None;
         };
         return Some(Rule::ForbidComponent { kind, component });
     }
-    reader.mistake(format!(
-        "{at} is not a valid rule: use `require: {{mask}}`, `require: {{pipeline, processor}}` or `forbid: {{kind, component}}`"
-    ));
+    reader.mistake(at, "is not a valid rule: use `require: {mask}`, `require: {pipeline, processor}` or `forbid: {kind, component}`");
     None
 }
 
@@ -452,10 +469,13 @@ fn requirement(rule: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
         .as_ref()
         .filter(|it| !SIGNALS.contains(&it.split('/').next().unwrap_or_default()))
     {
-        reader.mistake(format!(
-            "{at}.pipeline is `{pipeline}`, which is not a valid pipeline: use {}",
-            SIGNALS.join(", ")
-        ));
+        reader.mistake(
+            format!("{at}.pipeline"),
+            format!(
+                "is `{pipeline}`, which is not a valid pipeline: use {}",
+                SIGNALS.join(", ")
+            ),
+        );
         return None;
     }
     Some(Rule::RequireProcessor {
@@ -466,15 +486,17 @@ fn requirement(rule: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
 
 fn masking_processor(rule: &Map, at: &str, reader: &mut Reader) -> Option<String> {
     if rule.contains_key("processor") {
-        reader.mistake(format!(
-            "{at} has both `mask` and `processor`: split it into two rules"
-        ));
+        reader.mistake(
+            at,
+            "has both `mask` and `processor`: split it into two rules",
+        );
     }
     let pattern = reader.text(rule, at, "mask")?;
     if !masks::is_pattern(&pattern) {
-        reader.mistake(format!(
-            "{at}.mask is `{pattern}`: name one pattern, such as email"
-        ));
+        reader.mistake(
+            format!("{at}.mask"),
+            format!("is `{pattern}`: name one pattern, such as email"),
+        );
     }
     Some(format!("{}{pattern}", masks::PREFIX))
 }

@@ -12,10 +12,10 @@ const TESTS_MAX: usize = 16;
 pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
     let written = reader.list(spec, "spec", "tests");
     if written.len() > TESTS_MAX {
-        reader.mistake(format!(
-            "spec.tests has {} entries: use at most {TESTS_MAX}",
-            written.len()
-        ));
+        reader.mistake(
+            "spec.tests",
+            format!("has {} entries: use at most {TESTS_MAX}", written.len()),
+        );
     }
     let test = |(index, value): (usize, &Value)| {
         let at = format!("spec.tests[{index}]");
@@ -23,9 +23,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
         reader.known(fields, &at, &["neverExports", "alwaysKeeps", "except"]);
         let keeps = fields.contains_key("alwaysKeeps");
         if keeps && fields.contains_key("neverExports") {
-            reader.mistake(format!(
-                "{at} has both neverExports and alwaysKeeps: make two tests"
-            ));
+            reader.mistake(&at, "has both neverExports and alwaysKeeps: make two tests");
         }
         let key = if keeps { "alwaysKeeps" } else { "neverExports" };
         let test = LeakTest {
@@ -34,7 +32,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Vec<LeakTest> {
             keeps,
         };
         if let Err(why) = test.check() {
-            reader.mistake(format!("{at}: {why}"));
+            reader.mistake(&at, format!(": {why}"));
         }
         Some(test)
     };

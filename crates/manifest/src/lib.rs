@@ -50,6 +50,7 @@ pub use settings::{
 };
 pub use write::{files, patch};
 
+use proto::api::FindingKind;
 use proto::store;
 use state::control::{Settings, revision_settings, role};
 
@@ -160,7 +161,7 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
 }
 
 /// One mistake in one document.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, thiserror::Error)]
 #[error("{path}, document {document}: {message}")]
 pub struct Mistake {
     /// File.
@@ -169,16 +170,17 @@ pub struct Mistake {
     pub document: usize,
     /// What is wrong and what to do.
     pub message: String,
+    /// Such as `spec.roles[0].selector`. Empty for the whole document.
+    pub field: String,
+    /// A variable, and the key of the first row that lacks it.
+    pub missing_value: Option<(String, String)>,
 }
 
 impl Mistake {
-    /// The field that the message begins with, such as `spec.roles[0].selector`; empty if it names none.
-    pub fn field(&self) -> &str {
-        let first = self.message.split([' ', ':']).next().unwrap_or_default();
-        let root = first.split(['.', '[']).next().unwrap_or_default();
-        match root {
-            "apiVersion" | "kind" | "metadata" | "spec" => first,
-            _ => "",
+    pub fn kind(&self) -> FindingKind {
+        match self.missing_value {
+            Some(_) => FindingKind::MissingValue,
+            None => FindingKind::Manifest,
         }
     }
 }
@@ -189,29 +191,32 @@ pub fn parse(
     yaml: &str,
     files: &BTreeMap<String, String>,
 ) -> Result<Vec<Manifest>, Vec<Mistake>> {
-    let mistake = |document: usize, message: String| Mistake {
+    let placed = |document: usize, mistake| Mistake {
         path: if path.is_empty() { "manifest" } else { path }.to_owned(),
         document,
-        message,
+        ..mistake
+    };
+    let of_file = |message| {
+        placed(
+            1,
+            Mistake {
+                message,
+                ..Mistake::default()
+            },
+        )
     };
     let documents =
-        proto::yaml::parse_manifests(yaml).map_err(|error| vec![mistake(1, error.to_string())])?;
+        proto::yaml::parse_manifests(yaml).map_err(|error| vec![of_file(error.to_string())])?;
     let mut manifests = Vec::new();
     let mut mistakes = Vec::new();
     for (i, document) in documents.iter().enumerate().filter(|(_, d)| !d.is_null()) {
         let mut reader = reader::Reader::default();
         let manifest = one(document, files, &mut reader);
-        mistakes.extend(
-            reader
-                .mistakes
-                .into_iter()
-                .map(|message| mistake(i + 1, message)),
-        );
+        mistakes.extend(reader.mistakes.into_iter().map(|it| placed(i + 1, it)));
         manifests.extend(manifest);
     }
     if manifests.is_empty() && mistakes.is_empty() {
-        mistakes.push(mistake(
-            1,
+        mistakes.push(of_file(
             "no manifest found: each document must begin with `apiVersion: muster/v1`".to_owned(),
         ));
     }
@@ -227,17 +232,18 @@ fn one(
     files: &BTreeMap<String, String>,
     reader: &mut reader::Reader,
 ) -> Option<Manifest> {
-    let map = reader.map(document, "the document")?;
+    let map = reader.map(document, reader::DOCUMENT)?;
     reader.known(
         map,
-        "the document",
+        reader::DOCUMENT,
         &["apiVersion", "kind", "metadata", "spec"],
     );
     let version = reader.text(map, "", "apiVersion")?;
     if version != "muster/v1" {
-        reader.mistake(format!(
-            "apiVersion is `{version}`: this server supports `muster/v1`"
-        ));
+        reader.mistake(
+            "apiVersion",
+            format!("is `{version}`: this server supports `muster/v1`"),
+        );
         return None;
     }
     match reader.text(map, "", "kind")?.as_str() {
@@ -250,14 +256,16 @@ fn one(
         "Policy" => policy::read(map, reader).map(Manifest::Policy),
         "Test" => {
             reader.mistake(
-                "kind `Test` is read only by `muster test`: put test cases in a file of their own",
+                "kind",
+                "`Test` is read only by `muster test`: put test cases in a file of their own",
             );
             None
         }
         kind => {
-            reader.mistake(format!(
-                "kind is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`"
-            ));
+            reader.mistake(
+                "kind",
+                format!("is `{kind}`: use `Family`, `Plan`, `Budget`, `Overlay` or `Policy`"),
+            );
             None
         }
     }

@@ -31,8 +31,12 @@ pub fn problems(sent: &api::Manifest) -> Vec<api::ManifestProblem> {
             Some(document) => document.mistake(&mistake.message),
             None => in_manifest(line_in(&mistake.message).unwrap_or(0)),
         };
+        let (variable, row) = mistake.missing_value.clone().unwrap_or_default();
         api::ManifestProblem {
-            field: mistake.field().to_owned(),
+            kind: mistake.kind().into(),
+            variable,
+            row,
+            field: mistake.field,
             document: u32::try_from(mistake.document).unwrap_or(u32::MAX),
             line: u32::try_from(place.line).unwrap_or(0),
             file: place.file,
@@ -77,7 +81,9 @@ impl Document<'_> {
 
     /// A message begins with its field, and quotes the offending keys or values in backticks.
     pub fn mistake(&self, message: &str) -> Place {
-        let text = message.strip_prefix("an entry of ").unwrap_or(message);
+        let text = message
+            .strip_prefix(crate::reader::ENTRY)
+            .unwrap_or(message);
         if let Some(place) = self.in_config(text) {
             return place;
         }
@@ -119,9 +125,11 @@ impl Document<'_> {
             return self.mistake(&finding.message);
         };
         let configs = self.configs(Some(role), key);
-        let name = quoted(&finding.message).next();
         let stated = Some(finding.line as usize).filter(|line| *line > 0);
-        match configs.iter().find(|it| Some(it.name) == name) {
+        match configs
+            .iter()
+            .find(|it| !finding.file.is_empty() && it.name == finding.file)
+        {
             Some(config) => {
                 let line = stated.or_else(|| line_in(&finding.message));
                 config.place(line.unwrap_or_else(|| config.search(&finding.path).1))

@@ -102,7 +102,10 @@ pub(super) fn read(
     } else {
         overlay.config = config(spec, files, reader)?;
         if components(&overlay.config).is_ok_and(|it| references(&it) != Ok(vec![])) {
-            reader.mistake("spec.config uses a variable: only a family's own configs can");
+            reader.mistake(
+                "spec.config",
+                "uses a variable: only a family's own configs can",
+            );
         }
         check_components(&overlay, reader);
     }
@@ -116,26 +119,33 @@ pub(super) fn min_version(fields: &Map, at: &str, reader: &mut Reader) -> Option
     let text = reader.optional(fields, at, "minVersion")?;
     let version = Version::parse(&text);
     if version.is_none() {
-        reader.mistake(format!(
-            "{at}.minVersion is `{text}`: use a collector version, such as 0.150.0"
-        ));
+        reader.mistake(
+            format!("{at}.minVersion"),
+            format!("is `{text}`: use a collector version, such as 0.150.0"),
+        );
     }
     version
 }
 
 fn config(spec: &Map, files: &BTreeMap<String, String>, reader: &mut Reader) -> Option<String> {
     if !spec.contains_key("configFile") && spec.get("config").and_then(Value::as_str).is_none() {
-        reader.mistake("spec.config must define the components as a string (use `|`), unless spec.configFile names a file");
+        reader.mistake(
+            "spec.config",
+            "must define the components as a string (use `|`), unless spec.configFile names a file",
+        );
         return None;
     }
     let config = body(spec, "spec", "config", files, reader)?
         .remove(CONFIG_NAME)?
         .body;
     if config.len() > CONFIG_BYTES_MAX {
-        reader.mistake(format!(
-            "spec.config has {} bytes: the limit is {CONFIG_BYTES_MAX}",
-            config.len()
-        ));
+        reader.mistake(
+            "spec.config",
+            format!(
+                "has {} bytes: the limit is {CONFIG_BYTES_MAX}",
+                config.len()
+            ),
+        );
         return None;
     }
     Some(config)
@@ -153,9 +163,10 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
         .filter(|it| fields.contains_key(&it.to_string()))
         .collect();
     let [kind] = kinds[..] else {
-        reader.mistake(format!(
-            "{at} must have exactly one of `receiver`, `processor` and `exporter`"
-        ));
+        reader.mistake(
+            at,
+            "must have exactly one of `receiver`, `processor` and `exporter`",
+        );
         return None;
     };
     let pipelines = reader.words(fields, at, "pipelines");
@@ -163,17 +174,23 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
         .iter()
         .filter(|it| !SIGNALS.contains(&fleet::components::type_of(it)))
     {
-        reader.mistake(format!(
-            "{at}.pipelines has `{name}`: use {}, or a pipeline's ID",
-            SIGNALS.join(", ")
-        ));
+        reader.mistake(
+            format!("{at}.pipelines"),
+            format!(
+                "has `{name}`: use {}, or a pipeline's ID",
+                SIGNALS.join(", ")
+            ),
+        );
     }
     let position = reader.optional(fields, at, "at");
     if let Some(other) = position
         .as_ref()
         .filter(|it| !["first", "last"].contains(&it.as_str()))
     {
-        reader.mistake(format!("{at}.at is `{other}`: use `first` or `last`"));
+        reader.mistake(
+            format!("{at}.at"),
+            format!("is `{other}`: use `first` or `last`"),
+        );
     }
     Some(Insertion {
         id: reader.text(fields, at, &kind.to_string())?,
@@ -185,17 +202,22 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
 
 fn check_names(overlay: &Overlay, reader: &mut Reader) {
     let names = [
-        ("overlay", std::slice::from_ref(&overlay.name)),
-        ("excluded family", &overlay.exclude),
-        ("role", &overlay.roles),
+        (
+            "metadata.name",
+            "overlay",
+            std::slice::from_ref(&overlay.name),
+        ),
+        ("spec.exclude", "excluded family", &overlay.exclude),
+        ("spec.roles", "role", &overlay.roles),
     ];
-    for (what, names) in names {
+    for (field, what, names) in names {
         let errors = names.iter().filter_map(|name| check_name(what, name).err());
-        errors.for_each(|error| reader.mistake(error.to_string()));
+        errors.for_each(|error| reader.mistake_in(field, error.to_string()));
     }
     if overlay.families.is_empty() {
         reader.mistake(
-            "spec.families is empty: list names or globs, or leave it out to select every family",
+            "spec.families",
+            "is empty: list names or globs, or leave it out to select every family",
         );
     }
     check_family_globs("spec.families", &overlay.families, reader);
@@ -205,9 +227,10 @@ pub(super) fn check_family_globs(at: &str, globs: &[String], reader: &mut Reader
     let is_symbol = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-*?".contains(c);
     for glob in globs {
         if !(1..=GLOB_BYTES_MAX).contains(&glob.len()) || !glob.chars().all(is_symbol) {
-            reader.mistake(format!(
-                "{at} has `{glob}`: use a family's name, with * and ? as wildcards"
-            ));
+            reader.mistake(
+                at,
+                format!("has `{glob}`: use a family's name, with * and ? as wildcards"),
+            );
         }
     }
 }
@@ -215,30 +238,32 @@ pub(super) fn check_family_globs(at: &str, globs: &[String], reader: &mut Reader
 fn check_components(overlay: &Overlay, reader: &mut Reader) {
     let components = match components(&overlay.config) {
         Ok(components) => components,
-        Err(why) => return reader.mistake(format!("spec.config {why}")),
+        Err(why) => return reader.mistake("spec.config", why.to_string()),
     };
     if !(1..=INSERTIONS_MAX).contains(&overlay.insert.len()) {
-        reader.mistake(format!("spec.insert must have 1 to {INSERTIONS_MAX} entries, such as {{processor: ID, pipelines: [logs]}}"));
+        reader.mistake("spec.insert", format!("must have 1 to {INSERTIONS_MAX} entries, such as {{processor: ID, pipelines: [logs]}}"));
     }
     for (at, Insertion { kind, id, .. }) in overlay.insert.iter().enumerate() {
         if components.at(&[kind.section(), id]).is_none() {
-            reader.mistake(format!(
-                "spec.insert[{at}] names {kind} `{id}`, which spec.config does not define"
-            ));
+            reader.mistake(
+                format!("spec.insert[{at}]"),
+                format!("names {kind} `{id}`, which spec.config does not define"),
+            );
         }
         if overlay.insert[..at]
             .iter()
             .any(|it| (it.kind, &it.id) == (*kind, id))
         {
-            reader.mistake(format!(
-                "spec.insert[{at}] repeats {kind} `{id}`: list all its pipelines in one entry"
-            ));
+            reader.mistake(
+                format!("spec.insert[{at}]"),
+                format!("repeats {kind} `{id}`: list all its pipelines in one entry"),
+            );
         }
     }
     for (section, defined) in components.as_map().into_iter().flatten() {
         let kind = Kind::of_section(section).filter(|it| *it != Kind::Connector);
         let Some((kind, defined)) = kind.zip(defined.as_map()) else {
-            reader.mistake(format!("spec.config has `{section}`: use only maps of receivers, processors, exporters and extensions"));
+            reader.mistake("spec.config", format!("has `{section}`: use only maps of receivers, processors, exporters and extensions"));
             continue;
         };
         let is_inserted = |id: &String| {
@@ -251,7 +276,12 @@ fn check_components(overlay: &Overlay, reader: &mut Reader) {
             .keys()
             .filter(|id| kind != Kind::Extension && !is_inserted(id))
         {
-            reader.mistake(format!("spec.config defines {kind} `{id}`, which spec.insert does not name: insert or remove it"));
+            reader.mistake(
+                "spec.config",
+                format!(
+                    "defines {kind} `{id}`, which spec.insert does not name: insert or remove it"
+                ),
+            );
         }
     }
 }

@@ -25,12 +25,13 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
     );
     let name = reader.text(metadata, "metadata", "name")?;
     if let Err(error) = check_name("plan", &name) {
-        reader.mistake(error.to_string());
+        reader.mistake_in("metadata.name", error.to_string());
     }
     if BUILT_IN_PLANS.contains(&name.as_str()) {
-        reader.mistake(format!(
-            "plan `{name}` is built in and cannot be changed: give yours another name"
-        ));
+        reader.mistake_in(
+            "metadata.name",
+            format!("plan `{name}` is built in and cannot be changed: give yours another name"),
+        );
     }
     let listed = reader.list(spec, "spec", "waves");
     let waves: Vec<Option<WaveSpec>> = listed
@@ -44,9 +45,10 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
         Some("roll back the wave" | "roll-back-wave") => OnStop::RollBackWave,
         Some("roll back all" | "roll-back-all") => OnStop::RollBackAll,
         Some(other) => {
-            reader.mistake(format!(
-                "spec.onStop is `{other}`: use `hold`, `roll back the wave` or `roll back all`"
-            ));
+            reader.mistake(
+                "spec.onStop",
+                format!("is `{other}`: use `hold`, `roll back the wave` or `roll back all`"),
+            );
             return None;
         }
     };
@@ -58,10 +60,13 @@ pub(super) fn plan(document: &Map, reader: &mut Reader) -> Option<Manifest> {
         drain_timeout_ms: duration(spec, "spec", "drainTimeout", reader),
     };
     if plan.urgent && plan.drain_timeout_ms > Some(0) {
-        reader.mistake("spec.drainTimeout is set, but an urgent plan never waits for a backlog: remove one of the two".to_owned());
+        reader.mistake(
+            "spec.drainTimeout",
+            "is set, but an urgent plan never waits for a backlog: remove one of the two",
+        );
     }
     for error in plan.check() {
-        reader.mistake(format!("spec.waves: {error}"));
+        reader.mistake("spec.waves", format!(": {error}"));
     }
     Some(Manifest::Plan { name, spec: plan })
 }
@@ -85,10 +90,10 @@ fn wave(value: &Value, at: &str, reader: &mut Reader) -> Option<WaveSpec> {
         ],
     );
     let Some(size) = map.get("size").and_then(size) else {
-        reader.mistake(format!(
-            "{} is not a valid size: use a count (1) or a percentage (10%)",
-            join(at, "size")
-        ));
+        reader.mistake(
+            join(at, "size"),
+            "is not a valid size: use a count (1) or a percentage (10%)",
+        );
         return None;
     };
     let selector = match map.contains_key("selector") {
@@ -120,25 +125,26 @@ fn gate(value: &Value, at: &str, reader: &mut Reader) -> Option<Gate> {
     if let Some(value) = map.get("success") {
         match size(value) {
             Some(Size::Percent(percent)) if percent > 0 => gate.success = percent,
-            _ => reader.mistake(format!(
-                "{} is not a percentage above 0: use one like 99%",
-                join(at, "success")
-            )),
+            _ => reader.mistake(
+                join(at, "success"),
+                "is not a percentage above 0: use one like 99%",
+            ),
         }
     }
     gate.max_failures = limit(map, at, "maxFailures", reader);
     match map.get("minSample").map(integer) {
         None => {}
         Some(Some(count)) => gate.min_sample = count,
-        Some(_) => reader.mistake(format!("{} is not a valid count", join(at, "minSample"))),
+        Some(_) => reader.mistake(join(at, "minSample"), "is not a valid count"),
     }
     if map.get("checks").is_some() {
         let listed = reader.list(map, at, "checks");
         let at = join(at, "checks");
         if listed.is_empty() {
-            reader.mistake(format!(
-                "{at} is empty: add an entry, or omit it to use the defaults"
-            ));
+            reader.mistake(
+                &at,
+                "is empty: add an entry, or omit it to use the defaults",
+            );
         }
         let checks = listed
             .iter()
@@ -156,10 +162,10 @@ fn in_flight(map: &Map, at: &str, reader: &mut Reader) -> u32 {
     };
     let count = integer::<u32>(value).filter(|count| *count > 0);
     count.unwrap_or_else(|| {
-        reader.mistake(format!(
-            "{} must be a count of at least 1: omit it for no limit",
-            join(at, "maxInFlight")
-        ));
+        reader.mistake(
+            join(at, "maxInFlight"),
+            "must be a count of at least 1: omit it for no limit",
+        );
         0
     })
 }
@@ -180,11 +186,14 @@ fn check(value: &Value, at: &str, reader: &mut Reader) -> Option<CheckSpec> {
         .filter(|key| map.contains_key(*key))
         .collect();
     let [key] = given.as_slice() else {
-        reader.mistake(format!(
-            "{at} has {} of {}: set exactly one",
-            given.len(),
-            keys.join(", ")
-        ));
+        reader.mistake(
+            at,
+            format!(
+                "has {} of {}: set exactly one",
+                given.len(),
+                keys.join(", ")
+            ),
+        );
         return None;
     };
     let text = reader.text(map, at, key)?;
@@ -192,10 +201,7 @@ fn check(value: &Value, at: &str, reader: &mut Reader) -> Option<CheckSpec> {
         "promql" => Check::PromQl(text),
         "webhook" => {
             if !text.trim().is_empty() && !is_web(&text) {
-                reader.mistake(format!(
-                    "{} is `{text}`: use a URL that begins with http:// or https:// and names a host",
-                    join(at, key)
-                ));
+                reader.mistake(join(at, key), format!("is `{text}`: use a URL that begins with http:// or https:// and names a host"));
             }
             Check::Webhook(text)
         }
@@ -218,16 +224,15 @@ fn word(word: &str, at: &str, reader: &mut Reader) -> Option<Check> {
         "resource regression" => Check::Resources,
         "promote" => Check::Promote,
         other if ASKING.contains(&other) => {
-            reader.mistake(format!(
-                "{at} is `{other}`, which requires a value: write {{{other}: …}}"
-            ));
+            reader.mistake(
+                at,
+                format!("is `{other}`, which requires a value: write {{{other}: …}}"),
+            );
             return None;
         }
         other => {
-            reader.mistake(format!(
-                "{at} is `{other}`: use one of converged, healthy, no restart loop, flow, resource regression, promote, \
-                 or {{promql: EXPR}}, {{webhook: URL}}, {{person: WHO}}"
-            ));
+            reader.mistake(at, format!("is `{other}`: use one of converged, healthy, no restart loop, flow, resource regression, promote, \
+                 or {{promql: EXPR}}, {{webhook: URL}}, {{person: WHO}}"));
             return None;
         }
     })

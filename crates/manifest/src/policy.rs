@@ -34,7 +34,10 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
         .as_ref()
         .filter(|it| !["warn", "enforce"].contains(&it.as_str()))
     {
-        reader.mistake(format!("spec.mode is `{other}`: use `warn` or `enforce`"));
+        reader.mistake(
+            "spec.mode",
+            format!("is `{other}`: use `warn` or `enforce`"),
+        );
     }
     let rules = reader.list(spec, "spec", "rules").iter().enumerate();
     let rules =
@@ -52,27 +55,32 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
         name: reader.text(metadata, "metadata", "name")?,
     };
     if let Err(error) = check_name("policy", &policy.name) {
-        reader.mistake(error.to_string());
+        reader.mistake_in("metadata.name", error.to_string());
     }
     if policy.rules.len().max(policy.destinations.len()) > ENTRIES_MAX {
-        reader.mistake(format!(
-            "spec has more than {ENTRIES_MAX} rules or destinations: use globs, or fewer rules"
-        ));
+        reader.mistake(
+            "spec",
+            format!("has more than {ENTRIES_MAX} rules or destinations: use globs, or fewer rules"),
+        );
     }
     if spec.contains_key("destinations") && policy.destinations.is_empty() {
         reader.mistake(
-            "spec.destinations is empty: list the allowed ones, or leave it out to allow any",
+            "spec.destinations",
+            "is empty: list the allowed ones, or leave it out to allow any",
         );
     }
     for glob in policy.destinations.chunks(1) {
         if let Err(error) = Search::parse(&[], &[], "", glob) {
-            reader.mistake(format!("spec.destinations: {error}"));
+            reader.mistake("spec.destinations", format!(": {error}"));
         }
     }
     if reader.mistakes.is_empty()
         && policy.rules.len() + policy.destinations.len() + policy.tests.len() == 0
     {
-        reader.mistake("spec demands nothing: give `rules`, `destinations` or `tests`");
+        reader.mistake(
+            "spec",
+            "demands nothing: give `rules`, `destinations` or `tests`",
+        );
     }
     Some(policy)
 }
@@ -81,12 +89,16 @@ fn refuses_unknown(spec: &Map, reader: &mut Reader) -> bool {
     let choice = reader.optional(spec, "spec", "unknownDestinations");
     match choice.as_deref() {
         Some("warn" | "refuse") if !spec.contains_key("destinations") => {
-            reader.mistake("spec.unknownDestinations has no effect without spec.destinations");
+            reader.mistake(
+                "spec.unknownDestinations",
+                "has no effect without spec.destinations",
+            );
         }
         None | Some("warn" | "refuse") => {}
-        Some(other) => reader.mistake(format!(
-            "spec.unknownDestinations is `{other}`: use `warn` or `refuse`"
-        )),
+        Some(other) => reader.mistake(
+            "spec.unknownDestinations",
+            format!("is `{other}`: use `warn` or `refuse`"),
+        ),
     }
     choice.as_deref() == Some("refuse")
 }

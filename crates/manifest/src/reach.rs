@@ -33,9 +33,10 @@ pub(super) fn read(metadata: &Map, reader: &mut Reader) -> ConfirmedReach {
     };
     reader.known(fields, AT, &["upTo", "from"]);
     let up_to = fields.get("upTo").and_then(integer).unwrap_or_else(|| {
-        reader.mistake(format!(
-            "{AT}.upTo must be a whole number: the most agents that a rollout may reach"
-        ));
+        reader.mistake(
+            format!("{AT}.upTo"),
+            "must be a whole number: the most agents that a rollout may reach",
+        );
         0
     });
     ConfirmedReach {

@@ -1,29 +1,57 @@
 //! Reads fields of a YAML map and collects what is wrong with them.
 
+use std::fmt::Display;
+
 use fleet::value::{Map, Value};
+
+use crate::Mistake;
+use crate::variables::KeyColumn;
+
+/// In messages, the root of a manifest and an item of a list.
+pub const DOCUMENT: &str = "the document";
+pub const ENTRY: &str = "an entry of ";
 
 /// Collects mistakes while fields are read.
 #[derive(Default)]
 pub struct Reader {
-    /// In the order of reading.
-    pub mistakes: Vec<String>,
-    /// The column of a values file that has the keys only because it is the first.
-    pub guessed_key_column: Option<String>,
+    /// In the order of reading, without their file and document.
+    pub mistakes: Vec<Mistake>,
+    pub key_column: Option<KeyColumn>,
 }
 
 // === impl Reader ===
 
 impl Reader {
-    /// One more mistake.
-    pub fn mistake(&mut self, message: impl Into<String>) {
-        self.mistakes.push(message.into());
+    /// Adds a mistake whose message is `at` followed by `what`. `at` is a field, and may go on in words, as in ``spec.values row `eu` ``.
+    pub fn mistake(&mut self, at: impl Display, what: impl Display) {
+        let (at, what) = (at.to_string(), what.to_string());
+        let field = at
+            .trim_start_matches(DOCUMENT)
+            .trim_start_matches(ENTRY)
+            .split(' ')
+            .next();
+        let space = if what.starts_with([':', ',']) {
+            ""
+        } else {
+            " "
+        };
+        self.mistake_in(field.unwrap_or_default(), format!("{at}{space}{what}"));
+    }
+
+    /// Adds a mistake whose message names its subject in another way.
+    pub fn mistake_in(&mut self, field: &str, message: String) {
+        self.mistakes.push(Mistake {
+            field: field.to_owned(),
+            message,
+            ..Mistake::default()
+        });
     }
 
     /// The value as a map.
     pub fn map<'v>(&mut self, value: &'v Value, at: &str) -> Option<&'v Map> {
         let map = value.as_map();
         if map.is_none() {
-            self.mistake(format!("{at} is {}: expected a map", value.kind()));
+            self.mistake(at, format!("is {}: expected a map", value.kind()));
         }
         map
     }
@@ -31,10 +59,13 @@ impl Reader {
     /// Refuses keys that nobody reads: mostly typing errors.
     pub fn known(&mut self, map: &Map, at: &str, keys: &[&str]) {
         for key in map.keys().filter(|key| !keys.contains(&key.as_str())) {
-            self.mistake(format!(
-                "{at} has an unknown key `{key}`: valid keys are {}",
-                keys.join(", ")
-            ));
+            self.mistake(
+                at,
+                format!(
+                    "has an unknown key `{key}`: valid keys are {}",
+                    keys.join(", ")
+                ),
+            );
         }
     }
 
@@ -52,7 +83,7 @@ impl Reader {
         match map.get(key) {
             Some(value) => self.map(value, &join(at, key)),
             None => {
-                self.mistake(format!("{} is missing", join(at, key)));
+                self.mistake(join(at, key), "is missing");
                 None
             }
         }
@@ -62,7 +93,7 @@ impl Reader {
     pub fn text(&mut self, map: &Map, at: &str, key: &str) -> Option<String> {
         let text = self.optional(map, at, key);
         if text.is_none() && !map.contains_key(key) {
-            self.mistake(format!("{} is missing", join(at, key)));
+            self.mistake(join(at, key), "is missing");
         }
         text
     }
@@ -73,11 +104,10 @@ impl Reader {
             Value::String(text) => Some(text.clone()),
             Value::Int(number) => Some(number.to_string()),
             other => {
-                self.mistake(format!(
-                    "{} is {}: expected a string",
+                self.mistake(
                     join(at, key),
-                    other.kind()
-                ));
+                    format!("is {}: expected a string", other.kind()),
+                );
                 None
             }
         }
@@ -87,17 +117,14 @@ impl Reader {
     pub fn word(&mut self, value: &Value, at: &str) -> Option<String> {
         let word = value.as_str().map(str::to_owned);
         if word.is_none() {
-            self.mistake(format!("{at} is {}: expected a string", value.kind()));
+            self.mistake(at, format!("is {}: expected a string", value.kind()));
         }
         word
     }
 
     /// A list of texts that may be absent.
     pub fn words(&mut self, map: &Map, at: &str, key: &str) -> Vec<String> {
-        let (list, at) = (
-            self.list(map, at, key),
-            format!("an entry of {}", join(at, key)),
-        );
+        let (list, at) = (self.list(map, at, key), format!("{ENTRY}{}", join(at, key)));
         list.iter().filter_map(|it| self.word(it, &at)).collect()
     }
 
@@ -107,11 +134,10 @@ impl Reader {
             None => &[],
             Some(Value::List(list)) => list,
             Some(other) => {
-                self.mistake(format!(
-                    "{} is {}: expected a list",
+                self.mistake(
                     join(at, key),
-                    other.kind()
-                ));
+                    format!("is {}: expected a list", other.kind()),
+                );
                 &[]
             }
         }

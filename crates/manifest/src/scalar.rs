@@ -14,7 +14,7 @@ pub(super) fn flag(map: &Map, at: &str, key: &str, reader: &mut Reader) -> bool 
         Some(Value::String(text)) if text.eq_ignore_ascii_case("true") => true,
         Some(Value::String(text)) if text.eq_ignore_ascii_case("false") => false,
         Some(_) => {
-            reader.mistake(format!("{} must be true or false", join(at, key)));
+            reader.mistake(join(at, key), "must be true or false");
             false
         }
     }
@@ -25,10 +25,10 @@ pub(super) fn limit(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Opti
     let value = map.get(key)?;
     let limit = size(value);
     if limit.is_none() {
-        reader.mistake(format!(
-            "{} is not a valid limit: use a count (1) or a percentage (1%)",
-            join(at, key)
-        ));
+        reader.mistake(
+            join(at, key),
+            "is not a valid limit: use a count (1) or a percentage (1%)",
+        );
     }
     limit
 }
@@ -39,7 +39,7 @@ pub(super) fn duration(map: &Map, at: &str, key: &str, reader: &mut Reader) -> O
     match fleet::duration::parse(&text) {
         Ok(duration) => u64::try_from(duration.as_nanos().div_ceil(1_000_000)).ok(),
         Err(error) => {
-            reader.mistake(format!("{} is `{text}`: {error}", join(at, key)));
+            reader.mistake(join(at, key), format!("is `{text}`: {error}"));
             None
         }
     }
@@ -81,6 +81,6 @@ pub(super) fn selector(map: &Map, at: &str, key: &str, reader: &mut Reader) -> O
         _ => Selector::parse(&reader.text(map, at, key)?).map_err(|error| error.to_string()),
     };
     parsed
-        .map_err(|why| reader.mistake(format!("{}: {why}", join(at, key))))
+        .map_err(|why| reader.mistake(join(at, key), format!(": {why}")))
         .ok()
 }

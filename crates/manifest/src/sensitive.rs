@@ -26,7 +26,10 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
             } else {
                 "remove it, or"
             };
-            reader.mistake(format!("spec.{key} cannot stand beside {AT}: {fix} {AT}"));
+            reader.mistake(
+                format!("spec.{key}"),
+                format!("cannot stand beside {AT}: {fix} {AT}"),
+            );
         }
     }
     let fields = reader.field(spec, "spec", "sensitive")?;
@@ -49,15 +52,19 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         .as_ref()
         .filter(|it| !["mask", "count"].contains(&it.as_str()))
     {
-        reader.mistake(format!("{AT}.action is `{other}`: use `mask` or `count`"));
+        reader.mistake(
+            format!("{AT}.action"),
+            format!("is `{other}`: use `mask` or `count`"),
+        );
     }
     let release = |(major, minor)| Version::parse(&format!("{major}.{minor}"));
     let oldest = min_version(fields, AT, reader).or(release(DEFAULT_RELEASE))?;
     if oldest.release() < FIRST_RELEASE {
         let first = release(FIRST_RELEASE)?;
-        reader.mistake(format!(
-            "{AT}.minVersion is {oldest}: the generated config needs collector {first} or newer"
-        ));
+        reader.mistake(
+            format!("{AT}.minVersion"),
+            format!("is {oldest}: the generated config needs collector {first} or newer"),
+        );
     }
     let masks = action.as_deref() == Some("mask");
     let sensitive = Sensitive {
@@ -73,7 +80,7 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
             .needs_native(&oldest)
             .filter(|_| sensitive.rules.native.is_empty())
         {
-            reader.mistake(format!("the stock engine does not support {what}: list the families whose collectors have Muster's processor in {AT}.native"));
+            reader.mistake_in(AT, format!("the stock engine does not support {what}: list the families whose collectors have Muster's processor in {AT}.native"));
         }
     }
     (reader.mistakes.len() == mistakes).then(|| generate(overlay, sensitive, oldest))
@@ -89,9 +96,10 @@ fn sample(fields: &Map, reader: &mut Reader) -> u32 {
     percent
         .filter(|it| (1..=100).contains(it))
         .unwrap_or_else(|| {
-            reader.mistake(format!(
-                "{AT}.sample must be a whole percentage from 1% to 100%, such as 10%"
-            ));
+            reader.mistake(
+                format!("{AT}.sample"),
+                "must be a whole percentage from 1% to 100%, such as 10%",
+            );
             100
         })
 }
@@ -99,10 +107,13 @@ fn sample(fields: &Map, reader: &mut Reader) -> u32 {
 fn patterns(fields: &Map, masks: bool, reader: &mut Reader) -> Vec<Pattern> {
     let written = reader.list(fields, AT, "patterns");
     if written.len() >= PATTERNS_MAX {
-        reader.mistake(format!(
-            "{AT}.patterns has {} entries: use fewer than {PATTERNS_MAX}",
-            written.len()
-        ));
+        reader.mistake(
+            format!("{AT}.patterns"),
+            format!(
+                "has {} entries: use fewer than {PATTERNS_MAX}",
+                written.len()
+            ),
+        );
         return vec![];
     }
     let mut patterns: Vec<Pattern> = vec![];
@@ -112,11 +123,14 @@ fn patterns(fields: &Map, masks: bool, reader: &mut Reader) -> Vec<Pattern> {
         };
         let name = &pattern.name;
         if let Err(error) = check_name("pattern", name) {
-            reader.mistake(error.to_string());
+            reader.mistake_in(&format!("{AT}.patterns[{index}]"), error.to_string());
         } else if patterns.iter().any(|it| it.name == *name) {
-            reader.mistake(format!("{AT}.patterns has `{name}` twice: remove one"));
+            reader.mistake(
+                format!("{AT}.patterns"),
+                format!("has `{name}` twice: remove one"),
+            );
         } else if let Err(why) = pattern::check(&pattern, masks) {
-            reader.mistake(format!("{AT}.patterns has `{name}`, but {why}"));
+            reader.mistake(format!("{AT}.patterns"), format!("has `{name}`, but {why}"));
         }
         patterns.push(pattern);
     }

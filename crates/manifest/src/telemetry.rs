@@ -23,10 +23,13 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         Value::Bool(on) => return on.then(Telemetry::default),
         Value::Map(map) => map,
         other => {
-            reader.mistake(format!(
-                "{AT} is {}: use `true`, `false` or a map of options",
-                other.kind()
-            ));
+            reader.mistake(
+                AT,
+                format!(
+                    "is {}: use `true`, `false` or a map of options",
+                    other.kind()
+                ),
+            );
             return None;
         }
     };
@@ -38,7 +41,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         let text = reader.optional(map, AT, key)?;
         // The value is not quoted, since it may be a secret in the wrong place.
         if text.len() > TEXT_BYTES_MAX || !is_valid(&text) {
-            reader.mistake(format!("{} is not valid: use {expected}", join(AT, key)));
+            reader.mistake(join(AT, key), format!("is not valid: use {expected}"));
         }
         Some(text)
     };
@@ -62,9 +65,10 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         errors: errors(map, reader),
     };
     if telemetry.cert_file.is_some() != telemetry.key_file.is_some() {
-        reader.mistake(format!(
-            "{AT} has only one of certFile and keyFile: set both or neither"
-        ));
+        reader.mistake(
+            AT,
+            "has only one of certFile and keyFile: set both or neither",
+        );
     }
     Some(telemetry)
 }
@@ -111,11 +115,14 @@ fn interval(map: &Map, reader: &mut Reader) -> u64 {
     ms.ok()
         .filter(|ms| INTERVALS_MS.contains(ms))
         .unwrap_or_else(|| {
-            reader.mistake(format!(
-                "{AT}.interval is `{text}`: use a duration from {} to {}",
-                duration_text(*INTERVALS_MS.start()),
-                duration_text(*INTERVALS_MS.end())
-            ));
+            reader.mistake(
+                format!("{AT}.interval"),
+                format!(
+                    "is `{text}`: use a duration from {} to {}",
+                    duration_text(*INTERVALS_MS.start()),
+                    duration_text(*INTERVALS_MS.end())
+                ),
+            );
             default
         })
 }
@@ -124,7 +131,10 @@ fn errors(map: &Map, reader: &mut Reader) -> bool {
     let given = map.get("errors").unwrap_or(&Value::Bool(false));
     if !matches!(given, Value::Bool(_)) {
         let kind = given.kind();
-        reader.mistake(format!("{AT}.errors is {kind}: use `true` or `false`"));
+        reader.mistake(
+            format!("{AT}.errors"),
+            format!("is {kind}: use `true` or `false`"),
+        );
     }
     *given == Value::Bool(true)
 }
@@ -147,9 +157,7 @@ fn may_drop(map: &Map, reader: &mut Reader) -> BTreeMap<String, u32> {
             Some(percent) => {
                 shares.insert(role.to_owned(), (percent * f64::from(WHOLE / 100)).round() as u32);
             }
-            None => reader.mistake(format!(
-                "{AT}.mayDrop has the value {share}: use a percentage from 0% to 100%, or a map from role to percentage"
-            )),
+            None => reader.mistake(format!("{AT}.mayDrop"), format!("has the value {share}: use a percentage from 0% to 100%, or a map from role to percentage")),
         }
     }
     shares
@@ -159,15 +167,21 @@ fn may_drop(map: &Map, reader: &mut Reader) -> BTreeMap<String, u32> {
 pub(super) fn inject(telemetry: &Telemetry, roles: &mut [Role], reader: &mut Reader) {
     for name in telemetry.may_drop.keys().filter(|name| !name.is_empty()) {
         if roles.iter().all(|role| role.name != *name) {
-            reader.mistake(format!("{AT}.mayDrop names `{name}`, which is not a role of this family: correct or remove it"));
+            reader.mistake(
+                format!("{AT}.mayDrop"),
+                format!("names `{name}`, which is not a role of this family: correct or remove it"),
+            );
         }
     }
     for role in roles {
         if let Err(why) = add_file(telemetry, role) {
-            reader.mistake(format!(
-                "{AT} cannot be added to the config of role `{}`: {why}",
-                role.name
-            ));
+            reader.mistake(
+                AT,
+                format!(
+                    "cannot be added to the config of role `{}`: {why}",
+                    role.name
+                ),
+            );
         }
     }
 }

@@ -4,6 +4,7 @@ mod csv;
 mod header;
 mod secrets;
 pub(crate) mod types;
+mod upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,10 +18,13 @@ use fleet::wording::thousands;
 use proto::{api, store};
 use state::control::variables::Template;
 
+pub use header::KeyColumn;
 use header::Wanted;
 pub(crate) use secrets::redacted;
 pub use secrets::{hide_in_revision, hide_in_spec, secret_warning, secrets};
+pub use upload::read_upload;
 
+use super::Mistake;
 use super::reader::Reader;
 use super::write::{map, text};
 
@@ -56,26 +60,28 @@ pub(super) fn read(
     );
     let by = reader.text(fields, AT, "by");
     if let Some(by) = by.as_ref().filter(|by| !fleet::waves::is_key(by)) {
-        reader.mistake(format!(
-            "{AT}.by is `{by}`: use one attribute, such as k8s.cluster.name, or label:KEY"
-        ));
+        reader.mistake(
+            format!("{AT}.by"),
+            format!("is `{by}`: use one attribute, such as k8s.cluster.name, or label:KEY"),
+        );
     }
     let wanted = Wanted {
         by: by.as_deref().unwrap_or_default(),
         key_column: reader.optional(fields, AT, "keyColumn"),
-        used: names(roles),
+        used: names(roles.iter().flatten().map(|it| &it.config)),
     };
     if wanted.key_column.is_some() && !fields.contains_key("valuesFile") {
-        reader.mistake(format!(
-            "{AT}.keyColumn has no effect without valuesFile: remove it"
-        ));
+        reader.mistake(
+            format!("{AT}.keyColumn"),
+            "has no effect without valuesFile: remove it",
+        );
     }
     let rows = match (
         fields.get("values"),
         reader.optional(fields, AT, "valuesFile"),
     ) {
         (Some(_), Some(_)) => {
-            reader.mistake(format!("{AT} has both values and valuesFile: use one"));
+            reader.mistake(AT, "has both values and valuesFile: use one");
             Rows::new()
         }
         (Some(values), None) => rows(values, &format!("{AT}.values"), reader),
@@ -87,9 +93,11 @@ pub(super) fn read(
         .map(|it| row(it, &format!("{AT}.default"), reader));
     if reader.mistakes[before..]
         .iter()
-        .any(|it| !it.ends_with(NOT_AS_WRITTEN))
+        .any(|it| !it.message.ends_with(NOT_AS_WRITTEN))
     {
-        reader.mistakes.retain(|it| !it.ends_with(NOT_AS_WRITTEN));
+        reader
+            .mistakes
+            .retain(|it| !it.message.ends_with(NOT_AS_WRITTEN));
     }
     reader.mistakes.truncate(before + MISTAKES_MAX);
     let variables = Variables {
@@ -103,12 +111,9 @@ pub(super) fn read(
     (reader.mistakes.len() == before).then_some(variables)
 }
 
-/// The variables that the roles' configs use.
-fn names(roles: &[Option<Role>]) -> BTreeSet<String> {
-    let templates = roles
-        .iter()
-        .flatten()
-        .filter_map(|it| Template::of(&it.config));
+/// The variables that these configs use.
+fn names<'c>(configs: impl Iterator<Item = &'c ConfigMap>) -> BTreeSet<String> {
+    let templates = configs.filter_map(Template::of);
     let mut names = BTreeSet::new();
     for template in templates {
         for reference in template.references() {
@@ -135,8 +140,8 @@ fn file(
             "{at} was not found: it is read relative to the manifest"
         )),
         (Some(text), "csv" | "tsv" | "txt") => match csv::read(text, wanted) {
-            Ok((rows, guessed)) => {
-                reader.guessed_key_column = guessed;
+            Ok((rows, key_column)) => {
+                reader.key_column = key_column;
                 Ok(rows)
             }
             Err((line, why)) => Err(format!("{at}, line {line}: {why}")),
@@ -155,21 +160,25 @@ fn file(
         true => Err(format!("{at} has no rows")),
         false => Ok(rows),
     });
-    read.map_err(|why| reader.mistake(why)).unwrap_or_default()
+    read.map_err(|why| reader.mistake_in(&format!("{AT}.valuesFile"), why))
+        .unwrap_or_default()
 }
 
 fn rows(values: &Value, at: &str, reader: &mut Reader) -> Rows {
     let Some(by_key) = values.as_map() else {
-        reader.mistake(format!(
-            "{at} is {}: expected a map of rows, such as `prod-eu: {{endpoint: eu.example.com}}`",
-            values.kind()
-        ));
+        reader.mistake(
+            at,
+            format!(
+                "is {}: expected a map of rows, such as `prod-eu: {{endpoint: eu.example.com}}`",
+                values.kind()
+            ),
+        );
         return Rows::new();
     };
     let entry = |(key, values): (&String, _)| {
         let at = format!("{at} {}", row_name(key));
         if let Err(why) = check_key(key) {
-            reader.mistake(format!("{at}: {why}"));
+            reader.mistake(&at, format!(": {why}"));
         }
         (key.clone(), row(values, &at, reader))
     };
@@ -191,7 +200,7 @@ fn row(values: &Value, at: &str, reader: &mut Reader) -> Values {
         });
         match checked {
             Ok(text) => row.extend(text.map(|text| (name.clone(), text.clone()))),
-            Err(why) => reader.mistake(format!("{at}: {why}")),
+            Err(why) => reader.mistake(at, format!(": {why}")),
         }
     }
     row
@@ -252,18 +261,18 @@ fn check_size(variables: &Variables, reader: &mut Reader) {
     let cell = |(name, value): (&String, &String)| name.len() + value.len() + 16;
     let row = |(key, values): (&str, &Values)| key.len() + values.iter().map(cell).sum::<usize>();
     if variables.all().next().is_none() {
-        reader.mistake(format!("{AT} has no rows: give `values` or `valuesFile`"));
+        reader.mistake(AT, "has no rows: give `values` or `valuesFile`");
     } else if variables.rows.len() > ROWS_MAX {
-        reader.mistake(format!(
-            "{AT} has {} rows, over the limit of {}: split the family, or use ${{env:NAME}} for values per host",
-            thousands(variables.rows.len() as u64),
-            thousands(ROWS_MAX as u64)
-        ));
+        reader.mistake(AT, format!("has {} rows, over the limit of {}: split the family, or use ${{env:NAME}} for values per host", thousands(variables.rows.len() as u64),
+            thousands(ROWS_MAX as u64)));
     } else if variables.all().map(row).sum::<usize>() > TABLE_BYTES_MAX {
-        reader.mistake(format!(
-            "{AT} is larger than {} KiB: remove unused variables, or split the family",
-            TABLE_BYTES_MAX >> 10
-        ));
+        reader.mistake(
+            AT,
+            format!(
+                "is larger than {} KiB: remove unused variables, or split the family",
+                TABLE_BYTES_MAX >> 10
+            ),
+        );
     }
 }
 
@@ -275,16 +284,19 @@ pub(super) fn check(roles: &[Role], variables: Option<&Variables>, reader: &mut 
         if let Some(Reference { name, .. }) =
             used(&role.baseline, &format!("{at}.baseline"), reader).first()
         {
-            reader.mistake(format!(
-                "{at}.baseline uses `${{var:{name}}}`: a baseline also serves agents without a row, so write the value out"
-            ));
+            reader.mistake(format!("{at}.baseline"), format!("uses `${{var:{name}}}`: a baseline also serves agents without a row, so write the value out"));
         }
         let mut names = BTreeSet::new();
         let found = used(&role.config, &format!("{at}.config"), reader);
         let distinct = found.iter().filter(|it| names.insert(&it.name));
         let undefined = distinct.filter_map(|it| undefined(it, variables));
-        for why in undefined.take(MISTAKES_MAX) {
-            reader.mistake(format!("{at}.config {why}"));
+        for (why, missing_value) in undefined.take(MISTAKES_MAX) {
+            reader.mistakes.push(Mistake {
+                field: format!("{at}.config"),
+                message: format!("{at}.config {why}"),
+                missing_value,
+                ..Mistake::default()
+            });
         }
         if let Some((variables, template)) = variables.zip(Template::of(&role.config)) {
             configs += variables.all().count();
@@ -292,13 +304,10 @@ pub(super) fn check(roles: &[Role], variables: Option<&Variables>, reader: &mut 
         }
     }
     if configs > CONFIGS_MAX || bytes > RENDERED_BYTES_MAX {
-        reader.mistake(format!(
-            "{AT} renders {} configs with {} MiB in all, and the limits are {} and {} MiB: split the family",
-            thousands(configs as u64),
+        reader.mistake(AT, format!("renders {} configs with {} MiB in all, and the limits are {} and {} MiB: split the family", thousands(configs as u64),
             bytes.div_ceil(1 << 20),
             thousands(CONFIGS_MAX as u64),
-            RENDERED_BYTES_MAX >> 20
-        ));
+            RENDERED_BYTES_MAX >> 20));
     }
 }
 
@@ -308,27 +317,31 @@ fn used(config: &ConfigMap, at: &str, reader: &mut Reader) -> Vec<Reference> {
     let documents = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
     let found = documents.map(|document| references(&document));
     let found = found.filter_map(|it| {
-        it.map_err(|why| reader.mistake(format!("{at}: {why}")))
+        it.map_err(|why| reader.mistake(at, format!(": {why}")))
             .ok()
     });
     found.flatten().collect()
 }
 
+/// Why a reference has no value and, if only some rows lack one, [`Mistake::missing_value`].
 fn undefined(
     Reference { name, path }: &Reference,
     variables: Option<&Variables>,
-) -> Option<String> {
+) -> Option<(String, Option<(String, String)>)> {
     let uses = format!("uses `${{var:{name}}}` at `{path}`");
     let Some(variables) = variables else {
-        return Some(format!("{uses}, but the family has no {AT}"));
+        return Some((format!("{uses}, but the family has no {AT}"), None));
     };
     let lacking = variables
         .all()
         .filter(|(_, values)| !values.contains_key(name));
     let keys: Vec<&str> = lacking.map(|(key, _)| key).collect();
     if keys.len() < variables.all().count() {
-        return (!keys.is_empty())
-            .then(|| format!("{uses}, which has no value in {}", row_names(&keys)));
+        let missing = (name.clone(), (*keys.first()?).to_owned());
+        return Some((
+            format!("{uses}, which has no value in {}", row_names(&keys)),
+            Some(missing),
+        ));
     }
     let defined: BTreeSet<&str> = variables
         .all()
@@ -336,13 +349,14 @@ fn undefined(
         .map(String::as_str)
         .collect();
     let defined: Vec<&str> = defined.into_iter().take(MISTAKES_MAX).collect();
-    Some(match defined.is_empty() {
+    let why = match defined.is_empty() {
         true => format!("{uses}, which no row defines"),
         false => format!(
             "{uses}, which no row defines: the variables are {}",
             defined.join(", ")
         ),
-    })
+    };
+    Some((why, None))
 }
 
 /// An upper bound for all rows, found without rendering them.
@@ -370,10 +384,13 @@ fn rendered_bytes(
         .iter()
         .find(|(size, _)| *size > proto::yaml::TEXT_BYTES_MAX)
     {
-        reader.mistake(format!(
-            "{at}.config can exceed 1 MiB for {}: shorten the config or the values",
-            row_name(key)
-        ));
+        reader.mistake(
+            format!("{at}.config"),
+            format!(
+                "can exceed 1 MiB for {}: shorten the config or the values",
+                row_name(key)
+            ),
+        );
     }
     sizes.iter().map(|(size, _)| size).sum()
 }

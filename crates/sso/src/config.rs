@@ -80,7 +80,8 @@ fn present<'de, D: serde::Deserializer<'de>>(value: D) -> Result<Option<String>,
 impl Config {
     /// Reads YAML or JSON. The error names the key and the fix.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let config: Config = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+        let config: Config = serde_saphyr::from_str_with_options(text, proto::yaml::limits())
+            .map_err(|error| error.to_string())?;
         if !(1..=ISSUERS_MAX).contains(&config.issuers.len()) {
             return Err(format!("issuers: list 1 to {ISSUERS_MAX} issuers"));
         }

@@ -23,7 +23,9 @@ pub fn parse(body: &[u8]) -> Result<Value, String> {
     if text.trim().is_empty() {
         return Ok(Value::Object(Map::new()));
     }
-    match serde_saphyr::from_str::<Value>(text).map_err(|error| error.to_string())? {
+    match serde_saphyr::from_str_with_options::<Value>(text, proto::yaml::limits())
+        .map_err(|error| error.to_string())?
+    {
         Value::Null => Ok(Value::Object(Map::new())),
         map @ Value::Object(_) => Ok(map),
         other => Err(format!("expected a map, found {}", kind(&other))),

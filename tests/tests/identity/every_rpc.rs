@@ -40,6 +40,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
          ExportAudit GetCluster PlanCluster GetBudget ListSources ListExpectations GetCoverage ListWebhooks ListDeliveries \
          ExportPeriodCertificate",
     ),
+    ("editor admin", Reach::Filtered, "ParseValues"),
     (
         "editor admin",
         Reach::Own,

@@ -3,7 +3,6 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { Unreadable } from '../../components/Unreadable'
 import type { AuditEntry } from '../../gen/muster/v1/admin_pb'
-import { savedRevision } from '../../model/audit'
 import { parseUtc, printable, shortHash, timestamp } from '../../model/format'
 import { lookup } from '../../model/labels'
 import { paths } from '../../paths'
@@ -48,12 +47,14 @@ function AuditObject({ object, agentNames }: { object: string; agentNames: Recor
 }
 
 function Detail({ entry }: { entry: AuditEntry }) {
-  const saved = savedRevision(entry)
   return (
     <>
       {printable(entry.detail)}
-      {saved && (
-        <Link className="block" to={paths.family(saved.family, { tab: 'changes', revision: saved.revision })}>
+      {entry.revision > 1n && (
+        <Link
+          className="block"
+          to={paths.family(entry.object.replace(/^family\//, ''), { tab: 'changes', revision: entry.revision })}
+        >
           Show the diff
         </Link>
       )}

@@ -1,7 +1,9 @@
+import { X } from 'lucide-react'
 import { useState } from 'react'
-import { csvLine } from '../../model/csv'
+import { call, rpc } from '../../api/client'
+import { valuesLine } from '../../model/csv'
 import { plural } from '../../model/format'
-import { decodeSheet, parseSheet, sheetProblem, toSheet, toValues, withColumns, type Sheet } from '../../model/values'
+import { sheetProblem, toSheet, toValues, withColumns, type Sheet } from '../../model/values'
 import { Action } from '../../ui/Action'
 import { Button } from '../../ui/Button'
 import { download } from '../../ui/download'
@@ -14,6 +16,7 @@ const USE_HINT = 'A config uses it as ${var:NAME}.'
 type Values = ReturnType<typeof toValues>
 
 export function VariablesTable({
+  manifest,
   by,
   initial,
   initialDefaults,
@@ -21,6 +24,8 @@ export function VariablesTable({
   onChange,
   onDefaults,
 }: {
+  /** Its configs tell the server which columns of a file are variables. */
+  manifest: string
   by: string
   initial: Values
   /** The default row. Unset: it is not shown. */
@@ -33,6 +38,7 @@ export function VariablesTable({
   const [sheet, setSheet] = useState(() => withColumns(toSheet(initial), initialDefaults?.keys()))
   const [defaults, setDefaults] = useState(initialDefaults)
   const [shown, setShown] = useState(ROWS_SHOWN)
+  const [guesses, setGuesses] = useState<string[]>([])
   const { names, rows } = sheet
   const problem = sheetProblem(sheet)
   function change(next: Sheet) {
@@ -44,6 +50,12 @@ export function VariablesTable({
     if (value === '') next.delete(name)
     setDefaults(next)
     onDefaults(next)
+  }
+  function removeColumn(name: string, column: number) {
+    change({
+      names: names.filter((it) => it !== name),
+      rows: rows.map(({ key, cells }) => ({ key, cells: cells.toSpliced(column, 1) })),
+    })
   }
   const setRows = (next: Sheet['rows']) => change({ names, rows: next })
   const isMissing = (cell: string | undefined, column: number) =>
@@ -63,17 +75,40 @@ export function VariablesTable({
         >
           <TextField label="Variable name" name="name" hint={USE_HINT} required autoFocus />
         </Action>
-        <Import by={by} known={names} onImport={(next) => change(withColumns(next, defaults?.keys()))} />
-        <Button onClick={() => download('values.csv', 'text/csv', lines().map(csvLine))}>Download CSV</Button>
+        <Import
+          by={by}
+          yaml={manifest}
+          onImport={(next, guessed) => {
+            change(withColumns(next, defaults?.keys()))
+            setGuesses(guessed)
+          }}
+        />
+        <Button onClick={() => download('values.csv', 'text/csv', lines().map(valuesLine))}>Download CSV</Button>
         <span className="muted">{plural(rows.length, 'row')}</span>
       </div>
+      {guesses.map((guess) => (
+        <Notice key={guess} tone="warn">
+          {guess}
+        </Notice>
+      ))}
       {problem && <Notice tone="bad">{`${problem} Until that is fixed, edits here do not reach the manifest.`}</Notice>}
       <div className="table-scroll">
         <table className="values" aria-label="Values">
           <thead>
             <tr>
-              {[by, ...names].map((name, index) => (
-                <th key={index}>{name}</th>
+              <th>{by}</th>
+              {names.map((name, column) => (
+                <th key={name}>
+                  {name}{' '}
+                  <Button
+                    variant="quiet"
+                    disabledReason={defaults?.has(name) ? 'Empty it in the default row first.' : undefined}
+                    aria-label={`Delete the variable ${name}`}
+                    onClick={() => removeColumn(name, column)}
+                  >
+                    <X aria-hidden />
+                  </Button>
+                </th>
               ))}
               <th>
                 <span className="sr-only">Actions</span>
@@ -157,7 +192,17 @@ export function AddVariables({ onAdd }: { onAdd: (variables: object) => void }) 
   )
 }
 
-function Import({ by, known, onImport }: { by: string; known: string[]; onImport: (sheet: Sheet) => void }) {
+function Import({
+  by,
+  yaml,
+  onImport,
+}: {
+  by: string
+  yaml: string
+  onImport: (sheet: Sheet, guesses: string[]) => void
+}) {
+  // The form's own value is trimmed, which would drop empty cells at either end.
+  const [text, setText] = useState('')
   return (
     <Action
       label="Import CSV"
@@ -165,14 +210,37 @@ function Import({ by, known, onImport }: { by: string; known: string[]; onImport
       description={`The first line has the headers: ${by} for the keys, and one for each variable.`}
       run={async ({ value, file }) => {
         const chosen = file('file')
-        const text = chosen?.size ? decodeSheet(new Uint8Array(await chosen.arrayBuffer())) : value('text')
-        const sheet = parseSheet(text, by, known)
-        onImport(sheet)
-        return `Read ${plural(sheet.rows.length, 'row')}.`
+        const content = chosen?.name ? new Uint8Array(await chosen.arrayBuffer()) : new TextEncoder().encode(text)
+        const { rows, keyColumn, keyColumnGuessed, encodingGuessed } = await call(rpc.parseValues, {
+          yaml,
+          content,
+          keyColumn: value('key'),
+        })
+        const guesses = [
+          keyColumnGuessed &&
+            `No column is named like ${by}, so the keys are from the first. If that is wrong, import again and name the key column.`,
+          encodingGuessed && 'The file is not UTF-8, and was read as Windows-1252.',
+        ]
+        onImport(
+          toSheet(new Map(rows.map(({ key, values }) => [key, new Map(Object.entries(values))]))),
+          guesses.filter((it) => it !== false),
+        )
+        return `Read ${plural(rows.length, 'row')}, with keys from the column "${keyColumn}".`
       }}
     >
-      <TextArea label="Paste CSV, or cells from a spreadsheet" name="text" rows={8} autoFocus />
+      <TextArea
+        label="Paste CSV, or cells from a spreadsheet"
+        value={text}
+        onChange={({ target }) => setText(target.value)}
+        rows={8}
+        autoFocus
+      />
       <TextField label="Or choose a file" name="file" type="file" accept=".csv,.tsv,.txt" />
+      <TextField
+        label="Key column"
+        name="key"
+        hint={`Optional. By default the column that is named like ${by}, or the first.`}
+      />
     </Action>
   )
 }

@@ -100,6 +100,7 @@ export function Views({ text, onChange, problems, part, setPart, shownLine, ref 
         )}
         {part?.kind === 'variables' && (
           <VariablesTable
+            manifest={text}
             by={part.by}
             initial={part.rows}
             initialDefaults={part.defaults}

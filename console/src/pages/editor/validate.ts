@@ -60,11 +60,11 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
       const notChecked = ['Warnings are not shown for a patch. Run `muster diff` on the commit to see them.']
       return { problems: [], notChecked, storable: false, patch }
     }
-    const located = problems.map(({ document, field, message, line, file }): Problem => ({
+    const located = problems.map(({ document, field, message, line, file, variable, row }): Problem => ({
       severity: 'error',
       message,
       line: line > 0 && !file ? line : manifest.fieldLine(document, field),
-      ...manifest.missingValue(document, message),
+      ...manifest.missingValue({ document, variable, row }),
     }))
     // `errors` repeats `problems` as text.
     const unlocated = (errors.length > 0 ? errors : [errorMessage(error)]).map((message): Problem => ({

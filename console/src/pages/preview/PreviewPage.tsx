@@ -5,7 +5,7 @@ import { Findings } from '../../components/Findings'
 import { LostSafeguards } from '../../components/LostSafeguards'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { useRevisions } from '../../components/useRevisions'
-import type { PreviewResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
+import { FindingKind, type PreviewResponse, type RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { RequirementKind } from '../../gen/muster/v1/types_pb'
 import { count, plural, shortHash, timestamp } from '../../model/format'
 import { revisionOf } from '../../model/overlay'
@@ -52,9 +52,8 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
   // Blocked families have their causes in the table of families.
   const requirements = preview.requirements.filter(({ kind }) => kind !== RequirementKind.BLOCKED_FAMILY)
   // The findings about the canary and about a failed rollout repeat notices above them.
-  const failed = summary?.failure?.rollout
   const findings = preview.findings.filter(
-    ({ message }) => message !== preview.beforeCanary?.message && (!failed || !message.includes(failed)),
+    ({ kind }) => kind !== FindingKind.BEFORE_CANARY && !(kind === FindingKind.EARLIER_FAILURE && summary?.failure),
   )
   return (
     <>

@@ -14,6 +14,7 @@ use fleet::variables::row_name;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict, Versions};
 use partition::control::Documents;
+use proto::api::FindingKind;
 use state::control::config_map;
 use state::control::variables::{self, Rendering, renderings};
 
@@ -169,7 +170,7 @@ fn configs(
         findings
             .entry(family.name.clone())
             .or_default()
-            .push(checks::warning(&role.name, message));
+            .push(checks::warning(FindingKind::Collector, &role.name, message));
     }
     configs.extend((!role.baseline.is_empty()).then(|| ("baseline", None, role.baseline.clone())));
     configs
@@ -213,15 +214,23 @@ fn add_verdicts(
             Some(Verdict::Refused(output)) => {
                 refusals += 1;
                 match refusals {
-                    ..=QUOTED_MAX => {
-                        checks::error(role, format!("{binary} refuses its {field}: {output}"))
-                    }
-                    _ => checks::error(role, format!("{binary} refuses its {field}, too")),
+                    ..=QUOTED_MAX => checks::error(
+                        FindingKind::Collector,
+                        role,
+                        format!("{binary} refuses its {field}: {output}"),
+                    ),
+                    _ => checks::error(
+                        FindingKind::Collector,
+                        role,
+                        format!("{binary} refuses its {field}, too"),
+                    ),
                 }
             }
-            Some(Verdict::NotValidated(why)) => {
-                checks::warning(role, format!("its {field} was not validated: {why}"))
-            }
+            Some(Verdict::NotValidated(why)) => checks::warning(
+                FindingKind::Collector,
+                role,
+                format!("its {field} was not validated: {why}"),
+            ),
         };
         let of_family = findings.entry(trial.family.to_owned()).or_default();
         of_family.push(finding);

@@ -46,11 +46,10 @@ impl Api {
         &self,
         request: &api::ApplyRequest,
         operator: &Operator,
-    ) -> Result<Vec<Outcome>, Status> {
+    ) -> ops::Result<Vec<Outcome>> {
         let permit = heavy::APPLIES.acquire(&operator.0).await;
         let lint = |families| self.check(families, operator.role(), &permit);
-        let applied = ops::apply(&self.node, request, operator, lint).await;
-        applied.map_err(status)
+        ops::apply(&self.node, request, operator, lint).await
     }
 }
 
@@ -64,7 +63,10 @@ impl FamilyService for Api {
             let lint = |families| self.check(families, operator.role(), &permit);
             return reply(rehearsal::dry_run(&self.node, request, &operator, lint).await);
         }
-        let mut results = self.store_manifests(request, &operator).await?;
+        let mut results = self
+            .store_manifests(request, &operator)
+            .await
+            .map_err(status)?;
         if request.activate {
             ops::activate(&self.node, request, &operator, &mut results).await;
         }
@@ -84,6 +86,7 @@ impl FamilyService for Api {
         let Err(error) = self.store_manifests(&request, &operator).await else {
             return Ok(Response::new(api::ExplainApplyResponse::default()));
         };
+        let (findings, error) = (long_errors::findings(&error), status(error));
         if !matches!(
             error.code(),
             Code::InvalidArgument | Code::FailedPrecondition
@@ -91,6 +94,7 @@ impl FamilyService for Api {
             return Err(error);
         }
         Ok(Response::new(heavy::run(|| api::ExplainApplyResponse {
+            findings,
             problems: problems(&request.manifests),
             ..long_errors::in_full(error.message())
         })))

@@ -179,6 +179,7 @@ pub(crate) fn with_caveats(revision: &store::Revision) -> store::Revision {
     let caveats = revision.given.iter().map(|given| given.caveat.as_str());
     let caveats: BTreeSet<&str> = caveats.filter(|caveat| !caveat.is_empty()).collect();
     let warnings = caveats.into_iter().map(|caveat| store::Finding {
+        kind: api::FindingKind::Approval.into(),
         severity: "warning".to_owned(),
         path: "approver".to_owned(),
         message: caveat.to_owned(),

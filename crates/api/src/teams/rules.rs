@@ -101,6 +101,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "Preview" => (Read, revision!(PreviewRequest)),
         "GetPreview" => (Read, rule!(Object, GetPreviewRequest, |s, r| s.preview(&r.id))),
         "Apply" | "ExplainApply" | "RunSample" => (Edit, InHandler),
+        "ParseValues" => (Edit, Shared),
         "ValidateRevision" => (Edit, revision!(ValidateRevisionRequest)),
         "DeleteFamily" => (Edit, rule!(Object, DeleteFamilyRequest, |s, r| s.removal(&r.name))),
         "DeactivateFamily" => (Edit, rule!(Object, DeactivateFamilyRequest, |s, r| s.removal(&r.name))),

@@ -108,7 +108,8 @@ fn read_at(path: &Path) -> Result<Contexts, Failure> {
     let text = text.trim_start_matches('\u{feff}');
     // For syntax errors, this parser's messages are meant for users and serde's for programmers.
     proto::yaml::parse(text).map_err(|error| unreadable(&error))?;
-    let parsed = serde_saphyr::from_str::<Option<Contexts>>(text);
+    let parsed =
+        serde_saphyr::from_str_with_options::<Option<Contexts>>(text, proto::yaml::limits());
     parsed.map(Option::unwrap_or_default).map_err(|error| {
         // The further lines quote the file, which may hold a token that was pasted by mistake.
         let error = error.to_string();

@@ -111,11 +111,8 @@ fn load_one(path: &Path, given: &[PathBuf]) -> Result<(Vec<Loaded>, Vec<PathBuf>
 }
 
 fn parse(text: &str) -> Result<Vec<Value>, String> {
-    let options = serde_saphyr::options! {
-        // JSON has no `.nan` or `.inf`, but a manifest may.
-        non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::PassThrough,
-    };
-    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| error.to_string())
+    serde_saphyr::from_multiple_with_options(text, proto::yaml::limits())
+        .map_err(|error| error.to_string())
 }
 
 fn with_references(path: &str, yaml: String, directory: &Path) -> Loaded {

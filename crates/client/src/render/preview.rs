@@ -139,11 +139,10 @@ fn before_canary(preview: &api::PreviewResponse, style: &Style) -> String {
 
 /// Without the one that [`before_canary`] shows.
 fn other_findings(preview: &api::PreviewResponse) -> Vec<api::Finding> {
-    let shown = preview.before_canary.as_ref().map(|it| &it.message);
     let others = preview
         .findings
         .iter()
-        .filter(|it| Some(&it.message) != shown);
+        .filter(|it| it.kind() != api::FindingKind::BeforeCanary);
     others.cloned().collect()
 }
 

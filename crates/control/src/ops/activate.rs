@@ -5,7 +5,7 @@ use fleet::wording::plural;
 use partition::chain;
 use partition::control::{Documents, plan_spec, rollout_state};
 use partition::runtime::block_in_place;
-use proto::api::{ApplyRequest, Finding, PreviewResponse, StartRolloutRequest};
+use proto::api::{ApplyRequest, Finding, FindingKind, PreviewResponse, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 
 use super::error::{Error, Refused};
@@ -45,7 +45,11 @@ pub async fn activate(
             Ok(rollout) => {
                 let preview = preview::shown(&cx.control.read(), &rollout.preview);
                 let first = preview.iter().flat_map(|it| &it.before_canary);
-                (outcome.findings).extend(first.map(|it| checks::warning("", it.message.clone())));
+                (outcome.findings).extend(
+                    first.map(|it| {
+                        checks::warning(FindingKind::BeforeCanary, "", it.message.clone())
+                    }),
+                );
                 outcome.findings.extend(preview.iter().flat_map(left_out));
                 outcome.rollout = rollout.id;
             }
@@ -89,6 +93,7 @@ fn left_out(preview: &PreviewResponse) -> impl Iterator<Item = Finding> {
     preview.left_out.iter().map(|group| {
         let agents = plural(group.agents, "agent");
         checks::warning(
+            FindingKind::Agents,
             "",
             format!("the rollout leaves out {agents}: {}", group.why),
         )

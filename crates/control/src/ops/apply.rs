@@ -9,7 +9,7 @@ use manifest::{FamilySpec, Manifest, change_text, size_text, weakened_plan};
 use partition::control::{Documents, budget_to_store, is_draft, plan_to_store};
 use partition::ledger::{entry, now_ms, once};
 use partition::runtime::block_in_place;
-use proto::api::{ApplyRequest, Finding};
+use proto::api::{ApplyRequest, Finding, FindingKind};
 use proto::store;
 
 use super::error::{Conflict, ENTRY_BYTES_MAX, Error, Invalid, Refused, Result};
@@ -246,13 +246,24 @@ fn validate(
     let (mut all, mut errors) = (Findings::new(), duplicates(manifests));
     for manifest in manifests {
         let is_changed = !matches!(changes.get(&object_of(manifest)), None | Some(Change::Keep));
+        let error = |kind, path| move |message| error_in(&object_of(manifest), kind, path, message);
         match manifest {
-            Manifest::Plan { name, spec } if is_changed => {
-                errors.extend(validation::plan_errors(name, spec, true))
-            }
+            Manifest::Plan { name, spec } if is_changed => errors.extend(
+                validation::plan_errors(name, spec, true)
+                    .into_iter()
+                    .map(error(FindingKind::Plan, "spec.waves")),
+            ),
             Manifest::Overlay { spec, .. } if is_changed => {
-                errors.extend(overlays::errors(documents, spec));
-                errors.extend(overlays::refusals(spec, slow_findings));
+                errors.extend(
+                    overlays::errors(documents, spec)
+                        .into_iter()
+                        .map(error(FindingKind::Overlay, "spec")),
+                );
+                errors.extend(
+                    overlays::refusals(spec, slow_findings)
+                        .into_iter()
+                        .map(error(FindingKind::Collector, "spec")),
+                );
             }
             Manifest::Budget(_)
             | Manifest::Plan { .. }
@@ -260,17 +271,16 @@ fn validate(
             | Manifest::Policy(_) => {}
             Manifest::Family(family) => {
                 let mut findings = validation::by_itself(documents, &precedences, family);
-                validation::locate_syntax_errors(family, &mut findings);
                 if validation::is_needed(documents, family) {
                     // It was skipped if it still equalled the latest revision when the slow checks began.
                     let slow = slow_findings.get(&family.name);
                     let slow = slow.ok_or_else(|| Conflict::Family(family.name.clone()))?;
                     findings.extend(validation::line_ending_warnings(documents, family));
-                    findings.extend(validation::paste_warnings(family));
+                    findings.extend(checks::paste_warnings(family));
                     findings.extend(slow.iter().cloned());
                 }
                 if !request.draft {
-                    errors.extend(checks::errors(&family.name, &findings));
+                    errors.extend(checks::refusals(&family.name, &findings));
                 }
                 all.insert(family.name.clone(), findings);
             }
@@ -282,13 +292,24 @@ fn validate(
     }
 }
 
-fn duplicates(manifests: &[Manifest]) -> Vec<String> {
+fn error_in(object: &Object, kind: FindingKind, path: &str, message: String) -> Finding {
+    Finding {
+        object: format!("{}/{}", object.kind, object.name),
+        path: path.to_owned(),
+        ..checks::error(kind, "", message)
+    }
+}
+
+fn duplicates(manifests: &[Manifest]) -> Vec<Finding> {
     let mut counts = BTreeMap::new();
     for manifest in manifests {
         *counts.entry(object_of(manifest)).or_insert(0) += 1;
     }
-    let error = |(Object { kind, name }, count)| {
-        format!("{kind} `{name}` appears {count} times in this request: remove all but one")
+    let error = |(object, count)| {
+        let Object { kind, name } = &object;
+        let message =
+            format!("{kind} `{name}` appears {count} times in this request: remove all but one");
+        error_in(&object, FindingKind::Manifest, "metadata.name", message)
     };
     counts.retain(|_, count| *count > 1);
     counts.into_iter().map(error).collect()
@@ -330,7 +351,9 @@ fn stage_plan(
     let before = objects::manifest_of(tx.documents, &object_of(manifest));
     if let Some(Manifest::Plan { spec: old, .. }) = &before {
         let weakened = weakened_plan(old, spec).into_iter();
-        outcome.findings = weakened.map(|what| checks::warning("", what)).collect();
+        outcome.findings = weakened
+            .map(|what| checks::warning(FindingKind::Safeguard, "", what))
+            .collect();
     }
     let changes = audited_changes(before.as_ref(), manifest, &outcome.findings);
     let stored = store::Plan {

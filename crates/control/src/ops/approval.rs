@@ -5,7 +5,7 @@ use fleet::governance::urgent::Debt;
 use fleet::rollout::PlanSpec;
 use partition::control::{Documents, plan_spec};
 use partition::ledger::{now_ms, once};
-use proto::api::{ApproveRequest, Finding, RejectRequest, ReviewRolloutRequest};
+use proto::api::{ApproveRequest, Finding, FindingKind, RejectRequest, ReviewRolloutRequest};
 use proto::store::{self, RevisionState, RolloutState};
 use state::control::operators::{Relation, relation};
 
@@ -155,7 +155,7 @@ fn plan_meant(
     );
     let warning = Finding {
         path: "plan".to_owned(),
-        ..checks::warning("", message)
+        ..checks::warning(FindingKind::Approval, "", message)
     };
     Ok((
         name,

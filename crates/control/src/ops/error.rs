@@ -103,8 +103,8 @@ pub enum NotFound {
 #[derive(Debug, thiserror::Error)]
 #[rustfmt::skip]
 pub enum Invalid {
-    #[error("{}", .0.join("\n"))]
-    Manifests(Vec<String>),
+    #[error("{}", Vec::from_iter(.0.iter().map(|it| it.message.as_str())).join("\n"))]
+    Manifests(Vec<proto::api::Finding>),
     #[error("the {field} has {bytes} bytes, but the limit is {TEXT_BYTES_MAX}: shorten it and link to the details")]
     TooLong { field: &'static str, bytes: usize },
     #[error("{0} needs a reason: pass --reason")]

@@ -9,7 +9,7 @@ use fleet::selector::Selector;
 use fleet::value::{Path, Value};
 use manifest::FamilySpec;
 use partition::merged_config;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 
 use super::validation::not_checked;
 use crate::survey::vocabulary::{self, Builds, Settings};
@@ -67,7 +67,7 @@ fn of_role(cx: &Context, role: &Role, settings: &Settings) -> Vec<Finding> {
     let found = types.chain(mistyped_settings(&defined, settings));
     let warning = |(path, message): (Path, String)| Finding {
         path: path.to_string(),
-        ..checks::warning(&role.name, message)
+        ..checks::warning(FindingKind::Config, &role.name, message)
     };
     let name = &role.name;
     let unchecked = match (builds.matching, builds.reporting) {

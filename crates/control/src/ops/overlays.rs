@@ -13,7 +13,7 @@ use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store, version_in};
 use partition::ledger::{now_ms, once};
-use proto::api::{ApplyRequest, SkipFamiliesRequest, StartRolloutRequest};
+use proto::api::{ApplyRequest, FindingKind, SkipFamiliesRequest, StartRolloutRequest};
 use proto::store::{self, OverlayFamily, RevisionState};
 
 use super::error::{Invalid, NotFound, Refused, Result};
@@ -315,7 +315,7 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
         .chain(unknown)
         .chain(idle)
         .chain(owners)
-        .map(|it| checks::warning("", it))
+        .map(|it| checks::warning(FindingKind::Overlay, "", it))
         .collect()
 }
 

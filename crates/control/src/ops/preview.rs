@@ -8,7 +8,7 @@ use fleet::revisions::{self, Lifecycle};
 use fleet::rollout::{Direction, Rollout, schedule};
 use partition::control::{Documents, is_draft, rollout_state};
 use partition::runtime::{block_in_place, unblock};
-use proto::api::{self, PreviewRequest, PreviewResponse};
+use proto::api::{self, FindingKind, PreviewRequest, PreviewResponse};
 use proto::store::{self, RevisionState};
 
 use super::error::{Invalid, Refused, Result};
@@ -33,7 +33,9 @@ pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<Previe
         .preflight(family, revision, &preview.rollout)
         .await;
     let mut shown = described(cx, &request, &preview);
-    let warnings = warnings.into_iter().map(|it| checks::warning("", it));
+    let warnings = warnings
+        .into_iter()
+        .map(|it| checks::warning(FindingKind::Plan, "", it));
     shown.findings.extend(warnings);
     save(cx, preview.kept, &shown).await?;
     Ok(shown)
@@ -61,7 +63,7 @@ pub(super) fn described(
     let first = shown
         .before_canary
         .iter()
-        .map(|it| checks::warning("", it.message.clone()));
+        .map(|it| checks::warning(FindingKind::BeforeCanary, "", it.message.clone()));
     shown.findings.splice(0..0, first.chain(failed));
     (shown.findings).extend(preview::canary::second_operator(&preview.rollout.plan));
     shown

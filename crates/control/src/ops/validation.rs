@@ -14,7 +14,7 @@ use partition::control::variables;
 use partition::control::{Documents, is_draft, policy_to_store, role_to_store, settings_to_store};
 use partition::ledger::once;
 use partition::runtime::unblock;
-use proto::api::{self, Finding};
+use proto::api::{self, Finding, FindingKind};
 use proto::store;
 
 use super::error::{Invalid, Refused, Result};
@@ -55,7 +55,7 @@ pub(super) fn parse(
     for file in files {
         match manifest::parse(&file.path, &file.yaml, &file.files) {
             Ok(found) => manifests.extend(found),
-            Err(found) => mistakes.extend(found.iter().map(ToString::to_string)),
+            Err(found) => mistakes.extend(found.into_iter().map(error_of)),
         }
     }
     if !mistakes.is_empty() {
@@ -63,6 +63,15 @@ pub(super) fn parse(
     }
     expand_versions(documents, &mut manifests);
     Ok(manifests)
+}
+
+fn error_of(mistake: manifest::Mistake) -> Finding {
+    let error = checks::error(mistake.kind(), "", mistake.to_string());
+    Finding {
+        path: mistake.field,
+        file: mistake.path,
+        ..error
+    }
 }
 
 /// Makes version terms match every spelling, except in selectors that the stored object already has.
@@ -138,48 +147,9 @@ pub(super) fn line_ending_warnings(documents: &Documents, family: &FamilySpec) -
         let name = family.paths.of(&role.name, "config").unwrap_or(name);
         let message =
             format!("config `{name}`: {change}; a rollout would still send it to every agent");
-        Some(checks::warning(&role.name, message))
-    });
-    warnings.collect()
-}
-
-/// Gives the finding about each YAML syntax error its line, and `config` or `baseline` as its path.
-pub(super) fn locate_syntax_errors(family: &FamilySpec, findings: &mut [Finding]) {
-    if !findings.iter().any(checks::is_error) {
-        return;
-    }
-    for role in &family.roles {
-        for (key, config) in [("config", &role.config), ("baseline", &role.baseline)] {
-            let errors = config.values().map(|it| proto::yaml::parse(&it.body));
-            for error in errors.filter_map(Result::err) {
-                let (proto::yaml::Error::At { line, .. }, text) = (&error, error.to_string())
-                else {
-                    continue;
-                };
-                let is_about = |it: &&mut Finding| {
-                    it.role == role.name && it.line == 0 && it.message.contains(&text)
-                };
-                if let Some(finding) = findings.iter_mut().find(is_about) {
-                    finding.line = u32::try_from(*line).unwrap_or(0);
-                    key.clone_into(&mut finding.path);
-                }
-            }
-        }
-    }
-}
-
-/// Warns of configs that parse, but not as they look.
-pub(super) fn paste_warnings(family: &FamilySpec) -> Vec<Finding> {
-    let warnings = family.roles.iter().flat_map(|role| {
-        let configs = [("config", &role.config), ("baseline", &role.baseline)].into_iter();
-        let files = configs.flat_map(|(key, config)| config.iter().map(move |file| (key, file)));
-        files.filter_map(|(key, (name, file))| {
-            let mistake = proto::yaml::paste_mistake(&file.body)?;
-            let name = family.paths.of(&role.name, key).unwrap_or(name);
-            Some(checks::warning(
-                &role.name,
-                format!("{key} `{name}`: {mistake}"),
-            ))
+        Some(Finding {
+            file: name.to_owned(),
+            ..checks::warning(FindingKind::Syntax, &role.name, message)
         })
     });
     warnings.collect()
@@ -268,7 +238,7 @@ pub(super) fn by_itself(
     let mut findings = checks::by_itself(precedences, family);
     // A config that is not valid cannot be composed either. An unchanged manifest is refused only when it is started.
     if !findings.iter().any(checks::is_error) && is_needed(documents, family) {
-        findings.push(checks::error("", error.to_string()));
+        findings.push(checks::error(FindingKind::Overlay, "", error.to_string()));
     }
     findings
 }
@@ -298,7 +268,7 @@ fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> V
     if !missed.missing.is_empty() {
         let unreadable = Unreadable::of(cx, missed.missing);
         let message = format!("it was not checked against all agents, because {unreadable}");
-        findings.push(checks::warning("", message));
+        findings.push(checks::warning(FindingKind::Agents, "", message));
     }
     findings
 }

@@ -12,7 +12,7 @@ use fleet::wording::plural;
 use partition::control::{Documents, revision_settings};
 use partition::ledger::entry;
 use prost::Message;
-use proto::api::{Finding, LeakTestResult};
+use proto::api::{Finding, FindingKind, LeakTestResult};
 use proto::store;
 
 use crate::Context;
@@ -152,7 +152,9 @@ pub(super) fn warnings(
             "check {check} of the plan cannot pass in {families}, without `telemetry`: choose another plan, or skip them"
         ));
     }
-    let findings = messages.into_iter().map(|it| warning("", it));
+    let findings = messages
+        .into_iter()
+        .map(|it| warning(FindingKind::Overlay, "", it));
     findings
         .chain(outdated(overlay))
         .chain(impossible_checks(cx, plan))
@@ -163,6 +165,7 @@ pub(super) fn warnings(
 pub(crate) fn outdated(overlay: &Overlay) -> Option<Finding> {
     let why = manifest::why_outdated(overlay)?;
     Some(warning(
+        FindingKind::Overlay,
         "",
         format!("{why}: apply it with --refresh-patterns, and roll that version out"),
     ))
@@ -223,12 +226,13 @@ pub(super) fn not_previewed(
     let message = format!(
         "the counts and changes leave out {families}, still in a first rollout: this version follows when that completes"
     );
-    Some(warning("", message))
+    Some(warning(FindingKind::Overlay, "", message))
 }
 
 pub(super) fn only_exceptions(families: &[store::OverlayFamily]) -> Option<Finding> {
     let families = named(families.iter().map(|it| &it.family))?;
     Some(warning(
+        FindingKind::Overlay,
         "",
         format!(
             "only the exceptions change for {families}: no config is sent, and this preview's totals do not include those agents"
@@ -252,7 +256,13 @@ pub(super) fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<F
     let head = documents.head(&qualified(&overlay.name))?;
     let mut lost = masked(&documents.overlay(&overlay.name, head.value.stable)?);
     lost.retain(|it| !masked(overlay).contains(it));
-    (!lost.is_empty()).then(|| warning("", format!("it stops masking {}", lost.join(", "))))
+    (!lost.is_empty()).then(|| {
+        warning(
+            FindingKind::Overlay,
+            "",
+            format!("it stops masking {}", lost.join(", ")),
+        )
+    })
 }
 
 /// Agents that would get an overlay that counts, but would report no counts, or none for some pipeline.
@@ -290,7 +300,7 @@ pub(super) fn untested_version(
     let message = format!(
         "it was tested on collector {tested}, but agents run versions from {oldest} on: test it on that one, or set spec.minVersion"
     );
-    Some(warning("", message))
+    Some(warning(FindingKind::Overlay, "", message))
 }
 
 /// `family a` or `families a, b and 3 more`. `None` for none.

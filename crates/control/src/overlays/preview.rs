@@ -15,7 +15,7 @@ use partition::control::{Documents, config_map, digest, plan_to_store, rollout_s
 use partition::ledger::now_ms;
 use partition::merged_config;
 use prost::Message;
-use proto::api::{self, FamilyPreview};
+use proto::api::{self, FamilyPreview, FindingKind};
 use proto::store::{self, OverlayFamily};
 
 use super::fit;
@@ -416,6 +416,7 @@ impl Candidate {
         }
         let warning = |it: &api::Finding| {
             checks::warning(
+                FindingKind::Policy,
                 "",
                 format!("family {name}, role {}: {}", it.role, it.message),
             )

@@ -13,7 +13,7 @@ use partition::control::overlays::{authored_hash, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::ledger::now_ms;
 use partition::merged_config;
-use proto::api;
+use proto::api::{self, FindingKind};
 use proto::store::{self, OverlayUse, RevisionState};
 
 use crate::checks;
@@ -214,7 +214,7 @@ fn lost_counts(
                 "{path} would keep the counts of overlay {} from Muster: remove or narrow it",
                 used.name
             );
-            (!did_before).then(|| checks::error(&role.name, message))
+            (!did_before).then(|| checks::error(FindingKind::Overlay, &role.name, message))
         })
     })
 }
@@ -250,7 +250,7 @@ fn lost_pipeline(
                      overlay changed first",
                     overlay.name
                 );
-                return Some(checks::error(&old.name, message));
+                return Some(checks::error(FindingKind::Overlay, &old.name, message));
             }
         }
     }

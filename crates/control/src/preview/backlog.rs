@@ -10,7 +10,7 @@ use fleet::wording::plural;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{Candidate, Partition};
-use proto::api::{FamilyPreview, Finding};
+use proto::api::{FamilyPreview, Finding, FindingKind};
 use proto::store::Link;
 use proto::uid::Uid;
 use state::inventory::Row;
@@ -188,5 +188,9 @@ fn warnings(replies: impl Iterator<Item = Found>, plan: &PlanSpec, back: bool) -
             )
         }),
     ];
-    (messages.into_iter().flatten().map(|it| warning("", it))).collect()
+    (messages
+        .into_iter()
+        .flatten()
+        .map(|it| warning(FindingKind::Agents, "", it)))
+    .collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fleet::family::Role;
 use fleet::wording::plural;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 
 use super::Inputs;
 use crate::checks::warning;
@@ -19,21 +19,21 @@ impl Inputs<'_> {
         let mut found = Vec::new();
         for role in self.roles.iter().filter(|it| it.baseline.is_empty()) {
             let stops = "the default baseline stops every pipeline that is not in a local file";
-            found.push(warning(&role.name, stops.to_owned()));
+            found.push(warning(FindingKind::Agents, &role.name, stops.to_owned()));
             let overlays = uses(&self.revision).iter();
             for used in overlays.filter(|it| !it.exempt_roles.contains(&role.name)) {
                 let message = format!(
                     "the family keeps overlay {}, but pipelines in local files run without it",
                     used.name
                 );
-                found.push(warning(&role.name, message));
+                found.push(warning(FindingKind::Agents, &role.name, message));
             }
         }
         let rollouts = self.documents.of_family(&self.revision.family);
         let previous: BTreeSet<_> = rollouts.flat_map(|it| &it.value.takes_from).collect();
         found.extend(previous.into_iter().map(|family| {
             let message = format!("agents that were taken from family {family} get the baseline too, and do not return to it");
-            warning("", message)
+            warning(FindingKind::Agents, "", message)
         }));
         found
     }
@@ -64,7 +64,7 @@ fn warnings(roles: &[Role], candidates: &[Vec<Candidate>]) -> Vec<Finding> {
             "no earlier revision for {}: a rollback delivers {baseline}",
             plural(count, "agent")
         );
-        (count > 0).then(|| warning(&role.name, message))
+        (count > 0).then(|| warning(FindingKind::Agents, &role.name, message))
     };
     (0..).zip(roles).filter_map(of_role).collect()
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use fleet::rollout::{Check, PlanSpec};
 use fleet::wording::plural;
-use proto::api::{BeforeCanary, Finding};
+use proto::api::{BeforeCanary, Finding, FindingKind};
 
 use crate::checks::warning;
 
@@ -47,6 +47,6 @@ pub(crate) fn second_operator(plan: &PlanSpec) -> impl Iterator<Item = Finding> 
             "check {check} needs a second operator: whoever starts the rollout cannot pass it. For a step of your own, \
              use `promote` in the plan"
         );
-        warning("", message)
+        warning(FindingKind::Plan, "", message)
     })
 }

@@ -10,7 +10,7 @@ use manifest::settings_change;
 use partition::client::Query;
 use partition::control::{Settings, is_draft, policy, variables};
 use partition::{Candidate, Partition};
-use proto::api::{Finding, PreviewResponse};
+use proto::api::{Finding, FindingKind, PreviewResponse};
 use proto::uid::Uid;
 
 use super::{Inputs, backlog, settings, telemetry};
@@ -83,15 +83,13 @@ impl Inputs<'_> {
         errors
     }
 
-    /// What `apply` said about the configs, since an approver has not seen its output. Policies have just been checked again.
+    /// What `apply` said about the content, since an approver has not seen its output. A preview checks the other kinds again.
     fn config_warnings(&self, known: &[Finding]) -> Vec<Finding> {
+        use FindingKind::{Collector, Config, Manifest, Secret, Syntax};
         let mut found = checks::found(&self.revision);
         found.retain(|it| {
-            let is_about_config =
-                !it.path.is_empty() || it.message.contains(" was not validated: ");
-            is_about_config
+            matches!(it.kind(), Manifest | Syntax | Config | Secret | Collector)
                 && !checks::is_error(it)
-                && !it.message.contains("(policy/")
                 && !known.contains(it)
         });
         found
@@ -110,7 +108,7 @@ impl Inputs<'_> {
             self.revision.number,
             plural(agents as u64, "agent")
         );
-        (agents > 0).then(|| warning("", message))
+        (agents > 0).then(|| warning(FindingKind::Agents, "", message))
     }
 
     fn unreported_components(&self) -> Option<Finding> {
@@ -118,7 +116,7 @@ impl Inputs<'_> {
         let message = format!(
             "{agents} agents do not report their components: whether they can run this is unknown"
         );
-        (agents > 0).then(|| warning("", message))
+        (agents > 0).then(|| warning(FindingKind::Agents, "", message))
     }
 
     fn changed_settings(&self) -> Option<Finding> {
@@ -130,7 +128,7 @@ impl Inputs<'_> {
         let (current, new) = (&self.current_settings, &self.new_settings);
         let change = settings_change(&effective(current), &effective(new));
         let message = format!("once it is complete, the family has {change}");
-        (!change.is_empty()).then(|| warning("", message))
+        (!change.is_empty()).then(|| warning(FindingKind::Safeguard, "", message))
     }
 
     fn refusing_members(&self) -> Option<Finding> {
@@ -140,7 +138,7 @@ impl Inputs<'_> {
             "{} failed with this config before and will be skipped; `muster agents retry` offers it again",
             plural(members, "member")
         );
-        (members > 0).then(|| warning("", message))
+        (members > 0).then(|| warning(FindingKind::Agents, "", message))
     }
 }
 
@@ -155,7 +153,10 @@ pub(crate) fn impossible_checks(cx: &Context, plan: &PlanSpec) -> Vec<Finding> {
         ))
     };
     let messages: BTreeSet<String> = checks.filter_map(|spec| message(&spec.check)).collect();
-    messages.into_iter().map(|it| warning("", it)).collect()
+    messages
+        .into_iter()
+        .map(|it| warning(FindingKind::Plan, "", it))
+        .collect()
 }
 
 /// Counts the agents of a family that match none of these roles.

@@ -8,7 +8,7 @@ use fleet::variables::{DEFAULT_KEY, Variables, row_names};
 use partition::Partition;
 use partition::client::Query;
 use partition::control::variables;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 
 use super::Inputs;
 use crate::checks::{error, warning};
@@ -32,6 +32,7 @@ impl Inputs<'_> {
         let is_unused = unused.len() == table.rows.len() && !self.request.back;
         if let Some(fix) = is_unused.then(|| self.fix_for_keys(table)).flatten() {
             return Some(error(
+                FindingKind::Agents,
                 "",
                 format!("no row's key is an agent's {by}, but {fix}"),
             ));
@@ -40,7 +41,7 @@ impl Inputs<'_> {
             "no agent would get {}: check the spelling against the agents' {by}",
             row_names(&unused)
         );
-        (!unused.is_empty()).then(|| warning("", message))
+        (!unused.is_empty()).then(|| warning(FindingKind::Agents, "", message))
     }
 
     /// Where the table has the agents' keys instead, and what to do about it.

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use fleet::rollout::{Direction, Rollout};
 use fleet::wording::plural;
 use partition::Candidate;
+use proto::api::FindingKind;
 use proto::uid::Uid;
 use proto::{api, store};
 
@@ -54,7 +55,7 @@ pub(super) fn warnings(
             plural(uids.len() as u64, "agent"),
             uids[0]
         );
-        warning(&role, message)
+        warning(FindingKind::Agents, &role, message)
     };
     let lost = lost_before(rollout, revision, candidates);
     lost.into_iter().map(warn).collect()

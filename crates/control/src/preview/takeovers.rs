@@ -6,7 +6,7 @@ use fleet::churn::Identity;
 use fleet::wording::plural;
 use partition::client::Query;
 use partition::{Candidate, Partition};
-use proto::api;
+use proto::api::{self, FindingKind};
 use proto::uid::Uid;
 
 use super::Inputs;
@@ -42,7 +42,9 @@ impl Inputs<'_> {
                 let message = format!(
                     "family {family} is deleted, and with it what {agents} ran there: a rollback gives them the baseline of their role"
                 );
-                shown.findings.push(warning("", message));
+                shown
+                    .findings
+                    .push(warning(FindingKind::Agents, "", message));
             }
         }
     }

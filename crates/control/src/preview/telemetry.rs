@@ -6,7 +6,7 @@ use fleet::rollout::{Check, PlanSpec};
 use fleet::selector::Facts;
 use fleet::telemetry::{READY_ATTRIBUTE, Telemetry};
 use fleet::wording::plural;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 use proto::uid::Uid;
 
 use crate::Context;
@@ -82,5 +82,5 @@ pub(super) fn warning_for(
             )
         }
     };
-    Some(warning("", message))
+    Some(warning(FindingKind::Agents, "", message))
 }

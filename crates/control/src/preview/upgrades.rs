@@ -7,7 +7,7 @@ use fleet::redact::redact_text;
 use fleet::wording::plural;
 use partition::client::Located;
 use partition::client::agents::GetRow;
-use proto::api::{Effect, EffectKind, PreviewResponse};
+use proto::api::{Effect, EffectKind, FindingKind, PreviewResponse};
 
 use super::{EXAMPLES, Inputs, located};
 use crate::checks::warning;
@@ -33,7 +33,11 @@ impl Inputs<'_> {
                     without_rollback.push((at, member.uid));
                 }
             }
-            let mut warn = |message| shown.findings.push(warning(&role.name, message));
+            let mut warn = |message| {
+                shown
+                    .findings
+                    .push(warning(FindingKind::Agents, &role.name, message))
+            };
             if !without_rollback.is_empty() {
                 warn(format!(
                     "no earlier package is known for {}: a rollback restores the config, but leaves collector {version}",

@@ -30,15 +30,14 @@ pub(super) fn read(fields: &Map, reader: &mut Reader) -> Rules {
         reader.known(hash, at, &["patterns", "key"]);
         rules.hashed = entries(hash, (at, "patterns"), |_| Ok(()), reader);
         if rules.hashed.is_empty() {
-            reader.mistake(format!(
-                "{at}.patterns is empty: list the patterns to hash, such as [email]"
-            ));
+            reader.mistake(
+                format!("{at}.patterns"),
+                "is empty: list the patterns to hash, such as [email]",
+            );
         }
         match hash.get("key").and_then(Value::as_str).filter(|it| is_variable(it)) {
             Some(reference) => rules.hash_key = reference.to_owned(),
-            None => reader.mistake(format!(
-                "{at}.key must name an environment variable of the collectors, such as \"${{env:PSEUDONYM_KEY}}\": Muster does not store the key"
-            )),
+            None => reader.mistake(format!("{at}.key"), "must name an environment variable of the collectors, such as \"${env:PSEUDONYM_KEY}\": Muster does not store the key"),
         }
     }
     rules
@@ -52,15 +51,15 @@ fn entries(
 ) -> Vec<String> {
     let all = reader.words(fields, at, key);
     if all.len() > ENTRIES_MAX {
-        reader.mistake(format!(
-            "{at}.{key} has {} entries: use at most {ENTRIES_MAX}",
-            all.len()
-        ));
+        reader.mistake(
+            format!("{at}.{key}"),
+            format!("has {} entries: use at most {ENTRIES_MAX}", all.len()),
+        );
         return vec![];
     }
     for entry in &all {
         if let Err(why) = check(entry) {
-            reader.mistake(format!("{at}.{key} has {entry:?}, but {why}"));
+            reader.mistake(format!("{at}.{key}"), format!("has {entry:?}, but {why}"));
         }
     }
     all
@@ -95,13 +94,15 @@ fn is_variable(text: &str) -> bool {
 pub(super) fn check(sensitive: &Sensitive, reader: &mut Reader) {
     let names = Vec::from_iter(sensitive.names());
     match names.split_last() {
-        None => reader.mistake(format!(
-            "{AT} has nothing to look for: add `patterns`, such as [email, card], or `keys`"
-        )),
+        None => reader.mistake(
+            AT,
+            "has nothing to look for: add `patterns`, such as [email, card], or `keys`",
+        ),
         Some((last, others)) if others.contains(last) => {
-            reader.mistake(format!(
-                "{AT}.keys is counted as the pattern `{last}`: rename the pattern of that name"
-            ));
+            reader.mistake(
+                format!("{AT}.keys"),
+                format!("is counted as the pattern `{last}`: rename the pattern of that name"),
+            );
         }
         Some(_) => {}
     }
@@ -111,10 +112,13 @@ pub(super) fn check(sensitive: &Sensitive, reader: &mut Reader) {
         .iter()
         .filter(|it| !names.contains(&it.as_str()))
     {
-        reader.mistake(format!(
-            "{AT}.hash.patterns has `{name}`, which is not in use: choose from {}",
-            names.join(", ")
-        ));
+        reader.mistake(
+            format!("{AT}.hash.patterns"),
+            format!(
+                "has `{name}`, which is not in use: choose from {}",
+                names.join(", ")
+            ),
+        );
     }
 }
 

@@ -5,7 +5,7 @@
 
 use fleet::variables::{Values, row_name};
 
-use super::header::{Header, Wanted};
+use super::header::{Header, KeyColumn, Wanted};
 use super::{Rows, check_key, check_value};
 
 /// Rows with a single cell that may stand above the header.
@@ -28,8 +28,8 @@ struct Records<'t> {
     header: Option<Header>,
 }
 
-/// Also returns the name of the key column, if only its position chose it.
-pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<String>), Error> {
+/// An empty file has no key column.
+pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<KeyColumn>), Error> {
     let text = text
         .trim_start_matches('\u{feff}')
         .replace("\r\n", "\n")
@@ -56,7 +56,10 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<String>)
     }
     Ok((
         rows,
-        header.is_key_guessed.then(|| header.cells[key].clone()),
+        Some(KeyColumn {
+            name: header.cells[key].clone(),
+            is_guessed: header.is_key_guessed,
+        }),
     ))
 }
 
@@ -196,7 +199,7 @@ impl<'t> Records<'t> {
         Ok(())
     }
 
-    /// The next row that is neither blank nor a comment, with its line.
+    /// The next row that is not blank, a comment or a Markdown code fence, with its line.
     fn next(&mut self) -> Result<Option<(usize, Vec<String>)>, Error> {
         while !self.rest.is_empty() {
             let (line, mut cells) = (self.line, Vec::new());
@@ -210,7 +213,8 @@ impl<'t> Records<'t> {
             }
             self.rest = self.rest.strip_prefix('\n').unwrap_or(self.rest);
             self.line += 1;
-            if cells.iter().any(|cell| !cell.is_empty()) {
+            let is_fence = matches!(&cells[..], [only] if only.starts_with("```"));
+            if !is_fence && cells.iter().any(|cell| !cell.is_empty()) {
                 return Ok(Some((line, cells)));
             }
         }

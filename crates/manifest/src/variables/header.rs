@@ -20,6 +20,13 @@ pub(super) struct Wanted<'a> {
     pub used: BTreeSet<String>,
 }
 
+/// The column of a values file that has the keys.
+pub struct KeyColumn {
+    pub name: String,
+    /// Nothing named it, so it is the first.
+    pub is_guessed: bool,
+}
+
 #[derive(Clone)]
 pub(super) struct Header {
     pub cells: Vec<String>,

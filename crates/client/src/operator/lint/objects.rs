@@ -6,7 +6,7 @@ use fleet::overlay::Overlay;
 use fleet::policy::FleetPolicy;
 use manifest::locate::{Document, Place};
 use manifest::{FamilySpec, Manifest, checks};
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 
 use crate::render::lint::{Problem, Severity};
 
@@ -118,9 +118,10 @@ impl Rules<'_> {
                 (authored.clone(), vec![])
             }
             Err(error) => {
-                let place = object
-                    .document
-                    .finding(&checks::error(&error.role, String::new()), error.field);
+                let place = object.document.finding(
+                    &checks::error(FindingKind::Overlay, &error.role, String::new()),
+                    error.field,
+                );
                 (
                     authored.clone(),
                     vec![object.error(place, error.to_string())],
@@ -187,7 +188,7 @@ impl Rules<'_> {
         findings.extend(incomplete.into_iter().map(|it| match self.local_configs {
             true => Finding {
                 path: it.path,
-                ..checks::warning(&it.role, it.message)
+                ..checks::warning(FindingKind::Config, &it.role, it.message)
             },
             false => it,
         }));

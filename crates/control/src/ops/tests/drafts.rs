@@ -1,6 +1,7 @@
 use super::*;
 use crate::checks;
 use crate::ops::validation::{check_usable, load};
+use proto::api::FindingKind;
 
 fn as_draft() -> ApplyRequest {
     ApplyRequest {
@@ -11,7 +12,11 @@ fn as_draft() -> ApplyRequest {
 
 /// From now on, two roles of `web` match one agent.
 fn add_overlap(fleet: &mut Fleet) {
-    let overlap = checks::error("", "roles a and b match the same agent".to_owned());
+    let overlap = checks::error(
+        FindingKind::Agents,
+        "",
+        "roles a and b match the same agent".to_owned(),
+    );
     fleet.findings.insert("web".to_owned(), vec![overlap]);
 }
 
@@ -46,7 +51,11 @@ fn an_invalid_family_is_refused_unless_it_may_be_a_draft() {
 fn findings_from_agents_and_collectors_are_reported_with_the_others() {
     let mut fleet = Fleet::default();
     add_overlap(&mut fleet);
-    let refusal = checks::error("agent", "/otelcol refuses its config".to_owned());
+    let refusal = checks::error(
+        FindingKind::Collector,
+        "agent",
+        "/otelcol refuses its config".to_owned(),
+    );
     fleet.findings.get_mut("web").unwrap().push(refusal);
     let errors = failure!(Invalid, fleet.try_apply(&[misspelled()], &direct()));
     assert_contains(

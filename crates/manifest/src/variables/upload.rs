@@ -1,0 +1,70 @@
+//! Reads a values file for an editor, by the rules of `valuesFile`.
+
+use std::collections::BTreeMap;
+
+use fleet::value::Value;
+use fleet::variables::Variables;
+use proto::api;
+
+use super::header::Wanted;
+use super::{check_size, csv, names};
+use crate::family::body;
+use crate::reader::Reader;
+
+/// The rows that the file would give the manifest's family. The rest of the manifest may be unfinished.
+pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesResponse, String> {
+    let documents = proto::yaml::parse_all(&request.yaml)
+        .map_err(|error| format!("the manifest is not YAML: {error}"))?;
+    let family = documents
+        .iter()
+        .find_map(|it| Some((it, it.at(&["spec", "variables", "by"])?.as_str()?)));
+    let (family, by) = family.ok_or("the manifest has no spec.variables.by: add it")?;
+    let roles = family
+        .at(&["spec", "roles"])
+        .and_then(Value::as_list)
+        .unwrap_or_default();
+    let config = |role: &Value| {
+        body(
+            role.as_map()?,
+            "",
+            "config",
+            &BTreeMap::new(),
+            &mut Reader::default(),
+        )
+    };
+    let configs: Vec<_> = roles.iter().filter_map(config).collect();
+    let wanted = Wanted {
+        by,
+        key_column: Some(request.key_column).filter(|it| !it.is_empty()),
+        used: names(configs.iter()),
+    };
+
+    let decoded = proto::text::decode_table(request.content).map_err(|error| error.to_string())?;
+    let (rows, key) =
+        csv::read(&decoded.text, &wanted).map_err(|(line, why)| format!("line {line}: {why}"))?;
+    let key = key
+        .filter(|_| !rows.is_empty())
+        .ok_or("the file has no rows")?;
+    let (variables, mut reader) = (
+        Variables {
+            by: by.to_owned(),
+            rows,
+            default: None,
+        },
+        Reader::default(),
+    );
+    check_size(&variables, &mut reader);
+    if let Some(mistake) = reader.mistakes.pop() {
+        return Err(mistake.message);
+    }
+    Ok(api::ParseValuesResponse {
+        rows: variables
+            .rows
+            .into_iter()
+            .map(|(key, values)| api::VariableRow { key, values })
+            .collect(),
+        key_column: key.name,
+        key_column_guessed: key.is_guessed,
+        encoding_guessed: decoded.guessed,
+    })
+}
