@@ -62,6 +62,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".muster.store.v1.RestartLoss.pending")
         // An export has only what the hash chain covers.
         .field_attribute(".muster.v1.AuditEntry.revision", "#[serde(skip)]")
+        .field_attribute(".muster.v1.AuditEntry.position", "#[serde(skip)]")
         // `-o json` prints what the API answers.
         .type_attribute(".muster.v1", "#[derive(serde::Serialize)]");
     prepare_api(builder, &mut descriptors).compile_fds(descriptors)?;

@@ -17,8 +17,8 @@ use tonic_types::StatusExt;
 use crate::link::Operator;
 use crate::request::{self, API};
 
-const JSON: &str = "application/json";
-const JSON_LINES: &str = "application/x-ndjson";
+pub(crate) const JSON: &str = "application/json";
+pub(crate) const JSON_LINES: &str = "application/x-ndjson";
 
 /// A larger body is parsed only once the caller is known to be allowed to call the method.
 const UNAUTHORISED_BYTES_MAX: usize = 16 << 10;

@@ -22,6 +22,7 @@ mod guard;
 mod json;
 mod listen;
 mod opamp;
+pub mod openapi;
 mod otlp;
 mod revocation;
 mod saturation;

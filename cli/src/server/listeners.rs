@@ -48,7 +48,8 @@ pub async fn listen<L: Link, A: Access + Clone>(
     let limits = options.limits()?;
     let access = options.sso.start(behind.access.clone(), stop.clone());
     let access = access.await?;
-    let (pages, open_paths) = access.pages();
+    let (pages, mut open_paths) = access.pages();
+    open_paths.push(gateway::openapi::PATH.to_owned());
     let opamp = gateway::Config {
         name: behind.name,
         listener: gateway::Listener {
@@ -86,7 +87,7 @@ pub async fn listen<L: Link, A: Access + Clone>(
         router: own
             .prepare()
             .into_axum_router()
-            .merge(pages)
+            .merge(pages.merge(gateway::openapi::router()))
             .merge(opamp_endpoint(options, bound.address()))
             .fallback_service(behind.api.layer(measure)),
         open_paths,

@@ -1,28 +1,22 @@
-//! Lists and watches the audit log. Each Raft group has its own log, so a position holds one sequence number per group.
+//! Lists the audit log. Each Raft group has its own log, so a position holds one sequence number per group.
 
 mod export;
 mod names;
+mod watch;
 
 use std::collections::{BTreeSet, VecDeque};
-use std::time::{Duration, Instant};
 
-use futures::{StreamExt, TryStreamExt};
+use futures::StreamExt;
 use node::client::ReadAudit;
 use proto::api;
 use proto::store::ActRecord;
 use tonic::Status;
 
+use super::Api;
 use super::cursor::{self, Cursor, Position};
-use super::watch::Watch;
-use super::{Api, heavy};
 
 const PAGE: usize = 100;
 const PAGE_MAX: usize = 10_000;
-
-/// The most entries of one group that a watch reads per poll.
-const WATCH_BATCH: u64 = 10_000;
-/// A third of the 60 s after which load balancers typically close an idle connection.
-const HEARTBEAT: Duration = Duration::from_secs(20);
 
 /// A group's matching entries, and the sequence number of the last entry examined.
 type Entries = (Vec<api::AuditEntry>, u64);
@@ -39,7 +33,7 @@ fn entry_view(group: &str, record: ActRecord) -> api::AuditEntry {
         object: act.object,
         detail: act.detail,
         at_ms: act.at_ms,
-        prev: String::new(),
+        ..Default::default()
     }
 }
 
@@ -188,65 +182,6 @@ impl Api {
             next_page_token,
             ..Default::default()
         })
-    }
-
-    /// Streams the entries that are written from now on.
-    pub(crate) fn audit_watch(
-        &self,
-        request: api::WatchAuditRequest,
-    ) -> Result<Watch<api::AuditEntry>, Status> {
-        let filter = api::ListAuditRequest {
-            object: request.object,
-            actor: request.actor,
-            action: request.action,
-            ..api::ListAuditRequest::default()
-        };
-        let mut sent = self.heads()?;
-        let objects = self
-            .node
-            .complete(|| names::resolve(&self.node, &filter.object))??;
-        let mut quiet_since = Instant::now();
-        let batches = self.ticks()?.map(move |api| {
-            let api = api?;
-            let mut entries = heavy::run(|| api.entries_after(&mut sent, &filter, &objects))?;
-            if request.heartbeats && entries.is_empty() && quiet_since.elapsed() >= HEARTBEAT {
-                entries.push(api::AuditEntry::default());
-            }
-            if !entries.is_empty() {
-                quiet_since = Instant::now();
-            }
-            Ok::<_, Status>(futures::stream::iter(entries).map(Ok))
-        });
-        Ok(batches.try_flatten().boxed())
-    }
-
-    /// Reads the entries after `sent` and advances it. An unreachable partition keeps its position and catches up
-    /// later.
-    fn entries_after(
-        &self,
-        sent: &mut Vec<u64>,
-        filter: &api::ListAuditRequest,
-        objects: &BTreeSet<String>,
-    ) -> Result<Vec<api::AuditEntry>, Status> {
-        let groups = self.read_entries(|group| {
-            let sent = sent.get(group).copied().unwrap_or(0);
-            ReadAudit {
-                first: sent + 1,
-                last: sent + WATCH_BATCH,
-                newest_first: false,
-                limit: usize::MAX,
-                filter: filter.clone(),
-                objects: objects.clone(),
-            }
-        })?;
-        sent.resize(groups.len(), 0);
-        let mut entries = Vec::new();
-        for (group, sent) in groups.into_iter().zip(sent) {
-            let (found, last) = group.unwrap_or_default();
-            entries.extend(found);
-            *sent = last.max(*sent);
-        }
-        Ok(entries)
     }
 }
 

@@ -135,3 +135,32 @@ async fn repeats<T: PartialEq>(mut stream: tonic::Streaming<T>) {
         }
     }
 }
+
+#[test]
+fn an_audit_watch_resumes_after_a_restart_without_a_gap_or_a_repeat() {
+    const WATCH: &str = "AdminService/WatchAudit";
+    let mut server = Server::start(&[]);
+    let client = Client::of(&server);
+    let mut last = client
+        .watch(WATCH, &json!({"action": "token.", "resumable": true}))
+        .next();
+    assert_eq!(last["result"]["seq"], "0");
+    client.with_role("viewer");
+    client.with_role("editor");
+    server.kill_and_restart();
+    client.with_role("approver");
+    for expected in ["token/viewer", "token/editor", "token/approver"] {
+        let mut watch = client.watch(
+            WATCH,
+            &json!({"action": "token.", "position": last["result"]["position"]}),
+        );
+        assert_eq!(watch.next()["result"]["seq"], "0");
+        last = watch.next();
+        assert_eq!(last["result"]["object"], expected);
+    }
+    let other_filter = json!({"position": last["result"]["position"]});
+    assert_eq!(
+        client.refusal(WATCH, &other_filter),
+        (400, "INVALID_POSITION".into())
+    );
+}
