@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Start", &["demo", "serve", "supervisor-config", "enroll", "context", "login", "logout", "whoami"]),
     ("Write", &["lint", "diff", "test", "apply", "edit", "export", "families", "overlays"]),
     ("Roll out", &["preview", "rollout", "plans", "budget", "upgrade"]),
-    ("Inspect", &["agents", "leaks", "compliance", "coverage", "audit"]),
+    ("Inspect", &["agents", "flows", "leaks", "compliance", "coverage", "audit"]),
     ("Control", &["approve", "reject", "freeze", "pin", "policies", "sources", "adopt"]),
     ("Operate", &["node", "gateway", "cluster", "local-cluster", "backup", "restore"]),
     ("Access", &["tokens", "certs", "notifications"]),

@@ -36,6 +36,7 @@ export const router = createBrowserRouter([
           page('/', () => import('./pages/overview/OverviewPage')),
           page('/agents', () => import('./pages/agents/AgentsPage')),
           page('/agents/:uid', () => import('./pages/agent/AgentPage')),
+          page('/flows', () => import('./pages/flows/FlowsPage')),
           page('/usage', () => import('./pages/usage/UsagePage')),
           page('/coverage', () => import('./pages/coverage/CoveragePage')),
           page('/versions', () => import('./pages/VersionsPage')),

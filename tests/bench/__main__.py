@@ -39,7 +39,7 @@ HEADLINE = [
 ]
 OTHERS = [
     *(fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, million.million),
-    *(queries.reconcile, queries.preview, queries.query, queries.search, million.cluster_page),
+    *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
     *(masking.masking, patterns.recall, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, durability.durability),

@@ -51,3 +51,13 @@ def search(programs: Programs) -> Iterator[Figure]:
     yield Figure("selector, ms", spread(result["selector_ms"]))
     yield Figure("first search, ms", [result["parse_ms"]])
     yield Figure("against the selector", [result["search_ms"]["median"] / result["selector_ms"]["median"]], at_most=2)
+
+
+def flows(programs: Programs) -> Iterator[Figure]:
+    """The map of flows over 100,000 agents of 300 families, against a config search"""
+    result = measure(programs, "flows", MILLION // 10, 51)
+    yield Figure("map, ms", spread(result["flows_ms"]))
+    yield Figure("search, ms", spread(result["search_ms"]))
+    yield Figure("against the search", [result["flows_ms"]["median"] / result["search_ms"]["median"]], at_most=2)
+    yield Figure("nodes", [result["nodes"]], at_most=30)
+    yield Figure("edges", [result["edges"]], at_most=100)

@@ -17,4 +17,5 @@ mod world;
 mod adoption;
 mod cases;
 mod evidence;
+mod flows;
 mod seeds;

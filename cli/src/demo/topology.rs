@@ -103,6 +103,8 @@ pub fn pod(node: usize, index: usize) -> Identity {
         ("k8s.pod.name", &pod_name),
         (workload, &format!("otel-{role}")),
     ];
+    let address = (role == "gateway").then_some(("server.address", "gateway.example.com"));
+    let attributes = [&attributes, address.as_slice()].concat();
     describe(identity, cluster, zone, version, &attributes)
 }
 

@@ -21,8 +21,9 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 20] = [
+const SECTIONS: [&str; 21] = [
     "agents",
+    "flows",
     "usage",
     "coverage",
     "versions",

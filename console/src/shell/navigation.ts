@@ -18,6 +18,7 @@ import {
   ScrollText,
   ShieldCheck,
   Snowflake,
+  Waypoints,
   type LucideIcon,
 } from 'lucide-react'
 import { denial } from '../api/caller'
@@ -37,6 +38,7 @@ const SECTIONS: Record<string, Entry[]> = {
   Fleet: [
     { label: 'Overview', to: '/', Icon: LayoutDashboard },
     { label: 'Agents', to: '/agents', Icon: Boxes },
+    { label: 'Flows', to: '/flows', Icon: Waypoints },
     { label: 'Usage', to: '/usage', Icon: Gauge },
     { label: 'Versions', to: '/versions', Icon: CircleArrowUp },
     { label: 'Coverage', to: '/coverage', Icon: Radar, wholeFleet: true },

@@ -196,6 +196,7 @@ partial!(
     ListAttributeKeysResponse,
     ListTopAgentsResponse,
     ListOutliersResponse,
+    FlowMap,
     BatchGetAgentUsageResponse,
     ServerInfoResponse
 );

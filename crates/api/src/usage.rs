@@ -60,6 +60,13 @@ impl UsageService for Api {
         self.scan_fleet(&request, Api::top_agents).await
     }
 
+    async fn get_flows(
+        &self,
+        request: Request<api::GetFlowsRequest>,
+    ) -> Result<Response<api::FlowMap>, Status> {
+        self.scan_fleet(&request, Api::flows).await
+    }
+
     async fn list_outliers(
         &self,
         request: Request<api::ListOutliersRequest>,

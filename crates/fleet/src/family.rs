@@ -333,5 +333,10 @@ impl Role {
     }
 }
 
+/// Whether a filter, which is `FAMILY` or `FAMILY/ROLE`, covers this role.
+pub fn names_role(filter: &str, family: &str, role: &str) -> bool {
+    filter == family || filter.split_once('/') == Some((family, role))
+}
+
 #[cfg(test)]
 mod tests;

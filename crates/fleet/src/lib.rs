@@ -18,6 +18,7 @@ pub mod consistency;
 pub mod diff;
 pub mod durability;
 pub mod family;
+pub mod flows;
 pub mod host;
 pub mod import;
 pub mod leak_test;

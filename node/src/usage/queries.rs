@@ -23,7 +23,10 @@ pub struct Scope {
 
 impl Scope {
     pub(super) fn includes(&self, row: &Row) -> bool {
-        let is_owned = || row.owner().is_some_and(|(family, _)| family == self.family);
+        let is_owned = || {
+            row.owner()
+                .is_some_and(|(family, role)| fleet::family::names_role(&self.family, family, role))
+        };
         !row.alias
             && (self.family.is_empty() || is_owned())
             && self.selector.as_ref().is_none_or(|s| s.matches(row))

@@ -33,7 +33,7 @@ pub struct World {
     pub site: Site,
     pub backend: Arc<Backend>,
     shape: Shape,
-    addresses: Addresses,
+    pub addresses: Addresses,
     pub ledger: Arc<Ledger>,
     changes: Vec<Change>,
     replacements: Vec<Replacement>,

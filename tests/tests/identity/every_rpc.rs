@@ -19,7 +19,7 @@ enum Reach {
 }
 
 const ALL: &str = "viewer editor approver admin";
-const EXPECTED: [(&str, Reach, &str); 12] = [
+const EXPECTED: [(&str, Reach, &str); 13] = [
     (
         ALL,
         Reach::Own,
@@ -31,7 +31,7 @@ const EXPECTED: [(&str, Reach, &str); 12] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         RenderOverlays ListCompletions GetUpgradeReadiness",
+         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows",
     ),
     (
         ALL,

@@ -19,7 +19,7 @@ import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { Attention } from './Attention'
 import { Errors, Rollouts } from './cards'
-import { ComplianceStat, CoverageStat, OutlierStat } from './InsightStats'
+import { ComplianceStat, CoverageStat, ExportedStat, OutlierStat } from './InsightStats'
 import { TeamOverview } from './TeamOverview'
 
 const VERSIONS_SHOWN = 6
@@ -72,6 +72,7 @@ function FleetOverview() {
                 to={paths.agents({ state: 'lost' })}
               />
               <Stat label="Shut down" value={fleet.left} note="left cleanly" to={paths.agents({ state: 'left' })} />
+              <ExportedStat />
               <OutlierStat />
               <CoverageStat />
               <ComplianceStat />

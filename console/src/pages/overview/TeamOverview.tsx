@@ -10,7 +10,7 @@ import { BarList } from '../../ui/Meter'
 import { Card, Page } from '../../ui/Page'
 import { Stat } from '../../ui/Stat'
 import { Errors, Rollouts } from './cards'
-import { OutlierStat } from './InsightStats'
+import { ExportedStat, LosingStat, OutlierStat } from './InsightStats'
 
 const FAMILIES_SHOWN = 8
 
@@ -18,7 +18,6 @@ const FAMILIES_SHOWN = 8
 export function TeamOverview({ teams }: { teams: string[] }) {
   const query = useApi(rpc.groupAgents, { by: 'link' }, { poll: (data) => fleetPoll(data?.total) })
   const families = useApi(rpc.groupAgents, { by: 'family', limit: FAMILIES_SHOWN }, { poll: POLL.slow })
-  const losing = useApi(rpc.listAgents, { state: 'losing data', pageSize: 1 }, { poll: POLL.slow })
   if (query.data?.total === 0n && query.data.unreadable.length === 0 && !query.isFetching) {
     return <Navigate to="/connect" replace />
   }
@@ -45,7 +44,8 @@ export function TeamOverview({ teams }: { teams: string[] }) {
                   'could not run a config',
                   'bad',
                 )}
-                {stat('Losing data', 'losing data', losing.data?.total ?? '–', 'an exporter fails', 'bad')}
+                <LosingStat />
+                <ExportedStat />
                 <OutlierStat />
               </div>
             </>

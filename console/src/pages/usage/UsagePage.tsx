@@ -1,7 +1,5 @@
-import { rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
+import { FamilyFilter } from '../../components/FamilyFilter'
 import { SelectorFilter } from '../../components/SelectorFilter'
-import { Select } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE } from '../../ui/Pager'
@@ -15,8 +13,6 @@ export default function UsagePage() {
   const url = useUrlState()
   const view = useTab('view', VIEWS)
   const family = url.get('family')
-  const families = useApi(rpc.listFamilies, { pageSize: 1000 }, { poll: POLL.never }).data?.families ?? []
-  const names = new Set([...families.map(({ name }) => name), family].filter(Boolean))
   const request = { selector: url.get('selector'), family, pageSize: PAGE_SIZE, pageToken: url.get('page') }
   return (
     <Page
@@ -30,12 +26,7 @@ export default function UsagePage() {
     >
       <div className="filters" role="search">
         <SelectorFilter />
-        <Select
-          label="Family"
-          options={[['', 'All'], ...names]}
-          value={family}
-          onChange={(event) => url.set({ family: event.target.value })}
-        />
+        <FamilyFilter />
       </div>
       {view === 'top' ? <TopAgents request={request} /> : <Outliers request={request} />}
     </Page>

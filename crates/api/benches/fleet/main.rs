@@ -1,8 +1,8 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
-//! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search.
+//! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search, `flows` the map.
 //! `year` generates stored evidence, and `revisions` a history. Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR
+//! Usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR
 
 mod preview;
 mod query;
@@ -37,7 +37,8 @@ fn main() {
         Some("tick") => runtime.block_on(tick::run(number(1, 1_000_000), number(2, 10))),
         Some("preview") => runtime.block_on(preview::run(number(1, 100_000), number(2, 5))),
         Some("query") => runtime.block_on(query::run(number(1, 1_000_000), number(2, 100))),
-        Some("search") => runtime.block_on(search::run(number(1, 1_000_000), number(2, 25))),
+        Some("search") => runtime.block_on(search::run(number(1, 1_000_000), number(2, 25), false)),
+        Some("flows") => runtime.block_on(search::run(number(1, 100_000), number(2, 25), true)),
         Some("year") if words.len() == 3 => {
             runtime.block_on(year::run(words[2].as_ref(), number(1, 0)))
         }
@@ -53,7 +54,7 @@ fn main() {
 
 fn usage() -> ! {
     eprintln!(
-        "usage: fleet tick|preview|query|search AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR"
+        "usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR"
     );
     std::process::exit(2);
 }

@@ -1,4 +1,4 @@
-//! Config search beside a selector query, over agents that have 1,000 distinct configs.
+//! Config search beside a selector query and the map of flows, over agents of 300 families that have 1,000 distinct configs.
 
 use std::time::Instant;
 
@@ -8,15 +8,18 @@ use partition::effective::{Reporter, effective_file};
 use partition::ledger::{Mirror, entry, put_any, table};
 use prost::Message;
 use proto::api::agent_service_server::AgentService;
-use proto::api::{ConfigSearch, ListAgentsRequest};
+use proto::api::usage_service_server::UsageService;
+use proto::api::{ConfigSearch, GetFlowsRequest, ListAgentsRequest};
+use proto::edge::{ComponentSample, Sample};
 use proto::store;
 
 use super::query::as_viewer;
 use super::{figure, ms, world};
 
 const CONFIGS: usize = 1000;
+const FAMILIES: usize = 300;
 
-pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
+pub async fn run(agents: usize, rounds: usize, with_flows: bool) -> serde_json::Value {
     let dir = tempfile::tempdir().expect("a directory");
     let node = world::start(dir.path()).await;
     let (api, partitions) = (Api::new(node.clone()), node.hosted());
@@ -38,7 +41,7 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
             files: vec![files[i % CONFIGS].file.clone()],
             at_ms: 1,
         }),
-        ..world::agent(i, None)
+        ..world::agent(i, with_flows.then(|| delivery(i)))
     };
     let time = async |request: &ListAgentsRequest| {
         let began = Instant::now();
@@ -94,10 +97,28 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
         mirror.publish();
     }
     time(&selector).await;
-    let (mut selected, mut searched) = (vec![], vec![]);
+    for i in (0..agents).filter(|_| with_flows) {
+        partitions[node.partition_index(world::uid(i))].record_samples(vec![(
+            world::uid(i),
+            sample(),
+            true,
+        )]);
+    }
+    let (mut selected, mut searched, mut mapped, mut map) =
+        (vec![], vec![], vec![], proto::api::FlowMap::default());
     for _ in 0..rounds {
         selected.push(time(&selector).await);
         searched.push(time(&search).await);
+        if with_flows {
+            let began = Instant::now();
+            map = api
+                .get_flows(as_viewer(GetFlowsRequest::default()))
+                .await
+                .expect("a map")
+                .into_inner();
+            mapped.push(ms(began.elapsed()));
+            assert_eq!((map.measured, map.unknown_config), (agents as u64, 0));
+        }
     }
     node.stop().await;
     serde_json::json!({
@@ -106,7 +127,37 @@ pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
         "parse_ms": parse_ms.round(),
         "selector_ms": figure(selected),
         "search_ms": figure(searched),
+        "flows_ms": with_flows.then(|| figure(mapped)),
+        "nodes": map.nodes.len(),
+        "edges": map.edges.len(),
     })
+}
+
+fn delivery(i: usize) -> store::Delivery {
+    store::Delivery {
+        family: format!("team-{}", i % CONFIGS % FAMILIES),
+        ..world::delivery(i, 1, "")
+    }
+}
+
+/// A minute of logs through a receiver, a processor and an exporter.
+fn sample() -> Sample {
+    let component = |(kind, id): (u32, &str)| ComponentSample {
+        kind,
+        id: id.into(),
+        signal: 2,
+        passed: 6000,
+        ..Default::default()
+    };
+    Sample {
+        token: "bench".into(),
+        uptime_seconds: 60.0,
+        components: (0..)
+            .zip(["otlp", "memory_limiter", "otlp"])
+            .map(component)
+            .collect(),
+        ..Default::default()
+    }
 }
 
 /// Three in five redact their logs.

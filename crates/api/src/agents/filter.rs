@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::{KINDS, Norms};
 use fleet::desired_state::Condition;
+use fleet::family::names_role;
 use fleet::selector::Selector;
 use fleet::versions::is_unvalidated;
 use partition::is_failing;
@@ -69,7 +70,7 @@ pub(super) struct Filter {
     validated: Validated,
     /// A normalised error message, or empty for any.
     error: String,
-    /// The owning family, or empty for any.
+    /// The owning family or `FAMILY/ROLE`, or empty for any.
     family: String,
 }
 
@@ -184,7 +185,11 @@ impl Filter {
 
     fn matches(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
         let status = cohort.status;
-        (self.family.is_empty() || status.family() == self.family)
+        (self.family.is_empty()
+            || status
+                .owner
+                .as_ref()
+                .is_some_and(|it| names_role(&self.family, &it.family, &it.role)))
             && (self.error.is_empty() || cohort.folded_error == self.error)
             && (self.state.is_empty() || is_in(cohort, &self.state))
             && self.condition.is_none_or(|name| match name {

@@ -6,6 +6,7 @@ mod detail;
 mod drift;
 mod filter;
 mod find;
+mod flows;
 mod groups;
 mod page;
 mod replay;

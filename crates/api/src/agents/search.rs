@@ -121,6 +121,16 @@ pub(super) fn result(
     }
 }
 
+/// `None` if the config is unknown. Hold no lock, since this can parse it.
+pub(super) fn cached_topology(
+    partition: &Partition,
+    key: &Arc<str>,
+    example: Uid,
+) -> Option<Arc<Topology>> {
+    let cached = cache().topologies.get(key).cloned();
+    cached.or_else(|| topology(partition, key, example))?
+}
+
 /// `None` if `example` no longer has the config with this `key`. The inner `None`: the config has no topology.
 fn topology(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Option<Arc<Topology>>> {
     let configs::Parsed { config, bytes } = configs::parsed(partition, key, example)?;

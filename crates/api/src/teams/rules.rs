@@ -123,10 +123,6 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "Approve" => (Approve, revision!(ApproveRequest)),
         "Reject" => (Approve, revision!(RejectRequest)),
         "ApproveDeletion" => (Approve, rule!(Object, ApproveDeletionRequest, |s, r| s.family(&r.family))),
-        "SetFreeze" => (Freeze, rule!(Object, SetFreezeRequest, |s, r| s.new_freeze(r))),
-        "EndFreeze" => (Freeze, rule!(Object, EndFreezeRequest, |s, r| s.freeze(&r.name))),
-        "SetPin" => (Pin, rule!(Object, SetPinRequest, |s, r| s.new_pin(r))),
-        "RemovePin" => (Pin, rule!(Object, RemovePinRequest, |s, r| s.pin(&r.name))),
 
         "GetFleetSummary" | "WatchFleet" | "AgentsAt" | "ListCatalog" | "DiffCatalog" | "ServerInfo"
         | "ListAudit" | "WatchAudit" | "VerifyAudit" | "ExportAudit" | "GetCluster" | "PlanCluster"
@@ -137,7 +133,19 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "CreateToken" | "ListTokens" | "RotateToken" | "RevokeToken" | "RevokeCredential" | "SetSource"
         | "DeleteSource" | "RotateSigningKey" => (ManageTokens, FleetOnly),
         "ApplyPlan" | "RemoveNode" | "AbandonRegion" | "Backup" => (ManageCluster, FleetOnly),
-        _ => return of_agent_method(method).or_else(|| of_overlay_method(method)),
+        _ => return of_agent_method(method).or_else(|| of_overlay_method(method)).or_else(|| of_freeze_or_pin_method(method)),
+    })
+}
+
+#[rustfmt::skip]
+fn of_freeze_or_pin_method(method: &str) -> Option<(Act, Rule)> {
+    use Act::{Freeze, Pin};
+    Some(match method {
+        "SetFreeze" => (Freeze, rule!(Object, SetFreezeRequest, |s, r| s.new_freeze(r))),
+        "EndFreeze" => (Freeze, rule!(Object, EndFreezeRequest, |s, r| s.freeze(&r.name))),
+        "SetPin" => (Pin, rule!(Object, SetPinRequest, |s, r| s.new_pin(r))),
+        "RemovePin" => (Pin, rule!(Object, RemovePinRequest, |s, r| s.pin(&r.name))),
+        _ => return None,
     })
 }
 
@@ -166,6 +174,7 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
         "GetUpgradeReadiness" => (Read, selects!(GetUpgradeReadinessRequest)),
         "ListStableConfigs" => (ReadSecrets, Rule::FleetOnly),
+        "GetFlows" => (Read, selects!(GetFlowsRequest)),
         "ListOutliers" => (Read, selects!(ListOutliersRequest)),
         "BatchGetAgentUsage" => (Read, rule!(Selection, BatchGetAgentUsageRequest, |s, r| s.agents(&mut r.uids))),
         "GetAgent" => (Read, rule!(Object, GetAgentRequest, |s, r| s.explained_agent(r))),

@@ -24,6 +24,7 @@ pub mod enroll;
 pub mod export;
 pub mod families;
 pub mod files;
+pub mod flows;
 pub mod freeze;
 pub mod leaks;
 pub mod lint;
@@ -94,6 +95,8 @@ pub enum Operator {
     Policies(policies::Command),
     /// List the agents that violate a policy or lack an overlay, with the cause
     Compliance(compliance::ComplianceArgs),
+    /// Show where telemetry comes from and goes, with rates, losses and missing masking
+    Flows(flows::FlowsArgs),
     /// Show how many exported records hold sensitive data, by pattern, family and agent
     Leaks(leaks::LeaksArgs),
     /// Inspect, export and delete rollout plans
@@ -259,6 +262,7 @@ async fn dispatch(
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
+        Flows(args) => flows::run(args, &connect().await?, out).await,
         Leaks(args) => leaks::run(args, &connect().await?, out).await,
         Compliance(args) => compliance::run(args, &connect().await?, out).await,
         Upgrade(command) => upgrade::run(command, &connect().await?, out).await,

@@ -21,6 +21,7 @@ pub mod diff;
 pub mod effects;
 pub mod families;
 pub mod family;
+pub mod flows;
 pub mod frame;
 pub mod governance;
 pub mod groups;

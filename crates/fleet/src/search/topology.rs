@@ -1,10 +1,12 @@
 //! A config reduced to its pipelines, and the connectors that join them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, OnceLock};
 
 use super::destinations::{self, Destination, Purpose};
 use super::{Allowlist, Component, Stray};
 use crate::components::{Kind, type_of};
+use crate::flows::{Peer, Routes, Use};
 use crate::selector::Pattern;
 use crate::sensitive::masks;
 use crate::spelling::has_reference;
@@ -19,6 +21,7 @@ pub struct Topology {
     extensions: Vec<Component>,
     /// For each exporter, with its ID.
     destinations: Vec<(String, Vec<Destination>)>,
+    routes: OnceLock<Arc<Routes>>,
 }
 
 #[derive(Debug, Default)]
@@ -52,6 +55,22 @@ fn masked(config: &Value, processors: &[&str]) -> Vec<Component> {
         .collect()
 }
 
+/// Where an exporter sends one signal. The `prometheus` exporter waits to be scraped.
+fn peer(exporter: &str, destinations: &[Destination], signal: &str) -> Peer {
+    let name = type_of(exporter).to_owned();
+    let backends = destinations
+        .iter()
+        .filter(|it| it.purpose == Purpose::Backend && it.takes(signal));
+    match backends
+        .map(Destination::host)
+        .collect::<Option<BTreeSet<_>>>()
+    {
+        _ if destinations.is_empty() || name == "prometheus" => Peer::Local(name),
+        Some(hosts) if !hosts.is_empty() => Peer::Hosts(hosts.into_iter().collect()),
+        _ => Peer::Unknown(name),
+    }
+}
+
 impl Topology {
     /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
     pub fn of(whole: &Value) -> Option<Self> {
@@ -66,6 +85,7 @@ impl Topology {
                 .map(|id| Component::new(Kind::Extension, id))
                 .collect(),
             destinations: vec![],
+            routes: OnceLock::new(),
         };
         let mut exporters = BTreeMap::new();
         for (index, (id, stages)) in config
@@ -136,6 +156,37 @@ impl Topology {
             .filter(|it| !it.exporters.is_empty())
             .map(|it| it.id.as_str())
             .collect()
+    }
+
+    /// Where it receives from and sends to.
+    pub fn routes(&self) -> &Arc<Routes> {
+        self.routes.get_or_init(|| {
+            let (unmasked, mut uses) = (self.unmasked(masks::ANY), Vec::new());
+            for pipeline in self.carrying("", None) {
+                let signal = pipeline.signal.as_str();
+                for id in pipeline.receivers.iter().filter(|id| type_of(id) != "nop") {
+                    let peer = Peer::Source(type_of(id).to_owned());
+                    uses.push(Use {
+                        peer,
+                        id,
+                        signal,
+                        is_unmasked: false,
+                    });
+                }
+                let is_unmasked = unmasked.contains(&*pipeline.id);
+                for (id, destinations) in
+                    pipeline.exporters.iter().map(|at| &self.destinations[*at])
+                {
+                    uses.push(Use {
+                        peer: peer(id, destinations, signal),
+                        id,
+                        signal,
+                        is_unmasked,
+                    });
+                }
+            }
+            Arc::new(Routes::of(uses))
+        })
     }
 
     /// Whether any data can get from a receiver to an exporter.

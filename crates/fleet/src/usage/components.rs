@@ -131,7 +131,69 @@ pub(super) struct Components {
     queues: Box<[Queue]>,
 }
 
+/// One agent's rates during its latest interval.
+#[derive(Clone, Copy)]
+pub struct Current<'a> {
+    keys: &'a [Key],
+    slots: &'a [Slot],
+    has_omitted: bool,
+}
+
+/// The added rates of agents that report the same components.
+pub struct Sum<'a> {
+    first: Current<'a>,
+    rates: Vec<[f64; 2]>,
+    pub agents: u64,
+}
+
+impl<'a> Sum<'a> {
+    pub fn of(first: Current<'a>) -> Self {
+        Sum {
+            first,
+            rates: first
+                .slots
+                .iter()
+                .map(|it| it.rates.map(f64::from))
+                .collect(),
+            agents: 1,
+        }
+    }
+
+    /// False if the agent reports other components. Layouts are shared, so their addresses tell.
+    #[inline]
+    pub fn try_add(&mut self, agent: Current<'_>) -> bool {
+        if !std::ptr::eq(agent.keys, self.first.keys) || agent.has_omitted != self.first.has_omitted
+        {
+            return false;
+        }
+        for (sum, slot) in self.rates.iter_mut().zip(agent.slots) {
+            *sum = [0, 1].map(|at| sum[at] + f64::from(slot.rates[at]));
+        }
+        self.agents += 1;
+        true
+    }
+
+    /// [`Counters::passed`] and [`Counters::other`] per second.
+    pub fn rates(&self) -> impl Iterator<Item = (&Key, [f64; 2])> {
+        self.first.keys.iter().zip(self.rates.iter().copied())
+    }
+
+    /// Whether no receiver or exporter was left out. Processors are left out first.
+    pub fn is_complete(&self) -> bool {
+        !self.first.has_omitted || self.first.keys.iter().any(|it| it.kind == Kind::Processor)
+    }
+}
+
 impl Components {
+    #[inline]
+    pub(super) fn current(&self) -> Option<Current<'_>> {
+        Some(Current {
+            keys: self.layout.as_deref()?,
+            slots: &self.slots,
+            has_omitted: self.omitted > 0,
+        })
+    }
+
     /// Takes an export that ends an interval of `seconds`. With `from_zero` its counters cover only that interval.
     pub(super) fn update(
         &mut self,

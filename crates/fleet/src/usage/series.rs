@@ -1,7 +1,7 @@
 //! One agent's usage over the last hour, in a fixed amount of memory.
 
 use super::Usage;
-use super::components::{Components, Counters, Kind, Layouts, Rates};
+use super::components::{Components, Counters, Current, Key, Kind, Layouts, Rates};
 use super::counts::{self, Counts, Queued, Reading, Step};
 use super::exits::{Exit, Exits, Failed};
 use super::loss::Losses;
@@ -163,6 +163,8 @@ pub struct Series {
     intervals: Vec<Interval>,
     last: Totals,
     components: Components,
+    /// When the latest interval stops being current.
+    current_until_ms: u64,
     /// Not boxed, because a scan of the fleet spends its time on cache misses.
     counts: Counts,
     losses: Losses,
@@ -264,6 +266,7 @@ impl Series {
             (self.losses).record(&interval.usage(), self.components.activity());
         }
         self.push(interval);
+        self.current_until_ms = to_ms + self.export_interval_ms() * 5 / 2 + 5_000;
         self.last = now;
     }
 
@@ -342,14 +345,31 @@ impl Series {
 
     /// The latest interval, unless the agent has missed two exports since.
     pub fn current(&self, now_ms: u64) -> Option<Usage> {
-        self.latest()
-            .filter(|it| now_ms <= self.current_until_ms(it))
+        self.latest().filter(|_| now_ms <= self.current_until_ms)
     }
 
     /// Until when it counts as losing data, unless another export says otherwise. `None` if it does not.
     pub fn losing_until_ms(&self) -> Option<u64> {
         self.losses.losing().next()?;
-        Some(self.current_until_ms(&self.latest()?))
+        Some(self.current_until_ms)
+    }
+
+    /// The components' rates during [`Series::current`].
+    #[inline]
+    pub fn current_rates(&self, now_ms: u64) -> Option<Current<'_>> {
+        self.components
+            .current()
+            .filter(|_| now_ms <= self.current_until_ms)
+    }
+
+    pub fn losing_components(&self) -> Vec<&Key> {
+        let keys = self.components.activity().map(|(key, _)| key);
+        keys.filter(|key| {
+            self.losses
+                .losing()
+                .any(|it| it.component == key.to_string())
+        })
+        .collect()
     }
 
     pub fn losses(&self) -> &Losses {
@@ -374,12 +394,11 @@ impl Series {
         &self.exits
     }
 
-    fn current_until_ms(&self, latest: &Usage) -> u64 {
+    fn export_interval_ms(&self) -> u64 {
         // A first interval says nothing about the export interval, and a last one is cut short.
         let full = (self.history().rev().take(3)).filter(|usage| usage.from_ms != usage.started_ms);
         let interval_ms = full.map(|usage| usage.to_ms - usage.from_ms).max();
-        let interval_ms = interval_ms.unwrap_or(DEFAULT_INTERVAL_MS);
-        latest.to_ms + interval_ms * 5 / 2 + 5_000
+        interval_ms.unwrap_or(DEFAULT_INTERVAL_MS)
     }
 
     /// Each component's rates during the latest interval, and the number of components that are left out.

@@ -4,9 +4,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
+use fleet::flows::Cohort;
 use fleet::sensitive::branch::{MASKED, UNREADABLE};
 use fleet::usage::Usage;
-use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal, Sum};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
@@ -52,6 +53,40 @@ impl Usages {
     /// None if the agent has sent nothing lately.
     pub fn series(&self, uid: Uid) -> Option<&Series> {
         self.series.get(&uid).map(Box::as_ref)
+    }
+
+    /// Adds the agents' rates and losses to their cohorts. `agents` are in rising order, each with an index into `cohort_of`.
+    pub fn measure(&self, agents: &[(Uid, u32)], cohort_of: &[usize], cohorts: &mut [Cohort]) {
+        let now_ms = now_ms();
+        // Each pass follows one pointer for every agent, so that the cache misses overlap.
+        let mut finder = state::Rising::of(&self.series);
+        let series: Vec<_> = agents
+            .iter()
+            .filter_map(|(uid, group)| Some((&**finder.find(uid)?, cohort_of[*group as usize])))
+            .collect();
+        let current: Vec<_> = series
+            .iter()
+            .filter_map(|(it, at)| Some((it.current_rates(now_ms)?, *at)))
+            .collect();
+        let mut sums: Vec<Option<Sum<'_>>> = cohorts.iter().map(|_| None).collect();
+        for (rates, at) in current {
+            if !sums[at].as_mut().is_some_and(|it| it.try_add(rates))
+                && let Some(finished) = sums[at].replace(Sum::of(rates))
+            {
+                cohorts[at].measure(&finished);
+            }
+        }
+        for (cohort, sum) in cohorts.iter_mut().zip(&sums) {
+            sum.iter().for_each(|it| cohort.measure(it));
+        }
+        for uid in self.losing_data(now_ms) {
+            if let (Ok(at), Some(series)) = (
+                agents.binary_search_by_key(&uid, |it| it.0),
+                self.series(uid),
+            ) {
+                cohorts[cohort_of[agents[at].1 as usize]].add_losing(&series.losing_components());
+            }
+        }
     }
 
     pub fn all(&self) -> impl Iterator<Item = (&Uid, &Series)> {

@@ -25,7 +25,7 @@ use proto::store::Link;
 use proto::uid::Uid;
 
 pub use fold::fold;
-pub use select::Selection;
+pub use select::{Group, Groups, Selection};
 pub use status::{FLAGS, Owner, Status, competing_claims};
 pub use table::{Column, Table};
 pub use texts::Texts;
@@ -295,6 +295,11 @@ impl Catalog {
             agents: [0, 0],
         });
         number
+    }
+
+    /// The key of a slot's effective config.
+    pub fn config(&self, table: &Table, slot: u32) -> &Arc<str> {
+        &self.configs[table.configs[slot as usize] as usize]
     }
 
     /// Every agent, in rising order.

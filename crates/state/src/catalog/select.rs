@@ -6,13 +6,27 @@ use fleet::selector::{Selector, Term};
 use memchr::memmem::Finder;
 use proto::uid::Uid;
 
-use super::{Catalog, Cohort, Table};
+use super::{Catalog, Cohort, Status, Table};
 
 /// Some of a catalog's agents.
 pub struct Selection<'a> {
     catalog: &'a Catalog,
     /// For each table of the catalog.
     slots: Vec<Vec<u32>>,
+}
+
+/// Agents that have the same class and effective config.
+pub struct Group {
+    pub status: Arc<Status>,
+    pub config: Arc<str>,
+    pub example: Uid,
+    pub agents: u64,
+}
+
+pub struct Groups {
+    pub groups: Vec<Group>,
+    /// In rising order, each with the index of its group.
+    pub agents: Vec<(Uid, u32)>,
 }
 
 impl Catalog {
@@ -65,6 +79,68 @@ impl<'a> Selection<'a> {
 
     pub fn count(&self) -> u64 {
         self.slots.iter().map(|slots| slots.len() as u64).sum()
+    }
+
+    /// The result does not borrow the catalog, so its configs can be parsed without the lock.
+    pub fn by_class_and_config(&self) -> Groups {
+        let catalog = self.catalog;
+        let statuses = catalog.by_class(|it| Some(it.status));
+        let (mut groups, mut indexes) = (Vec::new(), foldhash::HashMap::default());
+        let of_table = |(table, slots): (&Table, &Vec<u32>)| {
+            let mut group_of = vec![None; table.classes.len()];
+            for &slot in slots {
+                let class = table.class(slot);
+                let Some(status) = statuses[class.index()] else {
+                    continue;
+                };
+                let index = *indexes
+                    .entry((class, table.configs[slot as usize]))
+                    .or_insert_with(|| {
+                        let config = catalog.config(table, slot).clone();
+                        groups.push(Group {
+                            status: status.clone(),
+                            config,
+                            example: table.uid(slot),
+                            agents: 0,
+                        });
+                        groups.len() as u32 - 1
+                    });
+                groups[index as usize].agents += 1;
+                group_of[slot as usize] = Some(index);
+            }
+            group_of
+        };
+        let group_of: Vec<_> = catalog
+            .tables
+            .iter()
+            .zip(&self.slots)
+            .map(of_table)
+            .collect();
+        let positions = catalog.positions.uids.iter().zip(&catalog.positions.at);
+        let mut agents = Vec::with_capacity(self.count() as usize);
+        agents.extend(
+            positions.filter_map(|(uid, at)| {
+                Some((*uid, group_of[at.table as usize][at.slot as usize]?))
+            }),
+        );
+        Groups { groups, agents }
+    }
+
+    /// The table, slot and value of each agent that has one of these values for a key.
+    pub fn find_values(
+        &self,
+        key: &str,
+        values: &foldhash::HashSet<&str>,
+    ) -> Vec<(&'a Table, u32, &'a str)> {
+        let mut found = Vec::new();
+        for (table, slots) in self.tables() {
+            let Some(column) = table.column(key) else {
+                continue;
+            };
+            let all = slots.iter().map(|slot| (table, *slot, column.value(*slot)));
+            found.extend(all.filter(|(.., value)| values.contains(value)));
+        }
+        found
     }
 
     fn tables_mut(&mut self) -> impl Iterator<Item = (&'a Table, &mut Vec<u32>)> {

@@ -205,6 +205,9 @@ pub struct ListArgs {
     /// Only agents in this state
     #[arg(long, default_value = "", hide_default_value = true)]
     pub state: String,
+    /// Only agents of this family, or of FAMILY/ROLE
+    #[arg(long, default_value = "", hide_default_value = true)]
+    pub family: String,
     /// Only members of this rollout
     #[arg(long, default_value = "", hide_default_value = true)]
     pub rollout: String,

@@ -135,6 +135,7 @@ async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failur
         text: args.text,
         sort: args.sort,
         state: args.state,
+        family: args.family,
         rollout: args.rollout,
         bucket: args.bucket,
         config: config.clone(),

@@ -179,7 +179,7 @@ fn bytes(bytes: f64) -> String {
 }
 
 /// Shows tiny rates as `<0.1`, so that a small loss of data does not look like none.
-fn rate(per_second: f64) -> String {
+pub fn rate(per_second: f64) -> String {
     match per_second {
         ..=0.0 => "0".to_owned(),
         ..0.1 => "<0.1".to_owned(),

@@ -1,0 +1,141 @@
+import { Link } from 'react-router'
+import { rpc } from '../../api/client'
+import { fleetPoll, useApi } from '../../api/query'
+import { FamilyFilter } from '../../components/FamilyFilter'
+import { SelectorFilter } from '../../components/SelectorFilter'
+import { TelemetryHint } from '../../components/TelemetryHint'
+import { Unreadable } from '../../components/Unreadable'
+import type { FlowMap } from '../../gen/muster/v1/usage_pb'
+import { agentsOfFlow, flowsOf, marks, signalRate, type Flow } from '../../model/flows'
+import { capitalize, count, plural, printable } from '../../model/format'
+import { rate } from '../../model/usage'
+import { paths, type AgentFilter } from '../../paths'
+import { Badge, Dot } from '../../ui/Badge'
+import type { Column } from '../../ui/DataTable'
+import { useUrlState } from '../../ui/hooks'
+import { Loaded } from '../../ui/Loaded'
+import { LongTable } from '../../ui/LongTable'
+import { Empty } from '../../ui/Notice'
+import { Card, Page } from '../../ui/Page'
+import { Tabs, useTab } from '../../ui/Tabs'
+import { FlowDiagram } from './FlowDiagram'
+
+const VIEWS = { map: 'Map', all: 'All flows' }
+const NODES_MAX = 1000
+
+interface Props {
+  map: FlowMap
+  /** The list of these agents. Without a filter, the view in which nothing is folded. */
+  href: (agents?: AgentFilter) => string
+}
+
+export default function FlowsPage() {
+  const url = useUrlState()
+  const view = useTab('view', VIEWS)
+  const scope = { selector: url.get('selector'), family: url.get('family') }
+  const query = useApi(
+    rpc.getFlows,
+    { ...scope, limit: view === 'all' ? NODES_MAX : 0 },
+    { poll: (map) => fleetPoll(map?.agents) },
+  )
+  const href = (agents?: AgentFilter) => (agents ? paths.agents({ ...scope, ...agents }) : url.href({ view: 'all' }))
+  return (
+    <Page
+      title="Flows"
+      description="Where telemetry comes from and goes, in records per second."
+      actions={<Tabs compact label="View" param="view" options={VIEWS} />}
+    >
+      <div className="filters" role="search">
+        <SelectorFilter />
+        <FamilyFilter />
+      </div>
+      <Loaded query={query}>
+        {(map) => (
+          <>
+            <Unreadable partitions={map.unreadable} />
+            {view === 'map' && map.edges.length > 0 && !query.isPlaceholderData && (
+              <Card title="Sources, roles and destinations" aside={<Legend />} flush>
+                <FlowDiagram map={map} href={href} />
+              </Card>
+            )}
+            <Omissions map={map} href={href} />
+            <FlowTable map={map} href={href} />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  )
+}
+
+function Legend() {
+  return (
+    <>
+      <Dot tone="bad" label="losing data" />
+      <Dot tone="warn" label="not masked" />
+      <span>dashed: rate unknown</span>
+    </>
+  )
+}
+
+function Omissions({ map: { agents, measured, unknownConfig }, href }: Props) {
+  return (
+    <>
+      {measured < agents && (
+        <p className="muted">
+          The rates of {count(agents - measured)} of {plural(agents, 'connected agent')} are unknown. <TelemetryHint />
+        </p>
+      )}
+      {unknownConfig > 0n && (
+        <p className="muted">
+          Not shown:{' '}
+          <Link to={href({ state: 'connected', unknown: 'yes' })}>
+            {plural(unknownConfig, 'agent')} whose config is unknown
+          </Link>
+          .
+        </p>
+      )}
+    </>
+  )
+}
+
+function FlowTable({ map, href }: Props) {
+  const rates = ['logs', 'metrics', 'traces'].map((signal): Column<Flow> => ({
+    header: capitalize(signal),
+    layout: 'number',
+    cell: ({ traffic }) => signalRate(traffic, signal),
+  }))
+  const notes = (flow: Flow) => {
+    const agents = agentsOfFlow(flow)
+    return (
+      <span className="row">
+        {marks(flow.traffic).map((mark) => (
+          <Link key={mark.tone} to={href({ ...agents, ...mark.filter })}>
+            <Badge {...mark} />
+          </Link>
+        ))}
+        {flow.traffic?.failed ? `${rate(flow.traffic.failed)} failed` : ''}
+      </span>
+    )
+  }
+  return (
+    <Card title="Rates" flush>
+      <LongTable
+        label="Rates"
+        rows={flowsOf(map).sort((a, b) => b.from.kind - a.from.kind)}
+        rowId={({ source, target }) => `${source} ${target}`}
+        empty={<Empty title="No flows">No connected agent here has a pipeline that receives or exports data.</Empty>}
+        columns={[
+          { header: 'From', layout: 'wrap', cell: ({ from }) => printable(from.name) },
+          { header: 'To', layout: 'wrap', cell: ({ to }) => printable(to.name) },
+          {
+            header: 'Agents',
+            layout: 'number',
+            cell: (flow) => <Link to={href(agentsOfFlow(flow))}>{count(flow.traffic?.agents ?? 0n)}</Link>,
+          },
+          ...rates,
+          { header: 'Notes', cell: notes },
+        ]}
+      />
+    </Card>
+  )
+}

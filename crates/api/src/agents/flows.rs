@@ -1,0 +1,155 @@
+//! The map of flows: merges the partitions' cohorts, and converts the map for the API.
+
+mod queries;
+
+use fleet::flows::{self, Cohort, Edge, Gateways, Node, Peer, Place, Traffic};
+use fleet::search::SIGNALS;
+use fleet::wording::thousands;
+use foldhash::HashMap;
+use proto::api::{self, FlowNodeKind};
+use tonic::Status;
+
+use super::filter::Filter;
+use crate::Api;
+
+/// Of sources, of roles and of destinations.
+const NODES_DEFAULT: usize = 10;
+const NODES_MAX: usize = 1000;
+/// A map with more is folded further, which keeps the response below gRPC's usual 4 MiB.
+const EDGES_MAX: usize = 10_000;
+
+impl Api {
+    pub(crate) fn flows(&self, request: &api::GetFlowsRequest) -> Result<api::FlowMap, Status> {
+        let filter = Filter::new(&request.selector, "", "connected")?.with_family(&request.family);
+        let cohorts = merged(
+            self.node
+                .gather(&queries::Cohorts(filter.clone()))
+                .flatten(),
+        );
+        let gateways = self.gateways(filter, &cohorts);
+        let mut limit = match request.limit as usize {
+            0 => NODES_DEFAULT,
+            limit => limit.min(NODES_MAX),
+        };
+        let mut map = flows::draw(&cohorts, &gateways, limit);
+        while map.edges.len() > EDGES_MAX {
+            limit /= 2;
+            map = flows::draw(&cohorts, &gateways, limit);
+        }
+        let unknown = cohorts.iter().filter(|it| !it.routes.is_known());
+        Ok(api::FlowMap {
+            nodes: map.nodes.iter().map(node).collect(),
+            edges: map.edges.iter().map(edge).collect(),
+            agents: cohorts.iter().map(|it| it.agents).sum(),
+            measured: cohorts.iter().map(|it| it.measured).sum(),
+            unknown_config: unknown.map(|it| it.agents).sum(),
+            unreadable: vec![],
+        })
+    }
+
+    fn gateways(&self, filter: Filter, cohorts: &[Cohort]) -> Gateways {
+        let routes = cohorts.iter().flat_map(|it| &it.routes.all);
+        let hosts = routes.flat_map(|it| match &it.peer {
+            Peer::Hosts(hosts) => &hosts[..],
+            _ => &[],
+        });
+        let mut addresses = Vec::from_iter(hosts);
+        addresses.sort_by_cached_key(|it| queries::split(it));
+        addresses.dedup();
+        let addresses = addresses.into_iter().cloned().collect();
+        let mut gateways = Gateways::new();
+        for (address, roles) in self
+            .node
+            .gather(&queries::Receivers { filter, addresses })
+            .flatten()
+        {
+            gateways.entry(address).or_default().extend(roles);
+        }
+        gateways
+    }
+}
+
+fn merged(parts: impl Iterator<Item = Cohort>) -> Vec<Cohort> {
+    let mut merged: HashMap<(String, u64), Cohort> = HashMap::default();
+    for part in parts {
+        merged
+            .entry((part.role.clone(), part.routes.fingerprint))
+            .and_modify(|it| it.merge(&part))
+            .or_insert(part);
+    }
+    merged.into_values().collect()
+}
+
+fn node(node: &Node<'_>) -> api::FlowNode {
+    let (kind, plural, name) = match node.places[0] {
+        Place::Role("") => (FlowNodeKind::Role, "roles", "no family".to_owned()),
+        Place::Role(role) => (FlowNodeKind::Role, "roles", role.to_owned()),
+        Place::Peer(peer @ Peer::Source(_)) => (FlowNodeKind::Source, "sources", name(peer)),
+        Place::Peer(peer) => (FlowNodeKind::Destination, "destinations", name(peer)),
+    };
+    let mut shown = api::FlowNode {
+        kind: kind.into(),
+        name,
+        traffic: Some(traffic(&node.traffic)),
+        ..api::FlowNode::default()
+    };
+    match node.places[..] {
+        [Place::Role(role)] => shown.role = role.to_owned(),
+        [Place::Peer(peer)] => shown.search = Some(search(peer)),
+        ref folded => {
+            shown.folded = folded.len() as u32;
+            shown.name = format!("{} other {plural}", thousands(folded.len() as u64));
+        }
+    }
+    shown
+}
+
+fn edge(((source, target), edge): (&(usize, usize), &Edge<'_>)) -> api::FlowEdge {
+    api::FlowEdge {
+        source: *source as u32,
+        target: *target as u32,
+        traffic: Some(traffic(&edge.traffic)),
+        search: edge
+            .peers
+            .first()
+            .filter(|_| edge.peers.len() == 1)
+            .map(|it| search(it)),
+    }
+}
+
+fn name(peer: &Peer) -> String {
+    match peer {
+        Peer::Source(name) => name.clone(),
+        Peer::Hosts(hosts) => hosts.join(", "),
+        Peer::Local(name) => format!("{name} (on the host)"),
+        Peer::Unknown(name) => format!("{name} (address unknown)"),
+    }
+}
+
+fn search(peer: &Peer) -> api::ConfigSearch {
+    let mut search = api::ConfigSearch::default();
+    match peer {
+        Peer::Source(name) => search.has.push(format!("receiver:{name}")),
+        Peer::Local(name) | Peer::Unknown(name) => search.has.push(format!("exporter:{name}")),
+        Peer::Hosts(hosts) => search.sends_to.clone_from(hosts),
+    }
+    search
+}
+
+fn traffic(traffic: &Traffic) -> api::FlowTraffic {
+    let rate = |at: usize| api::SignalRate {
+        signal: SIGNALS[at].to_owned(),
+        per_second: traffic.rates[at],
+    };
+    api::FlowTraffic {
+        rates: (0..SIGNALS.len())
+            .filter(|at| traffic.signals[*at])
+            .map(rate)
+            .collect(),
+        failed: traffic.failed,
+        agents: traffic.agents,
+        measured: traffic.measured,
+        losing: traffic.losing,
+        unmasked: traffic.unmasked,
+    }
+}

@@ -1,0 +1,51 @@
+//! `muster flows`: where the fleet's data comes from and goes.
+
+use clap::Args;
+use proto::api;
+
+use crate::exit::Failure;
+use crate::operator::client::{Client, Usage};
+use crate::output::{Output, notice, warn_unreadable};
+use crate::render::flows as render;
+
+const EXAMPLES: &str = "\
+Rates are records per second, and need `telemetry: true` in the family. `?` is an unknown rate, and
+`+` marks one that lacks some agents.
+
+Examples:
+  muster flows
+  muster flows --family checkout -l 'env = prod'
+  muster agents list --family checkout/gateway --sends-to otlp.example.com    # the agents of one row";
+
+#[derive(Args)]
+#[command(after_help = EXAMPLES)]
+pub struct FlowsArgs {
+    /// Only agents that match this selector
+    #[arg(short = 'l', long, default_value = "", hide_default_value = true)]
+    selector: String,
+    /// Only agents of this family, or of FAMILY/ROLE
+    #[arg(long, default_value = "", hide_default_value = true)]
+    family: String,
+    /// Sources, roles and destinations to show, each; the last stands for the rest. 0 shows up to 1,000
+    #[arg(long, default_value_t = 10)]
+    limit: u32,
+}
+
+pub async fn run(args: FlowsArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let request = api::GetFlowsRequest {
+        selector: args.selector,
+        family: args.family,
+        limit: if args.limit == 0 {
+            u32::MAX
+        } else {
+            args.limit
+        },
+    };
+    let map = client
+        .call("read the flows", Usage::get_flows, &request)
+        .await?;
+    warn_unreadable(&map.unreadable);
+    out.show(&map, render::map)?;
+    render::omissions(&map).for_each(notice);
+    Ok(())
+}
