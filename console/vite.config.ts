@@ -30,7 +30,7 @@ export default defineConfig({
     rolldownOptions: { onLog: (level, log, report) => log.code !== 'MODULE_LEVEL_DIRECTIVE' && report(level, log) },
   },
   server: {
-    fs: { allow: ['.', '../deploy/overlays'] },
+    fs: { allow: ['.', '../deploy/overlays', '../docs'] },
     proxy: { '^/muster\\.v1\\.': server, '/auth/config': server, '/console/opamp': server },
   },
   // The tested modules are pure, so the test files can share a worker.

@@ -83,6 +83,8 @@ fn build(out: &Path) -> Result<PathBuf, Box<dyn Error>> {
         &out.join("proto/muster/v1"),
     )?;
 
+    remove(&out.join("docs"))?;
+    copy(Path::new("../../docs"), &out.join("docs"))?;
     // The editor's template for a new overlay.
     remove(&out.join("deploy"))?;
     copy(

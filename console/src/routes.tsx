@@ -67,6 +67,7 @@ export const router = createBrowserRouter([
           page('/tokens', () => import('./pages/TokensPage')),
           page('/cluster', () => import('./pages/ClusterPage')),
           page('/connect', () => import('./pages/ConnectPage')),
+          page('/manual/*', () => import('./pages/ManualPage')),
           { path: '*', Component: NotFound },
         ],
       },

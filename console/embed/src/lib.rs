@@ -21,7 +21,7 @@ static COMPRESSED: [OnceLock<Option<Vec<u8>>>; FILES.len()] =
     [const { OnceLock::new() }; FILES.len()];
 
 /// The console's top-level routes. The browser resolves what is below them.
-const SECTIONS: [&str; 21] = [
+const SECTIONS: [&str; 22] = [
     "agents",
     "flows",
     "usage",
@@ -42,6 +42,7 @@ const SECTIONS: [&str; 21] = [
     "tokens",
     "cluster",
     "connect",
+    "manual",
     "signin",
 ];
 

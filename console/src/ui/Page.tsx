@@ -1,5 +1,7 @@
+import { CircleHelp } from 'lucide-react'
 import { useId, type ReactNode } from 'react'
-import { Link } from 'react-router'
+import { Link, useLocation } from 'react-router'
+import { guideOf } from '../model/manual'
 import { Term } from './Term'
 
 interface PageProps {
@@ -12,6 +14,7 @@ interface PageProps {
 }
 
 export function Page({ title, parent, status, description, actions, children }: PageProps) {
+  const { pathname } = useLocation()
   return (
     <div className="page">
       <title>{`${title} · Muster`}</title>
@@ -25,6 +28,9 @@ export function Page({ title, parent, status, description, actions, children }: 
             )}
             <h1>{title}</h1>
             {status && <span className="row">{status}</span>}
+            <Link className="help" to={guideOf(pathname)} aria-label="Help" title="Read about this page in the manual">
+              <CircleHelp aria-hidden />
+            </Link>
           </div>
           {description && <p className="muted">{description}</p>}
         </div>

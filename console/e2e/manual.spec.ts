@@ -1,0 +1,14 @@
+import { expectAccessible, loadAxe } from './support/axe'
+import { heading, link } from './support/console'
+import { expect, test } from './support/test'
+
+test('a page links to its guide, and the guide to others', async ({ page }) => {
+  await page.goto('/flows')
+  await page.goto((await link(page, 'Help').getAttribute('href')) ?? '')
+  await expect(heading(page, 'Gateways')).toBeVisible()
+  await loadAxe(page)
+  await expectAccessible(page, 'manual')
+  await link(page, 'Contents').click()
+  await link(page, 'Concepts').click()
+  await expect(heading(page, 'Concepts')).toBeVisible()
+})
