@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Page } from '@playwright/test'
 import { expectAccessible, loadAxe } from './support/axe'
-import { act, button, card, goTo, heading, rolloutStatus, signIn } from './support/console'
+import { act, button, card, goTo, heading, link, rolloutStatus, signIn } from './support/console'
 import { family, plan } from './support/manifests'
 import { expect, test } from './support/test'
 
@@ -28,6 +28,8 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await expect(page.getByRole('main')).toContainText('Nothing is counted yet')
   await act(page, 'Find sensitive data')
   await rollOut(page, 'v1')
+  await goTo(page, 'Agents')
+  await expect(link(page, 'Emails not masked 2')).toBeVisible()
 
   await goTo(page, 'Leaks')
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
@@ -39,8 +41,13 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await loadAxe(page)
   await expectAccessible(page, 'leaks')
   await act(page, 'Mask')
+  await expect(page.getByText('+ sensitive.action: mask')).toBeInViewport()
+  await expect(page.getByRole('main')).not.toContainText('muster.count')
   await rollOut(page, 'v2')
   await expect(card(page, 'Certificate')).toContainText('Last match at')
+  await expect(card(page, 'Certificate')).not.toContainText('Not verified: sensitive data')
+  await goTo(page, 'Agents')
+  await expect(link(page, 'Emails not masked 0')).toBeVisible()
 
   await goTo(page, 'Leaks')
   await expect(row(/^logs/)).toContainText('1 clean')

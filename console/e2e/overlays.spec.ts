@@ -21,22 +21,22 @@ test('one overlay takes two families from a violation to a certificate', async (
   await page.goto('/compliance')
   await signIn(page, await server.operatorToken('editor'))
   const facets = page.getByRole('complementary', { name: 'Facets' })
-  const unredacted = (agents: number) =>
-    facets.getByRole('link', { name: `Logs without the redaction processor ${agents}` })
+  const unredacted = (agents: number) => facets.getByRole('link', { name: `Emails not masked ${agents}` })
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
 
   await test.step('find', async () => {
     await link(page, 'New policy').click()
     await expect(card(page, 'Validation')).toContainText('No problems found')
     await act(page, 'Save')
-    await expect(card(page, 'Violations').getByRole('row', { name: /policy\/redact-logs/ })).toHaveCount(4)
+    await expect(card(page, 'Violations').getByRole('row', { name: /policy\/masks-email/ })).toHaveCount(4)
     await goTo(page, 'Agents')
     await unredacted(4).click()
   })
 
   await test.step('fix', async () => {
     await link(page, 'Fix with an overlay').click()
-    await expect(page.getByRole('textbox', { name: 'Manifest' })).toContainText('name: mask-emails')
+    await expect(page.getByRole('textbox', { name: 'Manifest' })).toContainText('sensitive:')
+    // The overlay that was released before `sensitive` meets the policy too.
     await typeManifest(page, (await readFile(SHIPPED, 'utf8')).replace('\nspec:\n', '\nspec:\n  approvals: 1\n'))
     await expect(button(page, 'Save')).toBeEnabled()
     await act(page, 'Save', { Note: 'Audit finding' })

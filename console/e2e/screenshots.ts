@@ -59,6 +59,9 @@ test('screenshots', async ({ page }) => {
     await page.goto(`${origin}/leaks`)
     await expect(page.getByRole('main')).toContainText('examined')
     await save(page, 'leaks')
+    await page.goto(`${origin}/flows`)
+    await expect(card(page, 'Rates')).toContainText('/s')
+    await save(page, 'flows')
 
     await page.goto(origin)
     await card(page, 'Recent rollouts')

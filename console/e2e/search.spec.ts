@@ -7,19 +7,17 @@ test('logs without redaction are found, and fall to zero during a rollout', asyn
   await server.apply(`${plan('quick')}---\n${family()}`)
   await server.rollOut('logs', 'quick')
   const facets = page.getByRole('complementary', { name: 'Facets' })
-  const unredacted = (agents: number) =>
-    facets.getByRole('link', { name: `Logs without the redaction processor ${agents}` })
 
   await page.goto('/agents?selector=rolle+!%3D+gateway')
   await expect(page.getByText('No agent has the key rolle')).toBeVisible()
-  await expect(facets.getByRole('link', { name: 'Traces without the redaction processor 0' })).toBeVisible()
-  await unredacted(3).click()
+  await facets.getByLabel('Lacks').fill('processor:redaction')
+  await facets.getByLabel('Signal').selectOption('logs')
+  await button(facets, 'Find').click()
   await expect(page).toHaveURL(/lacks=processor%3Aredaction&pipeline=logs/)
   await expect(heading(page, '3 agents')).toBeVisible()
 
   await server.apply(family({ processors: 'redaction, batch' }))
   await server.rollOut('logs', 'quick')
-  await expect(unredacted(0)).toBeVisible()
   await expect(heading(page, '0 agents')).toBeVisible()
 
   await facets.getByLabel('Lacks').fill('')

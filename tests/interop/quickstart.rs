@@ -32,7 +32,7 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
             "{output}"
         );
         for expected in [
-            "has invalid keys: blocked_valeus",
+            "has invalid keys: protocosl",
             "r2 → r3 rolled back",
             "exit code 7",
             "logs/agent r2   converged   healthy",

@@ -101,3 +101,24 @@ async fn a_viewer_gets_no_secret_from_a_manifest_or_an_attribute() {
         );
     }
 }
+
+#[test]
+fn the_errors_of_an_apply_have_a_kind_and_a_path() {
+    let server = Server::start(&[]);
+    let client = Client::of(&server);
+    let request = json!({"manifests": [{"yaml": web("a").replace("processors: {batch: {}}", "processors: {batch: 1}")}]});
+    let (status, error) = client.call("FamilyService/Apply", &request);
+    assert_eq!(
+        (status, &error["details"][0]["reason"]),
+        (400, &json!("INVALID_ARGUMENT"))
+    );
+    assert_eq!(
+        error["details"][1]["fieldViolations"],
+        json!([{"field": "processors.batch", "reason": "FINDING_KIND_CONFIG", "description": "family/web, agent"}])
+    );
+    let finding = &client.ok("FamilyService/ExplainApply", &request)["findings"][0];
+    assert_eq!(
+        (&finding["path"], &finding["message"]),
+        (&json!("processors.batch"), &error["message"])
+    );
+}

@@ -43,27 +43,7 @@ pub(super) fn check_supported(
         Manifest::Plan { spec, .. } => spec.group_by().is_some(),
         Manifest::Budget(_) => false,
     };
-    let drains = |it: &Manifest| matches!(it, Manifest::Plan { spec, .. } if spec.drain_timeout_ms.is_some());
-    if manifests.iter().any(drains) {
-        check_release(documents, "0.4.0", "`drainTimeout`")?;
-    }
-    if super::objects::families(manifests).any(|it| it.settings.durability.is_some()) {
-        check_release(documents, "0.4.0", "`durability`")?;
-    }
-    if manifests.iter().any(super::promote::is_used_by) {
-        check_release(documents, "0.4.0", "`promote` check")?;
-    }
-    let has_rules = |it: &Overlay| {
-        it.sensitive
-            .as_ref()
-            .is_some_and(|it| it.rules != Rules::default())
-    };
-    if manifests
-        .iter()
-        .any(|it| matches!(it, Manifest::Overlay { spec, .. } if has_rules(spec)))
-    {
-        check_release(documents, "0.4.0", "`native`, `keys`, `allow` or `hash`")?;
-    }
+    check_added_in_0_4(documents, manifests)?;
     let keeps = |tests: &[LeakTest]| tests.iter().any(|it| it.keeps);
     let is_newer = |manifest: &Manifest| match manifest {
         Manifest::Overlay { spec, .. } => {
@@ -88,6 +68,43 @@ pub(super) fn check_supported(
         true => check_upgraded(documents),
         false => Ok(()),
     }
+}
+
+fn check_added_in_0_4(documents: &Documents, manifests: &[Manifest]) -> Result<(), Refused> {
+    let drains = |it: &Manifest| matches!(it, Manifest::Plan { spec, .. } if spec.drain_timeout_ms.is_some());
+    if manifests.iter().any(drains) {
+        check_release(documents, "0.4.0", "`drainTimeout`")?;
+    }
+    if super::objects::families(manifests).any(|it| it.settings.durability.is_some()) {
+        check_release(documents, "0.4.0", "`durability`")?;
+    }
+    if manifests.iter().any(super::promote::is_used_by) {
+        check_release(documents, "0.4.0", "`promote` check")?;
+    }
+    if manifests.iter().any(requires_mask) {
+        check_release(documents, "0.4.0", "`require: {mask}`")?;
+    }
+    let has_rules = |it: &Overlay| {
+        it.sensitive
+            .as_ref()
+            .is_some_and(|it| it.rules != Rules::default())
+    };
+    if manifests
+        .iter()
+        .any(|it| matches!(it, Manifest::Overlay { spec, .. } if has_rules(spec)))
+    {
+        check_release(documents, "0.4.0", "`native`, `keys`, `allow` or `hash`")?;
+    }
+    Ok(())
+}
+
+fn requires_mask(manifest: &Manifest) -> bool {
+    let rules = match manifest {
+        Manifest::Policy(policy) => &policy.rules,
+        Manifest::Family(family) => &family.policies,
+        _ => return false,
+    };
+    rules.iter().any(|it| it.rule.mask().is_some())
 }
 
 /// Refuses while a node runs a release before [`FIRST_RELEASE`].

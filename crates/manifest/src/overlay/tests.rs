@@ -241,3 +241,80 @@ fn nothing_is_inserted_behind_a_routing_processor() {
     let first = read(MASK, "insert: [{processor: redaction/mask, at: first}]").unwrap();
     assert!(composed(&first, &[("a.yaml", &config)], &path).is_ok());
 }
+
+fn of_kind(kind: &str, spec: &str) -> Manifest {
+    let yaml = format!(
+        "{{apiVersion: muster/v1, kind: {kind}, metadata: {{name: pii}}, spec: {{{spec}}}}}"
+    );
+    parse("", &yaml, &BTreeMap::new()).unwrap().remove(0)
+}
+
+#[test]
+fn a_search_and_a_policy_agree_on_what_each_engine_masks() {
+    let manifest = of_kind("Policy", "rules: [{require: {mask: email}}]");
+    assert_eq!(
+        parse("", &inline(&manifest), &BTreeMap::new()).unwrap()[0],
+        manifest
+    );
+    let Manifest::Policy(policy) = manifest else {
+        panic!()
+    };
+    let search = fleet::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+    let local = "service: {pipelines: {logs/local: {receivers: [otlp], exporters: [otlp]}}}";
+    for native in ["[]", "[web]"] {
+        for (action, pattern, extra, is_masked) in [
+            ("mask", "email", "{}", true),
+            ("mask", "email", local, false),
+            ("mask", "card", "{}", false),
+            ("count", "email", "{}", false),
+        ] {
+            let written = format!(
+                "sensitive: {{action: {action}, patterns: [token, {pattern}], native: {native}}}"
+            );
+            let Manifest::Overlay { spec, .. } = of_kind("Overlay", &written) else {
+                panic!()
+            };
+            let mut files = compose("web", &[role(&[("a", &logs("[]"))])], &[(&spec, &[])])
+                .unwrap()
+                .remove(0)
+                .config;
+            files.extend(role(&[("local", extra)]).config);
+            let config = merged_config(&files).unwrap();
+            let is_found = search.matches(&fleet::search::Topology::of(&config).unwrap());
+            let complies = fleet::validate::check_policies(&config, &policy.rules).is_empty();
+            assert_eq!(
+                (is_found, complies),
+                (Some(!is_masked), is_masked),
+                "{written} {extra}"
+            );
+        }
+    }
+}
+
+#[test]
+fn changes_between_versions_are_the_authors_and_hide_secrets() {
+    let changes = |spec: &str, values: [&str; 2]| {
+        let [before, after] = values.map(|it| of_kind("Overlay", &spec.replace("VALUE", it)));
+        Vec::from_iter(
+            crate::overlay_changes(&before, &after)
+                .iter()
+                .map(crate::change_text),
+        )
+    };
+    assert_eq!(
+        changes(
+            "sensitive: {action: VALUE, patterns: [email]}",
+            ["count", "mask"]
+        ),
+        ["sensitive.action: count → mask"]
+    );
+    let exporter =
+        "config: 'exporters: {otlp/a: {headers: {api-key: VALUE}}}', insert: [{exporter: otlp/a}]";
+    let changed = changes(exporter, ["first", "second"]).concat();
+    assert!(
+        changed.starts_with("config.exporters.")
+            && !changed.contains("first")
+            && !changed.contains("second"),
+        "{changed}"
+    );
+}

@@ -136,3 +136,22 @@ fn an_undefined_variable_is_on_the_line_that_uses_it() {
     assert_eq!(lint("level"), [""; 0]);
     assert!(lint("levle").contains(&"configs/two.yaml:3 Error".to_owned()));
 }
+
+#[test]
+fn a_manifest_can_alias_one_row_many_times() {
+    let rows: String = (0..300).map(|n| format!("      r{n}: *row\n")).collect();
+    let variables = format!(
+        "  variables:\n    by: site\n    values:\n      first: &row {{level: basic}}\n{rows}"
+    );
+    let config = CONFIG.replace("debug: {}", "debug: {verbosity: '${var:level}'}");
+    assert_eq!(
+        lint(
+            &[
+                ("a.yaml", &family("a", &variables)),
+                ("configs/two.yaml", &config)
+            ],
+            false
+        ),
+        [""; 0]
+    );
+}
