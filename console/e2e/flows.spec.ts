@@ -25,7 +25,7 @@ test('the map has rates and marks, joins a known gateway, and leads to the agent
 
   await server.api(AgentService).labelAgents({ selector: 'role = gateway', set: { 'server.address': 'lb.example' } })
   await goTo(page, 'Flows')
-  const joined = card(page, 'Rates').getByRole('row', { name: /logs\/agent.*edge\/gateway/ })
+  const joined = card(page, 'Rates').getByRole('row', { name: /logs\/agent.*edge\/gateway at lb.example:4317/ })
   await expect(joined).toBeVisible()
   await expect(node(/^lb.example/)).toHaveCount(0)
   await link(joined, '2 not masked').click()

@@ -43,5 +43,7 @@ test('a protocol that a collector reports as off is not closed, but can be opene
   await preview(family().replace('grpc', 'http').replace('4317', '4318'))
   await expect(page.getByRole('main')).not.toContainText('4317')
   await preview(family())
-  await expect(card(page, 'What this change can do')).toContainText(/new listener.*localhost:4317/)
+  await expect(card(page, 'What this change can do')).toContainText(
+    /new listener.*localhost:4317.*4318, unless a local config/,
+  )
 })

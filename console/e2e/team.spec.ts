@@ -102,7 +102,8 @@ async function crawl(page: Page) {
     expect
       .soft(await page.getByRole('main').innerText(), `${href}, linked from ${from}`)
       .not.toMatch(/Not available|Could not load|Not found|Invalid request|does not belong|concerns the whole fleet/)
-    const links = page.locator('main a[href^="/"], nav[aria-label=Main] a[href^="/"]')
+    // The manual makes no API call, and its text quotes these errors.
+    const links = page.locator('main a[href^="/"]:not([href^="/manual"]), nav[aria-label=Main] a[href^="/"]')
     for (const next of await links.evaluateAll((all) => all.map((it) => it.getAttribute('href') ?? ''))) {
       if (!found.has(kindOf(next))) found.set(kindOf(next), { href: next, from: href })
     }

@@ -13,6 +13,9 @@ export const flowsOf = ({ nodes, edges }: FlowMap): Flow[] =>
     return from && to ? [{ ...edge, from, to }] : []
   })
 
+/** A gateway's own agents say which address is theirs, so the address stays in view. */
+export const targetOf = ({ to, via }: Flow) => (via.length > 0 ? `${to.name} at ${via.join(', ')}` : to.name)
+
 /** Stays the same while rates change the order of the nodes. */
 export const nodeId = ({ kind, name }: FlowNode) => `${kind} ${name}`
 
@@ -45,7 +48,7 @@ const bySearch = (search: FlowNode['search']): AgentFilter => ({
 export function agentsOfNode({ folded, kind, role, search }: FlowNode): AgentFilter | undefined {
   if (folded > 0) return undefined
   if (kind !== FlowNodeKind.ROLE) return { state: 'connected', ...bySearch(search) }
-  return role ? { state: 'connected', family: role } : { state: 'unowned' }
+  return { state: 'connected', family: role || '(none)' }
 }
 
 export function agentsOfFlow({ from, to, search }: Flow): AgentFilter | undefined {

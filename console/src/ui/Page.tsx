@@ -28,13 +28,15 @@ export function Page({ title, parent, status, description, actions, children }: 
             )}
             <h1>{title}</h1>
             {status && <span className="row">{status}</span>}
-            <Link className="help" to={guideOf(pathname)} aria-label="Help" title="Read about this page in the manual">
-              <CircleHelp aria-hidden />
-            </Link>
           </div>
           {description && <p className="muted">{description}</p>}
         </div>
-        {actions && <div className="row">{actions}</div>}
+        <div className="row">
+          {actions}{' '}
+          <Link className="help" to={guideOf(pathname)} aria-label="Help" title="Read about this page in the manual">
+            <CircleHelp aria-hidden />
+          </Link>
+        </div>
       </header>
       {children}
     </div>

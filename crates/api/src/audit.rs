@@ -6,7 +6,6 @@ mod watch;
 
 use std::collections::{BTreeSet, VecDeque};
 
-use futures::StreamExt;
 use node::client::ReadAudit;
 use proto::api;
 use proto::store::ActRecord;

@@ -12,7 +12,8 @@ const DOMAIN: &str = "muster";
 /// Details repeat the message, and both must fit into the 4 KiB that nginx allows for response headers.
 const MESSAGE_BYTES_MAX: usize = 700;
 /// What that leaves for field violations.
-const VIOLATION_BYTES_MAX: usize = 450;
+const VIOLATION_BYTES_MAX: usize = 550;
+const DESCRIPTION_BYTES_MAX: usize = 200;
 
 /// Adds an `ErrorInfo` with this reason. A status with a very long message is left without details.
 pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, String)]) -> Status {
@@ -29,23 +30,15 @@ pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, Strin
 /// INVALID_ARGUMENT for one field of the request.
 pub(super) fn bad_field(field: &str, reason: &str, message: String) -> Status {
     let mut details = ErrorDetails::with_error_info(reason, DOMAIN, HashMap::new());
-    details.add_bad_request_violation(
-        field,
-        &message[..message.floor_char_boundary(VIOLATION_BYTES_MAX)],
-    );
+    details.add_bad_request_violation(field, description(&message));
     attach(Status::invalid_argument(message), details)
 }
 
-/// INVALID_ARGUMENT with the kind, path and place of as many errors as fit.
+/// INVALID_ARGUMENT with the kind and path of as many errors as fit.
 pub(super) fn bad_manifests(message: String, errors: &[Finding]) -> Status {
-    let violation = |it: &Finding| {
-        let place = [&*it.object, &it.role, &it.file]
-            .into_iter()
-            .filter(|it| !it.is_empty());
-        FieldViolation {
-            reason: it.kind().as_str_name().to_owned(),
-            ..FieldViolation::new(&it.path, Vec::from_iter(place).join(", "))
-        }
+    let violation = |it: &Finding| FieldViolation {
+        reason: it.kind().as_str_name().to_owned(),
+        ..FieldViolation::new(&it.path, description(&it.message))
     };
     let mut bytes = 0;
     let fitting = errors.iter().map(violation).take_while(|it| {
@@ -56,6 +49,10 @@ pub(super) fn bad_manifests(message: String, errors: &[Finding]) -> Status {
         ErrorDetails::with_error_info(code_name(Code::InvalidArgument), DOMAIN, HashMap::new());
     details.set_bad_request(Vec::from_iter(fitting));
     attach(Status::invalid_argument(message), details)
+}
+
+fn description(message: &str) -> &str {
+    &message[..message.floor_char_boundary(DESCRIPTION_BYTES_MAX)]
 }
 
 fn attach(status: Status, details: ErrorDetails) -> Status {

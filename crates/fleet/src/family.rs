@@ -333,9 +333,12 @@ impl Role {
     }
 }
 
-/// Whether a filter, which is `FAMILY` or `FAMILY/ROLE`, covers this role.
-pub fn names_role(filter: &str, family: &str, role: &str) -> bool {
-    filter == family || filter.split_once('/') == Some((family, role))
+/// Whether a filter covers an agent with this family and role. It is `FAMILY`, `FAMILY/ROLE`, or `(none)` for no family.
+pub fn names_owner(filter: &str, owner: Option<(&str, &str)>) -> bool {
+    match owner.filter(|(family, _)| !family.is_empty()) {
+        Some((family, _)) => filter == family || filter.split_once('/') == owner,
+        None => filter == "(none)",
+    }
 }
 
 #[cfg(test)]

@@ -147,7 +147,11 @@ impl Route {
         matches!(self.peer, Peer::Source(_))
     }
 
-    fn is_otlp(&self) -> bool {
+    fn receives_otlp(&self) -> bool {
+        matches!(&self.peer, Peer::Source(name) if name == "otlp")
+    }
+
+    fn sends_otlp(&self) -> bool {
         let mut types = self.components.iter().map(|(id, _)| type_of(id));
         types.all(|it| it.starts_with("otlp") || matches!(it, "loadbalancing" | "load_balancing"))
     }

@@ -23,10 +23,7 @@ pub struct Scope {
 
 impl Scope {
     pub(super) fn includes(&self, row: &Row) -> bool {
-        let is_owned = || {
-            row.owner()
-                .is_some_and(|(family, role)| fleet::family::names_role(&self.family, family, role))
-        };
+        let is_owned = || fleet::family::names_owner(&self.family, row.owner());
         !row.alias
             && (self.family.is_empty() || is_owned())
             && self.selector.as_ref().is_none_or(|s| s.matches(row))

@@ -114,11 +114,26 @@ fn the_errors_of_an_apply_have_a_kind_and_a_path() {
     );
     assert_eq!(
         error["details"][1]["fieldViolations"],
-        json!([{"field": "processors.batch", "reason": "FINDING_KIND_CONFIG", "description": "family/web, agent"}])
+        json!([{"field": "processors.batch", "reason": "FINDING_KIND_CONFIG", "description": error["message"]}])
     );
     let finding = &client.ok("FamilyService/ExplainApply", &request)["findings"][0];
     assert_eq!(
         (&finding["path"], &finding["message"]),
         (&json!("processors.batch"), &error["message"])
+    );
+}
+
+#[test]
+fn a_policy_with_a_mistyped_pattern_gets_a_warning() {
+    let server = Server::start(&[]);
+    let yaml = "{apiVersion: muster/v1, kind: Policy, metadata: {name: p}, spec: {rules: [{require: {mask: card}}, {require: {mask: emial}}]}}";
+    let applied = Client::of(&server).ok(
+        "FamilyService/Apply",
+        &json!({"manifests": [{"yaml": yaml}]}),
+    );
+    let findings = applied["results"][0]["findings"].as_array().unwrap();
+    assert!(
+        matches!(&findings[..], [only] if only["message"].to_string().contains("`emial`")),
+        "{applied}"
     );
 }

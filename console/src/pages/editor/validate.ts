@@ -84,5 +84,5 @@ const omissions = ({ kind, change, notChecked }: ApplyResponse_Result) =>
 /** The position in a syntax error counts from the start of its config, which is not what the editor shows. */
 function describe({ path, line, message }: { path: string; line: number; message: string }): string {
   if (line > 0) return message.replace(/line \d+, column \d+: /, '')
-  return path && path !== '(root)' ? `${path}: ${message}` : message
+  return path && path !== '(root)' && !message.startsWith(path) ? `${path}: ${message}` : message
 }

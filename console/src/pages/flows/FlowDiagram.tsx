@@ -1,7 +1,7 @@
 import { useMemo, useState } from 'react'
 import { Link } from 'react-router'
 import type { FlowMap, FlowTraffic } from '../../gen/muster/v1/usage_pb'
-import { agentsOfFlow, agentsOfNode, marks, nodeId, signalRate, totalRate } from '../../model/flows'
+import { agentsOfFlow, agentsOfNode, marks, nodeId, signalRate, targetOf, totalRate } from '../../model/flows'
 import { plural, printable } from '../../model/format'
 import type { AgentFilter } from '../../paths'
 import { arrange, LINE_HEIGHT } from './layout'
@@ -38,7 +38,7 @@ export function FlowDiagram({ map, href }: { map: FlowMap; href: (agents?: Agent
         {curves.map(({ flow, id, path }) => (
           // The table below has the same links for the keyboard.
           <Link key={id} to={href(agentsOfFlow(flow))} tabIndex={-1} aria-hidden>
-            <title>{describe(`${flow.from.name} to ${flow.to.name}`, flow.traffic)}</title>
+            <title>{describe(`${flow.from.name} to ${targetOf(flow)}`, flow.traffic)}</title>
             <path
               d={path}
               data-tone={marks(flow.traffic)[0]?.tone ?? 'info'}
@@ -52,7 +52,6 @@ export function FlowDiagram({ map, href }: { map: FlowMap; href: (agents?: Agent
           <Link
             key={nodeId(box.node)}
             to={href(agentsOfNode(box.node))}
-            aria-label={describe(box.node.name, box.node.traffic)}
             onPointerEnter={() => setActive(nodeId(box.node))}
             onPointerLeave={() => setActive(undefined)}
           >
@@ -71,8 +70,8 @@ function Box({ node: { name, traffic, folded }, x, y, width, height }: ReturnTyp
     ...marks(traffic),
   ]
   return (
-    <g transform={`translate(${x - width / 2} ${y - height / 2})`}>
-      <title>{printable(name)}</title>
+    <g role="img" transform={`translate(${x - width / 2} ${y - height / 2})`}>
+      <title>{describe(name, traffic)}</title>
       <rect
         width={width}
         height={height}

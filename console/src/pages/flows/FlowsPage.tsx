@@ -6,7 +6,7 @@ import { SelectorFilter } from '../../components/SelectorFilter'
 import { TelemetryHint } from '../../components/TelemetryHint'
 import { Unreadable } from '../../components/Unreadable'
 import type { FlowMap } from '../../gen/muster/v1/usage_pb'
-import { agentsOfFlow, flowsOf, marks, signalRate, type Flow } from '../../model/flows'
+import { agentsOfFlow, flowsOf, marks, signalRate, targetOf, type Flow } from '../../model/flows'
 import { capitalize, count, plural, printable } from '../../model/format'
 import { rate } from '../../model/usage'
 import { paths, type AgentFilter } from '../../paths'
@@ -126,7 +126,7 @@ function FlowTable({ map, href }: Props) {
         empty={<Empty title="No flows">No connected agent here has a pipeline that receives or exports data.</Empty>}
         columns={[
           { header: 'From', layout: 'wrap', cell: ({ from }) => printable(from.name) },
-          { header: 'To', layout: 'wrap', cell: ({ to }) => printable(to.name) },
+          { header: 'To', layout: 'wrap', cell: (flow) => printable(targetOf(flow)) },
           {
             header: 'Agents',
             layout: 'number',

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::{KINDS, Norms};
 use fleet::desired_state::Condition;
-use fleet::family::names_role;
+use fleet::family::names_owner;
 use fleet::selector::Selector;
 use fleet::versions::is_unvalidated;
 use partition::is_failing;
@@ -186,10 +186,10 @@ impl Filter {
     fn matches(&self, cohort: Cohort<'_>, norms: &Norms) -> bool {
         let status = cohort.status;
         (self.family.is_empty()
-            || status
-                .owner
-                .as_ref()
-                .is_some_and(|it| names_role(&self.family, &it.family, &it.role)))
+            || names_owner(
+                &self.family,
+                status.owner.as_ref().map(|it| (&*it.family, &*it.role)),
+            ))
             && (self.error.is_empty() || cohort.folded_error == self.error)
             && (self.state.is_empty() || is_in(cohort, &self.state))
             && self.condition.is_none_or(|name| match name {

@@ -17,6 +17,7 @@ const NODES_DEFAULT: usize = 10;
 const NODES_MAX: usize = 1000;
 /// A map with more is folded further, which keeps the response below gRPC's usual 4 MiB.
 const EDGES_MAX: usize = 10_000;
+const VIA_MAX: usize = 8;
 
 impl Api {
     pub(crate) fn flows(&self, request: &api::GetFlowsRequest) -> Result<api::FlowMap, Status> {
@@ -39,7 +40,11 @@ impl Api {
         let unknown = cohorts.iter().filter(|it| !it.routes.is_known());
         Ok(api::FlowMap {
             nodes: map.nodes.iter().map(node).collect(),
-            edges: map.edges.iter().map(edge).collect(),
+            edges: map
+                .edges
+                .iter()
+                .map(|(ends, it)| edge(&map.nodes, *ends, it))
+                .collect(),
             agents: cohorts.iter().map(|it| it.agents).sum(),
             measured: cohorts.iter().map(|it| it.measured).sum(),
             unknown_config: unknown.map(|it| it.agents).sum(),
@@ -104,10 +109,20 @@ fn node(node: &Node<'_>) -> api::FlowNode {
     shown
 }
 
-fn edge(((source, target), edge): (&(usize, usize), &Edge<'_>)) -> api::FlowEdge {
+fn edge(nodes: &[Node<'_>], (source, target): (usize, usize), edge: &Edge<'_>) -> api::FlowEdge {
+    let joins_roles = [source, target]
+        .iter()
+        .all(|at| matches!(nodes[*at].places[0], Place::Role(_)));
     api::FlowEdge {
-        source: *source as u32,
-        target: *target as u32,
+        via: edge
+            .peers
+            .iter()
+            .filter(|_| joins_roles)
+            .take(VIA_MAX)
+            .map(|it| name(it))
+            .collect(),
+        source: source as u32,
+        target: target as u32,
         traffic: Some(traffic(&edge.traffic)),
         search: edge
             .peers

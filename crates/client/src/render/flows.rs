@@ -5,7 +5,7 @@ use proto::api::{FlowEdge, FlowMap, FlowNode, FlowNodeKind, FlowTraffic};
 use crate::render::Style;
 use crate::render::agents::usage::rate;
 use crate::render::table::table;
-use crate::render::text::{clean, plural, thousands};
+use crate::render::text::{clean, plural, prefixed, thousands};
 
 const NAME_WIDTH: usize = 48;
 const COLUMNS: [&str; 5] = [">AGENTS", ">LOGS/S", ">METRICS/S", ">TRACES/S", "NOTES"];
@@ -16,7 +16,13 @@ pub fn map(map: &FlowMap, style: &Style) -> String {
     }
     let name = |node: &FlowNode| style.fit(clean(&node.name), NAME_WIDTH);
     let end = |at: u32| map.nodes.get(at as usize).map(name).unwrap_or_default();
-    let edge = |it: &FlowEdge| row(vec![end(it.source), end(it.target)], it.traffic.as_ref());
+    let edge = |it: &FlowEdge| {
+        let via = style.fit(prefixed(" at ", &it.via.join(", ")), NAME_WIDTH);
+        row(
+            vec![end(it.source), end(it.target) + &via],
+            it.traffic.as_ref(),
+        )
+    };
     let destinations = map
         .nodes
         .iter()

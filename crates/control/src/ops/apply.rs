@@ -178,6 +178,7 @@ pub(super) fn stage(
             Manifest::Policy(policy) => {
                 let before = objects::manifest_of(tx.documents, &object);
                 let changes = audited_changes(before.as_ref(), manifest, &[]);
+                outcome.findings = overlays::unknown_patterns(tx.documents, policy);
                 overlays::stage_policy(tx, request, policy, outcome.change.clone() + &changes);
             }
             Manifest::Budget(budget) => stage_budget(tx, request, budget, manifest),

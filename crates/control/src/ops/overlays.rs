@@ -8,7 +8,7 @@ use fleet::leak_test::LeakTest;
 use fleet::overlay::stages::Status;
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
-use fleet::sensitive::Rules;
+use fleet::sensitive::{Rules, masks};
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store, version_in};
@@ -365,6 +365,32 @@ pub(super) fn remove(tx: &mut Transaction<'_>, name: &str) {
     add_version(tx, &mut head, &removal, ("removes the overlay", ""));
     head.source.clear();
     tx.put(&head);
+}
+
+/// Every family would violate a rule whose pattern is mistyped.
+pub(super) fn unknown_patterns(
+    documents: &Documents,
+    policy: &FleetPolicy,
+) -> Vec<proto::api::Finding> {
+    let is_known = |name: &str| {
+        let mut overlays = documents
+            .stable_overlays()
+            .filter_map(|(_, it)| it.sensitive);
+        masks::is_built_in(name) || overlays.any(|it| it.names().any(|it| it == name))
+    };
+    let unknown = policy
+        .rules
+        .iter()
+        .filter_map(|it| it.rule.mask())
+        .filter(|(_, name)| !is_known(name));
+    let warning = |(_, name)| {
+        let message = format!(
+            "no overlay in use has the pattern `{name}`; the built-in ones are {}",
+            fleet::sensitive::built_in_names().join(", ")
+        );
+        checks::warning(FindingKind::Policy, "", message)
+    };
+    unknown.map(warning).collect()
 }
 
 pub(super) fn stage_policy(

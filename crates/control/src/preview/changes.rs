@@ -149,7 +149,10 @@ impl<'a> RoleChanges<'a> {
             .map_or_else(nothing, |it| it.merged.with(values));
         let old = match before {
             Before::Written(written, hash) => written.merged.with(written.values(*hash, key)),
-            Before::Reported(running) => Value::clone(running),
+            Before::Reported(running) => {
+                all.note_reported(self.role);
+                Value::clone(running)
+            }
             Before::Unknown { .. } => nothing(),
         };
         if cohort.changed > 0 {

@@ -18,7 +18,11 @@ type Key = (EffectKind, String, String, BTreeSet<String>);
 
 /// Effects, each with its first path and its number of agents.
 #[derive(Default)]
-pub struct Effects(BTreeMap<Key, (String, u64)>);
+pub struct Effects {
+    all: BTreeMap<Key, (String, u64)>,
+    /// Roles that were compared with a reported config. It does not show which parts are local, and so will stay.
+    reported: BTreeSet<String>,
+}
 
 impl Effects {
     /// Adds the effects on one group of agents. `agents` is 0 in a diff of revisions.
@@ -33,16 +37,28 @@ impl Effects {
         };
         let distinct: BTreeMap<Key, &Effect> = effects.iter().map(|it| (key(it), it)).collect();
         for (key, effect) in distinct {
-            let entry = self.0.entry(key);
+            let entry = self.all.entry(key);
             entry.or_insert_with(|| (effect.path.to_string(), 0)).1 += agents;
         }
     }
 
+    pub fn note_reported(&mut self, role: &str) {
+        self.reported.insert(role.to_owned());
+    }
+
     /// Most important first, and at most 100.
     pub fn finish(self) -> Vec<api::Effect> {
-        let mut all: Vec<_> = self.0.into_iter().collect();
+        let mut all: Vec<_> = self.all.into_iter().collect();
         all.sort_by_key(|((kind, ..), (_, agents))| (*kind, Reverse(*agents)));
-        let all: Vec<api::Effect> = all.into_iter().map(convert).collect();
+        let mut all: Vec<api::Effect> = all.into_iter().map(convert).collect();
+        for effect in all.iter_mut().filter(|it| self.reported.contains(&it.role)) {
+            if matches!(
+                effect.kind(),
+                api::EffectKind::PipelineRemoved | api::EffectKind::ListenerRemoved
+            ) {
+                effect.message += ", unless a local config file keeps it in use";
+            }
+        }
         if all.len() <= EFFECTS_MAX {
             return all;
         }

@@ -68,10 +68,15 @@ pub fn draw<'a>(cohorts: &'a [Cohort], gateways: &'a Gateways, limit: usize) -> 
             places.len() - 1
         })
     };
+    let receiving = cohorts
+        .iter()
+        .filter(|it| it.routes.all.iter().any(Route::receives_otlp));
+    let receiving: BTreeSet<&str> = receiving.map(|it| &*it.role).collect();
     let member = |cohort: &'a Cohort| {
         let role = index(Place::Role(&cohort.role));
         let link = |(route, tally): (&'a Route, _)| {
-            let gateway = gateway(&route.peer, gateways).filter(|it| *it != cohort.role);
+            let gateway = gateway(&route.peer, gateways)
+                .filter(|it| *it != cohort.role && route.sends_otlp() && receiving.contains(it));
             let end = index(gateway.map_or(Place::Peer(&route.peer), Place::Role));
             (route, end, Traffic::of(route, tally, cohort.agents))
         };
@@ -113,20 +118,19 @@ fn gateway<'g>(peer: &Peer, gateways: &'g Gateways) -> Option<&'g str> {
 
 /// A gateway's OTLP receivers also count what other roles send it. That has edges of its own, so the source keeps only the rest.
 fn subtract_forwarded(members: &mut [Member<'_>], places: usize) {
-    let is_receiver = |route: &Route| matches!(&route.peer, Peer::Source(name) if name == "otlp");
     let mut totals = vec![[Traffic::default(); 2]; places];
     for member in &*members {
         for (route, end, traffic) in &member.links {
-            if is_receiver(route) {
+            if route.receives_otlp() {
                 totals[member.role][0].add_rates(traffic);
-            } else if route.is_otlp() {
+            } else {
                 totals[*end][1].add_rates(traffic);
             }
         }
     }
     for member in members {
         let [accepted, forwarded] = &totals[member.role];
-        for (_, _, traffic) in member.links.iter_mut().filter(|it| is_receiver(it.0)) {
+        for (_, _, traffic) in member.links.iter_mut().filter(|it| it.0.receives_otlp()) {
             for (signal, rate) in traffic.rates.iter_mut().enumerate() {
                 if let (Some(rate), Some(accepted), Some(forwarded)) =
                     (rate, accepted.rates[signal], forwarded.rates[signal])

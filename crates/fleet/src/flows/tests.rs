@@ -117,7 +117,8 @@ fn an_address_leads_to_a_role_only_if_exactly_one_receives_there() {
             "otlp > f/g: 30 from 1/1"
         ]
     );
-    for roles in [&[][..], &["f/g", "other/g"], &["f/a"]] {
+    // The role `f/files` has no OTLP receiver.
+    for roles in [&[][..], &["f/files"], &["f/g", "other/g"], &["f/a"]] {
         assert_eq!(edges(&cohorts, roles, 9)[0], "f/a > gw:4317: 70 from 1/1");
     }
 }

@@ -19,16 +19,32 @@ pub fn is_pattern(name: &str) -> bool {
     name == ANY || crate::family::check_name("pattern", name).is_ok()
 }
 
+/// Any other name is a custom pattern, or a typing error.
+pub fn is_built_in(name: &str) -> bool {
+    [ANY, KEYS].contains(&name) || super::built_in_names().contains(&name)
+}
+
 /// The patterns that this processor masks. `config` must still have its counting branches.
 pub(crate) fn patterns<'c>(config: &'c Value, processor: &str) -> Vec<&'c str> {
     match processor.split_once('/') {
         Some(("transform", overlay)) => of_stock_engine(config, overlay),
-        _ if processor == MASK_EMAILS => vec!["email"],
+        _ if processor == MASK_EMAILS && blocks_addresses(config) => vec!["email"],
         _ if type_of(processor) == NATIVE => config
             .at(&["processors", processor])
             .map_or(vec![], of_native_engine),
         _ => vec![],
     }
+}
+
+fn blocks_addresses(config: &Value) -> bool {
+    let blocked = config
+        .at(&["processors", MASK_EMAILS, "blocked_values"])
+        .and_then(Value::as_list);
+    blocked
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_str)
+        .any(|it| it.contains('@'))
 }
 
 /// The masking statements do not name their patterns, but the filters of the same overlay's counter do.

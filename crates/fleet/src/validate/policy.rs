@@ -107,8 +107,16 @@ impl Policy {
             );
         };
         let finding = |id: &str| {
+            let fix = match type_of(id) {
+                "profiles" => {
+                    "profiles cannot be masked, so limit the rule with `pipeline` or accept an exception"
+                }
+                _ => {
+                    "the family needs an overlay that masks it with `sensitive`, or the policy must change"
+                }
+            };
             let message = format!(
-                "pipeline {id} exports unmasked data, which violates the policy \"{self}\": roll out an overlay with `sensitive` and `action: mask` to this family"
+                "pipeline {id} does not mask {pattern}, which violates the policy \"{self}\": {fix}"
             );
             Finding::error(pipelines.key(id).key("processors"), message)
         };

@@ -1,6 +1,7 @@
 //! The config search of `muster agents list` and `count`.
 
 use clap::Args;
+use fleet::sensitive::masks;
 use proto::api::{ConfigSearch, ConfigSearchResult};
 
 use crate::exit::{Code, Failure};
@@ -55,6 +56,15 @@ pub fn check_supported(
 }
 
 pub fn warn_unknown(search: Option<&ConfigSearch>, result: Option<ConfigSearchResult>) {
+    let terms = search.iter().flat_map(|it| it.has.iter().chain(&it.lacks));
+    for name in terms
+        .filter_map(|it| it.strip_prefix(masks::PREFIX))
+        .filter(|it| !masks::is_built_in(it))
+    {
+        notice(format_args!(
+            "`{name}` is not a built-in pattern, so only a custom one of that name counts"
+        ));
+    }
     let unknown = result.unwrap_or_default().unknown;
     if unknown > 0 && search.is_some_and(|search| !search.unknown) {
         let agents = plural(unknown, "agent");

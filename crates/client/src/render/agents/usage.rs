@@ -183,7 +183,7 @@ pub fn rate(per_second: f64) -> String {
     match per_second {
         ..=0.0 => "0".to_owned(),
         ..0.1 => "<0.1".to_owned(),
-        ..10.0 => format!("{per_second:.1}"),
+        ..9.95 => format!("{per_second:.1}"),
         _ => thousands(per_second.round() as u64),
     }
 }
