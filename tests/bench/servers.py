@@ -131,8 +131,14 @@ class Cluster(Muster):
         status = self.command("cluster", "status")
         wait_for("a healthy cluster", lambda: b"is healthy" in subprocess.run(status, capture_output=True).stdout)
 
+    def lag(self) -> int:
+        groups = self.json("cluster", "status")["groups"]
+        return max(int(replica["behind"]) for group in groups for replica in group["replicas"])
+
     def balance(self) -> None:
         self.wait_until_healthy()
+        # A healthy replica can still be too far behind to become leader.
+        wait_for("the replicas to catch up", lambda: self.lag() < 100)
         self.cli("cluster", "apply", "--yes")
         wait_for("a balanced cluster", lambda: not self.json("cluster", "plan")["steps"])
 
