@@ -146,6 +146,16 @@ pub struct Sum<'a> {
     pub agents: u64,
 }
 
+impl Current<'_> {
+    /// Loads the rates into the CPU's cache.
+    #[inline]
+    pub fn prefetch(&self) {
+        if let [first, .., last] = self.slots {
+            std::hint::black_box(first.rates[0] + last.rates[0]);
+        }
+    }
+}
+
 impl<'a> Sum<'a> {
     pub fn of(first: Current<'a>) -> Self {
         Sum {
@@ -153,7 +163,7 @@ impl<'a> Sum<'a> {
             rates: first
                 .slots
                 .iter()
-                .map(|it| it.rates.map(f64::from))
+                .map(|it| [it.rates[0].into(), it.rates[1].into()])
                 .collect(),
             agents: 1,
         }
@@ -167,7 +177,8 @@ impl<'a> Sum<'a> {
             return false;
         }
         for (sum, slot) in self.rates.iter_mut().zip(agent.slots) {
-            *sum = [0, 1].map(|at| sum[at] + f64::from(slot.rates[at]));
+            sum[0] += f64::from(slot.rates[0]);
+            sum[1] += f64::from(slot.rates[1]);
         }
         self.agents += 1;
         true

@@ -59,15 +59,27 @@ impl Usages {
     pub fn measure(&self, agents: &[(Uid, u32)], cohort_of: &[usize], cohorts: &mut [Cohort]) {
         let now_ms = now_ms();
         // Each pass follows one pointer for every agent, so that the cache misses overlap.
-        let mut finder = state::Rising::of(&self.series);
-        let series: Vec<_> = agents
-            .iter()
-            .filter_map(|(uid, group)| Some((&**finder.find(uid)?, cohort_of[*group as usize])))
-            .collect();
-        let current: Vec<_> = series
-            .iter()
-            .filter_map(|(it, at)| Some((it.current_rates(now_ms)?, *at)))
-            .collect();
+        let (mut series, mut rest) = (Vec::with_capacity(agents.len()), agents);
+        for (uid, found) in &self.series {
+            let number = |uid: &Uid| u128::from_be_bytes(*uid.as_bytes());
+            while let [(next, group), after @ ..] = rest
+                && number(next) <= number(uid)
+            {
+                if next == uid {
+                    series.push((&**found, cohort_of[*group as usize]));
+                }
+                rest = after;
+            }
+        }
+        let mut current = Vec::with_capacity(series.len());
+        for (series, at) in series {
+            if let Some(rates) = series.current_rates(now_ms) {
+                current.push((rates, at));
+            }
+        }
+        for (rates, _) in &current {
+            rates.prefetch();
+        }
         let mut sums: Vec<Option<Sum<'_>>> = cohorts.iter().map(|_| None).collect();
         for (rates, at) in current {
             if !sums[at].as_mut().is_some_and(|it| it.try_add(rates))
