@@ -4,11 +4,9 @@ import type { FlowMap, FlowTraffic } from '../../gen/muster/v1/usage_pb'
 import { agentsOfFlow, agentsOfNode, marks, nodeId, signalRate, targetOf, totalRate } from '../../model/flows'
 import { plural, printable } from '../../model/format'
 import type { AgentFilter } from '../../paths'
-import { arrange, LINE_HEIGHT } from './layout'
+import { arrange, LINE_HEIGHT, PADDING } from './layout'
 
 const MARGIN = 8
-const PADDING = 10
-const CHARACTER_WIDTH = 7.2
 const STROKE = { min: 1.5, max: 11 }
 /** Below this, the text is too small to read. */
 const SCALE_MIN = 0.8
@@ -20,10 +18,6 @@ const describe = (name: string, traffic?: FlowTraffic) =>
     ...(traffic?.rates ?? []).map(({ signal }) => `${signal} ${signalRate(traffic, signal)}`),
     ...marks(traffic).map(({ label }) => label),
   ].join(', ')
-
-/** Cuts the middle, because hosts and roles differ at both ends. */
-const shorten = (text: string, max: number) =>
-  text.length > max ? `${text.slice(0, Math.ceil(max / 2) - 1)}…${text.slice(-Math.floor(max / 2))}` : text
 
 export function FlowDiagram({ map, href }: { map: FlowMap; href: (agents?: AgentFilter) => string }) {
   const { boxes, curves, top, width, height } = useMemo(() => arrange(map), [map])
@@ -63,7 +57,14 @@ export function FlowDiagram({ map, href }: { map: FlowMap; href: (agents?: Agent
   )
 }
 
-function Box({ node: { name, traffic, folded }, x, y, width, height }: ReturnType<typeof arrange>['boxes'][number]) {
+function Box({
+  node: { name, traffic, folded },
+  title,
+  x,
+  y,
+  width,
+  height,
+}: ReturnType<typeof arrange>['boxes'][number]) {
   const lines: { label: string; value?: string; tone?: string }[] = [
     { label: plural(traffic?.agents ?? 0n, 'agent') },
     ...(traffic?.rates ?? []).map(({ signal }) => ({ label: signal, value: signalRate(traffic, signal) })),
@@ -79,11 +80,13 @@ function Box({ node: { name, traffic, folded }, x, y, width, height }: ReturnTyp
         data-tone={traffic?.losing ? 'bad' : 'muted'}
         strokeDasharray={folded ? '4 3' : undefined}
       />
-      <text x={PADDING} y={19} className="mono">
-        {shorten(printable(name), Math.floor((width - 2 * PADDING) / CHARACTER_WIDTH))}
-      </text>
+      {title.map((text, index) => (
+        <text key={index} x={PADDING} y={19 + LINE_HEIGHT * index} className="mono">
+          {text}
+        </text>
+      ))}
       {lines.map(({ label, value, tone = 'muted' }, index) => (
-        <text key={index} y={20 + LINE_HEIGHT * (index + 1)} className="line">
+        <text key={index} y={20 + LINE_HEIGHT * (index + title.length)} className="line">
           <tspan x={PADDING} data-tone={tone}>
             {label}
           </tspan>

@@ -2,14 +2,30 @@ import { Graph, layout } from '@dagrejs/dagre'
 import { curveBumpX, line } from 'd3-shape'
 import { FlowNodeKind, type FlowMap, type FlowNode } from '../../gen/muster/v1/usage_pb'
 import { flowsOf, marks, nodeId } from '../../model/flows'
+import { printable } from '../../model/format'
 
 export const LINE_HEIGHT = 15
 const END = 'end'
 const WIDTHS = { source: 136, other: 204 }
+export const PADDING = 10
+const CHARACTER_WIDTH = 7.2
 
-/** A name, then a line for each signal and each mark. */
-const heightOf = ({ traffic }: FlowNode) =>
-  30 + LINE_HEIGHT * ((traffic?.rates.length ?? 0) + marks(traffic).length + 1)
+/** At most two lines, broken after punctuation where both then fit. */
+function wrap(name: string, max: number): string[] {
+  if (name.length <= max) return [name]
+  const natural = /^.*[./_ -]/.exec(name.slice(0, max))?.[0].length ?? 0
+  const at = name.length - natural <= max ? natural : max
+  const rest = name.slice(at)
+  return [name.slice(0, at), rest.length > max ? `${rest.slice(0, max - 1)}…` : rest]
+}
+
+/** Its name, then a line for its agents, each signal and each mark. */
+function box(node: FlowNode) {
+  const width = node.kind === FlowNodeKind.SOURCE ? WIDTHS.source : WIDTHS.other
+  const title = wrap(printable(node.name), Math.floor((width - 2 * PADDING) / CHARACTER_WIDTH))
+  const lines = title.length + 1 + (node.traffic?.rates.length ?? 0) + marks(node.traffic).length
+  return { node, title, x: 0, y: 0, width, height: LINE_HEIGHT * (lines + 1) }
+}
 
 /** Places the nodes that have an edge. The input is sorted by name, so that they stay put as their rates change. */
 export function arrange(map: FlowMap) {
@@ -19,13 +35,6 @@ export function arrange(map: FlowMap) {
     points: [] as { x: number; y: number }[],
   }))
   flows.sort((a, b) => a.id.localeCompare(b.id))
-  const box = (node: FlowNode) => ({
-    node,
-    x: 0,
-    y: 0,
-    width: node.kind === FlowNodeKind.SOURCE ? WIDTHS.source : WIDTHS.other,
-    height: heightOf(node),
-  })
   const boxes = new Map(flows.flatMap(({ flow }) => [flow.from, flow.to]).map((node) => [nodeId(node), box(node)]))
 
   const hasGateways = flows.some(({ flow }) => flow.from.kind === flow.to.kind)
