@@ -1,4 +1,4 @@
-"""A client that is generated from /openapi.json rolls out a family. It assigns agents, so it runs after the other tests."""
+"""A client that is generated from /openapi.json rolls out a family. It assigns agents, so it must run last."""
 
 import importlib
 import json

@@ -12,7 +12,7 @@ fn a_method_refuses_get_and_an_unknown_path_is_not_found() {
     let status = |path| get(server.api, path).unwrap().0;
     assert_eq!(status("/muster.v1.AgentService/ListAgents"), 405);
     assert_eq!(status("/muster.v1.AgentService/Nothing"), 404);
-    assert_eq!(status("/openapi.json"), 404);
+    assert_eq!(status("/nothing.json"), 404);
 }
 
 #[test]
@@ -116,6 +116,6 @@ async fn a_gateway_refuses_as_a_single_process_does() {
             .0
     };
     assert_eq!((post(&viewer), post(&admin)), (403, 400));
-    assert_eq!(get(admin.api, "/openapi.json").unwrap().0, 401);
+    assert_eq!(get(admin.api, "/nothing.json").unwrap().0, 401);
     an_enrolment_token_is_named(&admin, cluster.opamp()).await;
 }
