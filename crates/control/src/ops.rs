@@ -24,6 +24,7 @@ mod preview;
 mod promote;
 mod regions;
 pub mod rehearsal;
+mod releases;
 pub mod retry;
 pub mod sources;
 mod start;

@@ -6,14 +6,13 @@ use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::family::{self, ConfigFile, ConfigMap, Role};
 use fleet::selector::Version;
-use fleet::sensitive::masks;
-use fleet::validate::{Policy, Rule};
+use fleet::validate::Policy;
 use fleet::value::{Map, Value};
 use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{ConfigPaths, FamilySpec, collector, durability, telemetry, variables};
+use super::{ConfigPaths, FamilySpec, collector, durability, rules, telemetry, variables};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -67,7 +66,7 @@ pub(super) fn family(
         .list(spec, "spec", "policies")
         .iter()
         .enumerate()
-        .filter_map(|(i, value)| policy(value, &format!("spec.policies[{i}]"), reader))
+        .filter_map(|(i, value)| rules::policy(value, &format!("spec.policies[{i}]"), reader))
         .collect();
     // Before the variables are read, since the directory may use one.
     if let Some(settings) = &settings.durability {
@@ -397,124 +396,5 @@ pub(super) fn body(
             );
             None
         }
-    }
-}
-
-pub(super) fn policy(value: &Value, at: &str, reader: &mut Reader) -> Option<Policy> {
-    let map = reader.map(value, at)?;
-    reader.known(map, at, &["require", "forbid", "where"]);
-    let only = match map.contains_key("where") {
-        false => None,
-        true => Some(selector(map, at, "where", reader)?),
-    };
-    let rule = rule(map, at, reader)?;
-    Some(Policy { rule, only })
-}
-
-/// What a pipeline carries, as its name begins.
-const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
-
-fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
-    if map.contains_key("require") && map.contains_key("forbid") {
-        reader.mistake(
-            at,
-            "has both `require` and `forbid`: split it into two rules",
-        );
-        return None;
-    }
-    if map.contains_key("require") {
-        return requirement(
-            reader.field(map, at, "require")?,
-            &join(at, "require"),
-            reader,
-        );
-    }
-    if map.contains_key("forbid") {
-        let rule = reader.field(map, at, "forbid")?;
-        let at = join(at, "forbid");
-        reader.known(rule, &at, &["kind", "component"]);
-        let (kind, component) = (
-            reader.text(rule, &at, "kind")?,
-            reader.text(rule, &at, "component")?,
-        );
-        let Some(kind) = fleet::components::Kind::of_section(&format!("{kind}s"))
-            .or_else(|| fleet::components::Kind::of_section(&kind))
-        else {
-            reader.mistake(
-                format!("{at}.kind"),
-                format!("is `{kind}`: use receiver, processor, exporter, extension or connector"),
-            );
-            return None;
-        };
-        return Some(Rule::ForbidComponent { kind, component });
-    }
-    reader.mistake(at, "is not a valid rule: use `require: {mask}`, `require: {pipeline, processor}` or `forbid: {kind, component}`");
-    None
-}
-
-fn requirement(rule: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
-    reader.known(rule, at, &["pipeline", "processor", "mask"]);
-    let is_mask = rule.contains_key("mask");
-    let (pipeline, processor) = match is_mask {
-        true => (
-            reader.optional(rule, at, "pipeline"),
-            masking_processor(rule, at, reader),
-        ),
-        false => (
-            reader.text(rule, at, "pipeline"),
-            reader.text(rule, at, "processor"),
-        ),
-    };
-    if let Some(pipeline) = pipeline
-        .as_ref()
-        .filter(|it| !SIGNALS.contains(&it.split('/').next().unwrap_or_default()))
-    {
-        reader.mistake(
-            format!("{at}.pipeline"),
-            format!(
-                "is `{pipeline}`, which is not a valid pipeline: use {}",
-                SIGNALS.join(", ")
-            ),
-        );
-        return None;
-    }
-    Some(Rule::RequireProcessor {
-        pipeline: pipeline.or(is_mask.then(String::new))?,
-        processor: processor?,
-    })
-}
-
-fn masking_processor(rule: &Map, at: &str, reader: &mut Reader) -> Option<String> {
-    if rule.contains_key("processor") {
-        reader.mistake(
-            at,
-            "has both `mask` and `processor`: split it into two rules",
-        );
-    }
-    let pattern = reader.text(rule, at, "mask")?;
-    if !masks::is_pattern(&pattern) {
-        reader.mistake(
-            format!("{at}.mask"),
-            format!("is `{pattern}`: name one pattern, such as email"),
-        );
-    }
-    Some(format!("{}{pattern}", masks::PREFIX))
-}
-
-/// A policy as a phrase for messages, such as "no `debug` exporter where env = prod".
-pub fn policy_text(policy: &Policy) -> String {
-    let rule = match &policy.rule {
-        rule if rule.mask().is_some() => return policy.to_string(),
-        Rule::RequireProcessor {
-            pipeline,
-            processor,
-        } => format!("{pipeline} pipelines contain a `{processor}` processor"),
-        Rule::ForbidComponent { kind, component } => {
-            format!("no `{component}` {kind}").to_lowercase()
-        }
-    };
-    match &policy.only {
-        None => rule,
-        Some(only) => format!("{rule} where {only}"),
     }
 }

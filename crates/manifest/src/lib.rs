@@ -16,6 +16,7 @@ mod plan;
 mod policy;
 mod reach;
 mod reader;
+mod rules;
 mod safeguards;
 mod scalar;
 mod sensitive;
@@ -38,11 +39,11 @@ use fleet::validate::Policy;
 use fleet::variables::Variables;
 
 pub use changes::{change_text, changes, overlay_changes, setting_changes};
-pub use family::policy_text;
 pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
 pub use plan::size_text;
 pub use reach::ConfirmedReach;
+pub use rules::policy_text;
 pub use safeguards::{weakened, weakened_plan};
 pub use sensitive::{generated_manifest, why_outdated};
 pub use settings::{

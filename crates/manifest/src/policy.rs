@@ -7,7 +7,7 @@ use fleet::value::{Map, Value};
 
 use super::reader::Reader;
 use super::write::{self, map, text, texts};
-use super::{exceptions, family, leak_tests};
+use super::{exceptions, leak_tests, rules};
 
 /// Of rules, and of destinations. Each is evaluated for every distinct config.
 const ENTRIES_MAX: usize = 256;
@@ -41,7 +41,7 @@ pub(super) fn read(document: &Map, reader: &mut Reader) -> Option<FleetPolicy> {
     }
     let rules = reader.list(spec, "spec", "rules").iter().enumerate();
     let rules =
-        rules.filter_map(|(at, it)| family::policy(it, &format!("spec.rules[{at}]"), reader));
+        rules.filter_map(|(at, it)| rules::policy(it, &format!("spec.rules[{at}]"), reader));
     let policy = FleetPolicy {
         rules: rules.collect(),
         enforced: mode.as_deref() == Some("enforce"),

@@ -17,7 +17,7 @@ use super::objects::{self, Outcome, object_of};
 use super::transaction::{Transaction, commit};
 use super::usage::{self, Usage};
 use super::validation::{self, Findings};
-use super::{Caller, deletion, expected, lookup, overlays, sources};
+use super::{Caller, deletion, expected, lookup, overlays, releases, sources};
 use crate::Context;
 use crate::checks::{self, Precedences};
 use crate::overlays::revisions::compose_spec;
@@ -79,7 +79,7 @@ async fn check<F: Future<Output = Findings>>(
             overlays::keep_generated(&documents, &mut manifests);
         }
         caller.check_apply(&documents, &request.source, &manifests)?;
-        overlays::check_supported(&documents, &manifests)?;
+        releases::check_supported(&documents, &manifests)?;
         let families = objects::families(&manifests);
         let changed = families.filter(|family| validation::is_needed(&documents, family));
         let changed: Vec<FamilySpec> = changed.cloned().collect();

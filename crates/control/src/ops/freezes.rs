@@ -10,7 +10,7 @@ use proto::store::Freeze;
 
 use super::error::{Error, Invalid, NotFound, Result};
 use super::transaction::{Transaction, commit, timestamp, with_reason};
-use super::{lookup, overlays};
+use super::{lookup, releases};
 use crate::Context;
 
 /// Every wave is checked against each freeze that has not ended.
@@ -55,7 +55,7 @@ pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     let weekly = freeze.weekly.as_ref().map(state::freezes::describe);
     if weekly.is_some() {
         // An older leader would hold it all week.
-        overlays::check_upgraded(documents)?;
+        releases::check_upgraded(documents)?;
     }
     for family in &freeze.families {
         lookup::family(documents, family)?;

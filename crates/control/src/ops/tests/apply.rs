@@ -197,7 +197,7 @@ fn grouped_plans_and_weekly_freezes_wait_for_the_last_node_to_be_upgraded() {
         };
         let mut fleet = Fleet::default();
         fleet.documents.nodes.insert(1, node);
-        let plan = crate::ops::overlays::check_supported(&fleet.documents, &grouped);
+        let plan = crate::ops::releases::check_supported(&fleet.documents, &grouped);
         let freeze = fleet.run(|tx, _| freezes::stage(tx, &weekend));
         assert_eq!([plan.is_ok(), freeze.is_ok()], [is_accepted; 2]);
     }
@@ -223,7 +223,7 @@ fn keys_that_a_node_would_drop_are_refused_until_it_is_upgraded() {
             document,
         );
         let check = |yaml: &str| {
-            crate::ops::overlays::check_supported(&documents, &parse(&[yaml.to_owned()])).is_ok()
+            crate::ops::releases::check_supported(&documents, &parse(&[yaml.to_owned()])).is_ok()
         };
         assert!(check(&family("web", "a")));
         assert_eq!([check(&gates), check(policy)], [is_supported; 2]);
