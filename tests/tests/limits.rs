@@ -222,6 +222,14 @@ fn manifests_are_bounded_before_they_expand() {
     let nodes = "more than 100000 keys and values";
     let maps = format!("[{}]", fill("a: ,", MIB - 8));
     apply("small maps", APPLY, vec![manifest(maps.clone()); 30], nodes);
+    let values = json!({"yaml": maps}).to_string();
+    measure(
+        "small maps with a values file",
+        "editor",
+        (Form::Json, "AuthoringService/ParseValues"),
+        values.as_bytes(),
+        nodes,
+    );
     apply(
         "small maps in configs",
         APPLY,

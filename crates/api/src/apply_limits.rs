@@ -43,7 +43,7 @@ impl Api {
         message: &[u8],
     ) -> Result<(), Status> {
         let queue = match method {
-            "Apply" | "ExplainApply" | "RunSample" => &heavy::APPLIES,
+            "Apply" | "ExplainApply" | "RunSample" | "ParseValues" => &heavy::APPLIES,
             "DiffManifests" => &heavy::REVIEWS,
             _ => return Ok(()),
         };
@@ -79,6 +79,10 @@ fn as_apply(method: &str, message: &[u8]) -> Result<api::ApplyRequest, prost::De
     let manifests = match method {
         "DiffManifests" => api::DiffManifestsRequest::decode(message)?.manifests,
         "RunSample" => Vec::from_iter(api::RunSampleRequest::decode(message)?.manifest),
+        "ParseValues" => vec![api::Manifest {
+            yaml: api::ParseValuesRequest::decode(message)?.yaml,
+            ..api::Manifest::default()
+        }],
         _ => return api::ApplyRequest::decode(message),
     };
     Ok(api::ApplyRequest {
