@@ -1,6 +1,7 @@
 //! Diffs, previews, imports and lists say what is true.
 
 mod agents;
+mod flows;
 mod search;
 mod settings;
 

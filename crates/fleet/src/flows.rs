@@ -175,7 +175,9 @@ impl Route {
 
 impl Tally {
     fn add(&mut self, other: &Tally) {
-        self.passed = std::array::from_fn(|at| self.passed[at] + other.passed[at]);
+        for at in 0..self.passed.len() {
+            self.passed[at] += other.passed[at];
+        }
         self.failed += other.failed;
         self.measured += other.measured;
         self.losing += other.losing;

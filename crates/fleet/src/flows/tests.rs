@@ -47,8 +47,10 @@ fn agent(role: &str, exporters: &str, rate: Option<u64>) -> Cohort {
     };
     let mut series = Series::default();
     series.record(export, &mut Layouts::default());
-    assert!(series.current_rates(3_600_000).is_none());
-    cohort.measure(&Sum::of(series.current_rates(1000).unwrap()));
+    let (layout, rates) = series.latest_rates().unwrap();
+    let mut sum = Sum::new(&layout);
+    sum.add(&Vec::from_iter(rates));
+    cohort.measure(&sum);
     cohort
 }
 

@@ -131,78 +131,63 @@ pub(super) struct Components {
     queues: Box<[Queue]>,
 }
 
-/// One agent's rates during its latest interval.
-#[derive(Clone, Copy)]
-pub struct Current<'a> {
-    keys: &'a [Key],
-    slots: &'a [Slot],
+/// The components that an agent has rates for.
+pub struct Layout {
+    keys: Arc<[Key]>,
     has_omitted: bool,
 }
 
-/// The added rates of agents that report the same components.
+/// The added rates of agents that have the same layout.
 pub struct Sum<'a> {
-    first: Current<'a>,
+    layout: &'a Layout,
     rates: Vec<[f64; 2]>,
     pub agents: u64,
 }
 
-impl Current<'_> {
-    /// Loads the rates into the CPU's cache.
-    #[inline]
-    pub fn prefetch(&self) {
-        if let [first, .., last] = self.slots {
-            std::hint::black_box(first.rates[0] + last.rates[0]);
-        }
-    }
-}
-
 impl<'a> Sum<'a> {
-    pub fn of(first: Current<'a>) -> Self {
+    pub fn new(layout: &'a Layout) -> Self {
         Sum {
-            first,
-            rates: first
-                .slots
-                .iter()
-                .map(|it| [it.rates[0].into(), it.rates[1].into()])
-                .collect(),
-            agents: 1,
+            layout,
+            rates: vec![[0.0; 2]; layout.keys.len()],
+            agents: 0,
         }
     }
 
-    /// False if the agent reports other components. Layouts are shared, so their addresses tell.
+    /// Equal lists are shared, so their addresses tell.
     #[inline]
-    pub fn try_add(&mut self, agent: Current<'_>) -> bool {
-        if !std::ptr::eq(agent.keys, self.first.keys) || agent.has_omitted != self.first.has_omitted
-        {
-            return false;
-        }
-        for (sum, slot) in self.rates.iter_mut().zip(agent.slots) {
-            sum[0] += f64::from(slot.rates[0]);
-            sum[1] += f64::from(slot.rates[1]);
+    pub fn has_layout(&self, layout: &Layout) -> bool {
+        Arc::ptr_eq(&layout.keys, &self.layout.keys)
+            && layout.has_omitted == self.layout.has_omitted
+    }
+
+    /// Adds one agent. Rates beyond its layout are ignored.
+    #[inline]
+    pub fn add(&mut self, rates: &[[f32; 2]]) {
+        for (sum, rate) in self.rates.iter_mut().zip(rates) {
+            sum[0] += f64::from(rate[0]);
+            sum[1] += f64::from(rate[1]);
         }
         self.agents += 1;
-        true
     }
 
     /// [`Counters::passed`] and [`Counters::other`] per second.
     pub fn rates(&self) -> impl Iterator<Item = (&Key, [f64; 2])> {
-        self.first.keys.iter().zip(self.rates.iter().copied())
+        self.layout.keys.iter().zip(self.rates.iter().copied())
     }
 
     /// Whether no receiver or exporter was left out. Processors are left out first.
     pub fn is_complete(&self) -> bool {
-        !self.first.has_omitted || self.first.keys.iter().any(|it| it.kind == Kind::Processor)
+        !self.layout.has_omitted || self.layout.keys.iter().any(|it| it.kind == Kind::Processor)
     }
 }
 
 impl Components {
-    #[inline]
-    pub(super) fn current(&self) -> Option<Current<'_>> {
-        Some(Current {
-            keys: self.layout.as_deref()?,
-            slots: &self.slots,
+    pub(super) fn latest(&self) -> Option<(Layout, impl ExactSizeIterator<Item = [f32; 2]>)> {
+        let layout = Layout {
+            keys: self.layout.clone()?,
             has_omitted: self.omitted > 0,
-        })
+        };
+        Some((layout, self.slots.iter().map(|it| it.rates)))
     }
 
     /// Takes an export that ends an interval of `seconds`. With `from_zero` its counters cover only that interval.

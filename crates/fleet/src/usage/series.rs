@@ -1,7 +1,7 @@
 //! One agent's usage over the last hour, in a fixed amount of memory.
 
 use super::Usage;
-use super::components::{Components, Counters, Current, Key, Kind, Layouts, Rates};
+use super::components::{Components, Counters, Key, Kind, Layout, Layouts, Rates};
 use super::counts::{self, Counts, Queued, Reading, Step};
 use super::exits::{Exit, Exits, Failed};
 use super::loss::Losses;
@@ -354,12 +354,13 @@ impl Series {
         Some(self.current_until_ms)
     }
 
-    /// The components' rates during [`Series::current`].
-    #[inline]
-    pub fn current_rates(&self, now_ms: u64) -> Option<Current<'_>> {
-        self.components
-            .current()
-            .filter(|_| now_ms <= self.current_until_ms)
+    /// The components of the latest interval, each with [`Counters::passed`] and [`Counters::other`] per second.
+    pub fn latest_rates(&self) -> Option<(Layout, impl ExactSizeIterator<Item = [f32; 2]>)> {
+        self.components.latest()
+    }
+
+    pub fn current_until_ms(&self) -> u64 {
+        self.current_until_ms
     }
 
     pub fn losing_components(&self) -> Vec<&Key> {

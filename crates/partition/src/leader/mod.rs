@@ -19,6 +19,7 @@ mod logs;
 mod members;
 mod occupancy;
 mod queues;
+mod rates;
 mod region;
 mod reports;
 pub mod tasks;

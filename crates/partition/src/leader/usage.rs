@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 use fleet::flows::Cohort;
 use fleet::sensitive::branch::{MASKED, UNREADABLE};
 use fleet::usage::Usage;
-use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal, Sum};
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
@@ -16,6 +16,7 @@ use proto::uid::Uid;
 use state::inventory::Row;
 
 use super::Partition;
+use super::rates::RateTable;
 use crate::ledger::now_ms;
 
 /// An agent's history is freed this long after its last export.
@@ -33,6 +34,7 @@ pub struct Usages {
     wrong_token_ms: BTreeMap<Uid, u64>,
     /// See [`Series::losing_until_ms`].
     losing_until_ms: BTreeMap<Uid, u64>,
+    rates: RateTable,
     layouts: Layouts,
     recorded: Recorded,
     /// `None` while nothing records them, and after an overflow.
@@ -55,48 +57,15 @@ impl Usages {
         self.series.get(&uid).map(Box::as_ref)
     }
 
-    /// Adds the agents' rates and losses to their cohorts. `agents` are in rising order, each with an index into `cohort_of`.
+    /// Adds the agents' rates and losses to their cohorts. Each agent comes with an index into `cohort_of`.
     pub fn measure(&self, agents: &[(Uid, u32)], cohort_of: &[usize], cohorts: &mut [Cohort]) {
         let now_ms = now_ms();
-        // Each pass follows one pointer for every agent, so that the cache misses overlap.
-        let (mut series, mut rest) = (Vec::with_capacity(agents.len()), agents);
-        for (uid, found) in &self.series {
-            let number = |uid: &Uid| u128::from_be_bytes(*uid.as_bytes());
-            while let [(next, group), after @ ..] = rest
-                && number(next) <= number(uid)
-            {
-                if next == uid {
-                    series.push((&**found, cohort_of[*group as usize]));
-                }
-                rest = after;
-            }
-        }
-        let mut current = Vec::with_capacity(series.len());
-        for (series, at) in series {
-            if let Some(rates) = series.current_rates(now_ms) {
-                current.push((rates, at));
-            }
-        }
-        for (rates, _) in &current {
-            rates.prefetch();
-        }
-        let mut sums: Vec<Option<Sum<'_>>> = cohorts.iter().map(|_| None).collect();
-        for (rates, at) in current {
-            if !sums[at].as_mut().is_some_and(|it| it.try_add(rates))
-                && let Some(finished) = sums[at].replace(Sum::of(rates))
-            {
-                cohorts[at].measure(&finished);
-            }
-        }
-        for (cohort, sum) in cohorts.iter_mut().zip(&sums) {
-            sum.iter().for_each(|it| cohort.measure(it));
-        }
+        let with_cohort = |(uid, group): &(Uid, u32)| (*uid, cohort_of[*group as usize] as u32);
+        let agents = agents.iter().map(with_cohort).collect();
+        self.rates.measure(&agents, cohorts, now_ms);
         for uid in self.losing_data(now_ms) {
-            if let (Ok(at), Some(series)) = (
-                agents.binary_search_by_key(&uid, |it| it.0),
-                self.series(uid),
-            ) {
-                cohorts[cohort_of[agents[at].1 as usize]].add_losing(&series.losing_components());
+            if let (Some(at), Some(series)) = (agents.get(&uid), self.series(uid)) {
+                cohorts[*at as usize].add_losing(&series.losing_components());
             }
         }
     }
@@ -187,6 +156,7 @@ impl Partition {
             let export = export(sample, now, row.started_ms);
             let series = usages.series.entry(uid).or_default();
             let counted = series.record(export, &mut usages.layouts);
+            usages.rates.copy(uid, series);
             usages.unrecorded.take_if(|it| it.len() >= UNRECORDED_MAX);
             if let Some(queue) = &mut usages.unrecorded {
                 queue.extend(counted.map(|it| (uid, it)));
@@ -247,6 +217,7 @@ impl Partition {
             .retain(|uid, at_ms| is_kept(uid, *at_ms));
         (usages.losing_until_ms).retain(|uid, until_ms| is_kept(uid, *until_ms));
         (usages.logs).retain(|uid, log| log.expire(now) && columns.rows.contains_key(uid));
+        usages.rates.retain(|uid| usages.series.contains_key(uid));
         usages.layouts.sweep();
         usages.messages.sweep();
     }

@@ -6,7 +6,7 @@ use fleet::selector::{Selector, Term};
 use memchr::memmem::Finder;
 use proto::uid::Uid;
 
-use super::{Catalog, Cohort, Status, Table};
+use super::{Catalog, Class, Cohort, Status, Table};
 
 /// Some of a catalog's agents.
 pub struct Selection<'a> {
@@ -25,7 +25,7 @@ pub struct Group {
 
 pub struct Groups {
     pub groups: Vec<Group>,
-    /// In rising order, each with the index of its group.
+    /// Each with the index of its group.
     pub agents: Vec<(Uid, u32)>,
 }
 
@@ -86,43 +86,31 @@ impl<'a> Selection<'a> {
         let catalog = self.catalog;
         let statuses = catalog.by_class(|it| Some(it.status));
         let (mut groups, mut indexes) = (Vec::new(), foldhash::HashMap::default());
-        let of_table = |(table, slots): (&Table, &Vec<u32>)| {
-            let mut group_of = vec![None; table.classes.len()];
+        let mut agents = Vec::with_capacity(self.count() as usize);
+        // Most agents of a config have the same class, which saves most lookups in `indexes`.
+        let mut latest = vec![(Class::VACANT, 0); catalog.configs.len()];
+        for (table, slots) in self.tables() {
             for &slot in slots {
-                let class = table.class(slot);
+                let (class, config) = (table.class(slot), table.configs[slot as usize]);
                 let Some(status) = statuses[class.index()] else {
                     continue;
                 };
-                let index = *indexes
-                    .entry((class, table.configs[slot as usize]))
-                    .or_insert_with(|| {
-                        let config = catalog.config(table, slot).clone();
+                let (latest_class, index) = &mut latest[config as usize];
+                if std::mem::replace(latest_class, class) != class {
+                    *index = *indexes.entry((class, config)).or_insert_with(|| {
                         groups.push(Group {
                             status: status.clone(),
-                            config,
+                            config: catalog.config(table, slot).clone(),
                             example: table.uid(slot),
                             agents: 0,
                         });
                         groups.len() as u32 - 1
                     });
-                groups[index as usize].agents += 1;
-                group_of[slot as usize] = Some(index);
+                }
+                groups[*index as usize].agents += 1;
+                agents.push((table.uid(slot), *index));
             }
-            group_of
-        };
-        let group_of: Vec<_> = catalog
-            .tables
-            .iter()
-            .zip(&self.slots)
-            .map(of_table)
-            .collect();
-        let positions = catalog.positions.uids.iter().zip(&catalog.positions.at);
-        let mut agents = Vec::with_capacity(self.count() as usize);
-        agents.extend(
-            positions.filter_map(|(uid, at)| {
-                Some((*uid, group_of[at.table as usize][at.slot as usize]?))
-            }),
-        );
+        }
         Groups { groups, agents }
     }
 
