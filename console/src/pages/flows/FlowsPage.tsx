@@ -109,7 +109,7 @@ function FlowTable({ map, href }: Props) {
     return (
       <span className="row">
         {marks(flow.traffic).map((mark) => (
-          <Link key={mark.tone} to={href({ ...agents, ...mark.filter })}>
+          <Link key={mark.tone} to={href(agents && { ...agents, ...mark.filter })}>
             <Badge {...mark} />
           </Link>
         ))}
