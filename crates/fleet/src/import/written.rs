@@ -71,3 +71,6 @@ pub fn remove_reporting(config: &mut Value) -> bool {
     }
     true
 }
+
+#[cfg(test)]
+mod tests;

@@ -249,3 +249,6 @@ fn set(map: &mut Map, path: &[&str], value: Value) {
         *map = merge::over(std::mem::take(map), &top);
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -152,3 +152,6 @@ impl Overlay {
         Some(text)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -93,3 +93,6 @@ fn is_name(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || "-.".contains(c);
     (1..=253).contains(&name.len()) && name.chars().all(is_allowed)
 }
+
+#[cfg(test)]
+mod tests;

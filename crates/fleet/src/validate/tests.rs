@@ -396,3 +396,19 @@ proptest! {
         check_policies(&config, &[Rule::RequireProcessor { pipeline: "logs".into(), processor: "x".into() }.always()]);
     }
 }
+
+#[test]
+fn pipelines_of_the_wrong_shape_are_named() {
+    for (pipelines, expected) in [
+        ("[logs]", "not a map of pipeline ids"),
+        ("{logs: [otlp]}", "not a map of receivers"),
+        ("{logs/: {}}", "not a valid pipeline id"),
+        ("{logs: {exporter: [debug]}}", "not a pipeline setting"),
+    ] {
+        let found = validate(&flow(&format!("{{service: {{pipelines: {pipelines}}}}}")));
+        assert!(
+            found.iter().any(|it| it.message.contains(expected)),
+            "{expected}: {found:?}"
+        );
+    }
+}

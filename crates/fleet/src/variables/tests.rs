@@ -97,3 +97,22 @@ fn a_value_is_secret_by_its_name_its_shape_or_its_use() {
     expected.insert("url".into(), format!("https://me:{REDACTED}@example.com"));
     assert_eq!(secrets.redact(&row), expected);
 }
+
+#[test]
+fn a_literal_secret_is_hidden_without_its_scheme_and_pipelines_stay_as_they_are() {
+    use crate::value::testing::flow;
+    let token = format!("t{:012}", std::process::id());
+    let mut mask = Mask::of_literals(&flow("{exporters: {otlp: {password: none}}}"));
+    assert!(mask.is_empty());
+    mask.extend(&Mask::of_literals(&flow(&format!(
+        r#"{{exporters: {{otlp: {{headers: {{authorization: "Bearer {token}"}}}}}}}}"#
+    ))));
+    let config = |value: &str| {
+        flow(&format!(
+            r#"{{processors: {{a: "{value}"}}, service: {{telemetry: {{b: "{value}"}}, pipelines: [{token}]}}}}"#
+        ))
+    };
+    let mut shown = config(&token);
+    mask.hide_in_config(&mut shown);
+    assert_eq!(shown, config(REDACTED));
+}
