@@ -141,6 +141,7 @@ def test_a_role_configures_collectors_through_the_bridge_and_deletes_only_its_ow
                 ("theirs", True),
                 ("watched", False),
             ]
+            assert "watched" in fleet.admin.show("agents", "get", uid)
             shown = fleet.admin.run("agents", "get", uid, "--effective")
             assert "API_KEY" in shown and secret not in shown
             first_rollouts(fleet)

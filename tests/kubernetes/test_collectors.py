@@ -77,6 +77,8 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     family = copy_starter(namespace.directory / "starter")
     admin.run("apply", "-f", family)
     admin.run("rollout", "start", "kubernetes", "--plan=first-install", "--yes", "--wait", "--timeout=2m")
+    assert "muster-1" in admin.show("cluster", "status", "--wait=60s")
+    assert "converged" in admin.show("agents", "list")
 
     for role in ROLES:
         path = family / f"{role}.yaml"

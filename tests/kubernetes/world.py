@@ -117,6 +117,12 @@ class Cli:
     def run(self, *arguments: str | Path) -> str:
         return run(MUSTER, *arguments, env=self.env)
 
+    def show(self, *arguments: str) -> str:
+        """Also prints the command and its output, from which the manual takes its examples."""
+        output = self.run(*arguments)
+        print(f"$ muster {' '.join(arguments)}\n{output}")
+        return output
+
     def attempt(self, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
         return attempt(MUSTER, *arguments, env=self.env)
 
