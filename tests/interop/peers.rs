@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -226,6 +227,33 @@ impl Supervisor {
     /// As [`Supervisor::allow_own_metrics`], with settings that win over those that it is sent.
     pub fn override_config(&self, yaml: &str) {
         std::fs::write(self.directory.join(METRICS_SWITCH), yaml).unwrap();
+    }
+
+    /// Turns own metrics off until the collector starts with a config that contains `word`. Call it while the Supervisor is stopped.
+    ///
+    /// A wrapper of the collector flips the switch, since a test that watches the config can be slower than the restart.
+    pub fn allow_own_metrics_once_config_has(&self, word: &str) {
+        self.override_config("service: {telemetry: {metrics: {level: none}}}");
+        let [wrapper, settings] =
+            ["collector.sh", "supervisor.yaml"].map(|it| self.directory.join(it));
+        if wrapper.exists() {
+            return;
+        }
+        let yaml = std::fs::read_to_string(&settings).unwrap();
+        let collector = yaml
+            .lines()
+            .find_map(|it| it.strip_prefix("  executable: "))
+            .unwrap();
+        let script = format!(
+            r#"#!/bin/sh
+switch="${{0%/*}}/{METRICS_SWITCH}"
+grep -qs {word} "${{0%/*}}/storage/effective.yaml" && grep -q 'level: none' "$switch" && echo '{{}}' >"$switch"
+exec {collector} "$@"
+"#
+        );
+        std::fs::write(&wrapper, script).unwrap();
+        std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+        std::fs::write(settings, yaml.replace(collector, &format!("{wrapper:?}"))).unwrap();
     }
 
     fn start_with(

@@ -104,15 +104,14 @@ impl Pod {
     /// Starts a stopped pod with a new uid and no config. Its name, ports and volume stay.
     pub fn start_successor(&mut self) {
         std::fs::remove_dir_all(&self.storage).unwrap();
+        // Without its config, own metrics would take port 8888.
         self.supervisor
-            .override_config("service: {telemetry: {metrics: {level: none}}}");
+            .allow_own_metrics_once_config_has("METRICS_PORT");
         self.supervisor.again();
-        // The Supervisor writes this file before it restarts the collector. Until then, own metrics would take port 8888.
         eventually_blocking(ARRIVAL, "the successor's config", || {
             let config =
                 std::fs::read_to_string(self.storage.join("effective.yaml")).unwrap_or_default();
             holds(config.contains("METRICS_PORT"), config)
         });
-        self.supervisor.allow_own_metrics();
     }
 }
