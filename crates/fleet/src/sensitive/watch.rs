@@ -9,6 +9,8 @@ use crate::usage::counts::{Interval, Queued};
 const RESTART_MS: u64 = 30_000;
 /// How long a collector can outlive its Supervisor's goodbye.
 const GOODBYE_MS: u64 = 3_000;
+/// How long a collector can take to stop. Meanwhile it still exports, and leaves out each queue that it has closed.
+const STOP_MS: u64 = 30_000;
 /// A request can wait 45 s for its retry while newer ones pass.
 const RETRY_MS: u64 = 60_000;
 /// How much later than its successor's start a collector's last export can arrive.
@@ -54,6 +56,8 @@ pub struct Watch {
     gone_ms: u64,
     /// When its queue was last seen holding back records that may be unmasked; 0 once they have left.
     held_ms: u64,
+    /// When this collector last seemed to get rid of such a backlog.
+    emptied_ms: Option<u64>,
     /// The cause for time that no export covers.
     silence: Gap,
     has_stopped: bool,
@@ -69,6 +73,7 @@ impl Watch {
             counted_ms,
             gone_ms: u64::MAX,
             held_ms: 0,
+            emptied_ms: None,
             silence,
             has_stopped: false,
             may_hold_unmasked: true,
@@ -194,6 +199,11 @@ impl Watch {
 
     /// A queue keeps its order, so earlier records have left once it is empty, or has kept up for a while.
     fn follow_queue(&mut self, export: &Interval, was_holding: bool, is_backed_up: bool) {
+        if export.is_first {
+            self.emptied_ms = None;
+        } else if self.held_ms != 0 && export.queued != Queued::Stalled {
+            self.emptied_ms = Some(export.to_ms);
+        }
         self.held_ms = match export.queued {
             _ if !was_holding => 0,
             Queued::Nothing => 0,
@@ -202,8 +212,15 @@ impl Watch {
             Queued::Flowing if export.to_ms >= self.held_ms + RETRY_MS => 0,
             Queued::Flowing | Queued::Stopped => self.held_ms,
         };
-        self.may_hold_unmasked =
-            self.held_ms != 0 || was_holding && export.queued == Queued::Stopped;
+        // A queue that was closed looks like one that has emptied.
+        let may_have_closed = self
+            .emptied_ms
+            .is_some_and(|it| export.to_ms <= it + STOP_MS);
+        // An export says nothing about the records of a gap that ends after it.
+        let is_outdated = export.to_ms < self.until_ms;
+        self.may_hold_unmasked = self.held_ms != 0
+            || was_holding && is_outdated
+            || export.queued == Queued::Stopped && (was_holding || may_have_closed);
     }
 
     fn close(&mut self, to_ms: u64, gap: Option<Gap>) -> Option<Stretch> {

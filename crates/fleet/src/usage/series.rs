@@ -169,6 +169,7 @@ pub struct Series {
     counts: Counts,
     losses: Losses,
     exits: Exits,
+    /// In any export of this process. A periodic one can fall into the shutdown, so several can lack them.
     had_queues: bool,
 }
 
@@ -201,8 +202,8 @@ impl Series {
             self.exits.record(export.exit(started_ms, to_ms));
         }
         let is_adjacent = process.is_some() && (!now.delta || now.start_ms == last.time_ms);
-        let had_queues = std::mem::replace(&mut self.had_queues, !export.without_queues);
-        let has_stopped = export.without_queues && had_queues && process.is_some();
+        let has_stopped = export.without_queues && self.had_queues && process.is_some();
+        self.had_queues = has_stopped || !export.without_queues;
         if !is_too_short {
             let before = (!from_zero).then_some(last);
             self.measure(

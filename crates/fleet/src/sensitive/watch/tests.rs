@@ -133,3 +133,30 @@ fn a_persistent_backlog_is_a_gap_until_it_has_left() {
         ]
     );
 }
+
+#[test]
+fn a_backlog_that_vanishes_while_its_collector_stops_is_expected_after_the_restart() {
+    for (stopped_s, expected) in [(121, true), (200, false)] {
+        let mut agent = Agent::new();
+        agent.2.has_persistent_queue = true;
+        agent.export([100, 110], true, Queued::Stalled);
+        agent.export([110, 120], false, Queued::Nothing);
+        agent.export([120, stopped_s], false, Queued::Stopped);
+        agent.export([stopped_s, stopped_s + 10], true, Queued::Stalled);
+        assert_eq!(agent.0.has_backlog(), expected, "{:?}", agent.1);
+    }
+}
+
+#[test]
+fn an_empty_queue_before_the_end_of_a_gap_does_not_clear_it() {
+    let mut agent = Agent::new();
+    agent.2.has_persistent_queue = true;
+    agent
+        .0
+        .set(Setup::Lacking(Gap::NoOverlay), 100_000, 100_000);
+    agent.0.set(Setup::Counter(7), 119_000, 122_000);
+    agent.export([110, 120], false, Queued::Nothing);
+    agent.export([121, 131], true, Queued::Stalled);
+    assert_eq!(agent.1, ["122-131 backlog"]);
+    assert!(agent.0.has_backlog());
+}

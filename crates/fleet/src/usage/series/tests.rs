@@ -206,3 +206,31 @@ fn three_failing_intervals_mean_lost_data_until_one_succeeds() {
     assert!(!is_losing(&[bad, bad, bad, good]));
     assert!(!is_losing(&[idle, idle, idle]));
 }
+
+#[test]
+fn every_export_of_a_shutdown_counts_as_stopped() {
+    let (mut series, mut layouts) = (Series::default(), Layouts::default());
+    // The last two are from a process that never has a queue.
+    let exports = [
+        (1, 2_000, false),
+        (1, 4_000, true),
+        (1, 4_010, true),
+        (5_000, 7_000, true),
+        (5_000, 9_000, true),
+    ];
+    let stopped = exports.map(|(start_ms, time_ms, without_queues)| {
+        let totals = Totals {
+            start_ms,
+            time_ms,
+            ..Totals::default()
+        };
+        let export = Export {
+            totals,
+            received_ms: time_ms,
+            without_queues,
+            ..Export::default()
+        };
+        series.record(export, &mut layouts).unwrap().queued == Queued::Stopped
+    });
+    assert_eq!(stopped, [false, true, true, false, false]);
+}
