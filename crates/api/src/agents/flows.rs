@@ -5,7 +5,7 @@ mod queries;
 use fleet::flows::{self, Cohort, Edge, Gateways, Node, Peer, Place, Traffic};
 use fleet::search::SIGNALS;
 use fleet::wording::thousands;
-use foldhash::{HashMap, HashSet};
+use foldhash::HashMap;
 use proto::api::{self, FlowNodeKind};
 use tonic::Status;
 
@@ -58,11 +58,10 @@ impl Api {
             Peer::Hosts(hosts) => &hosts[..],
             _ => &[],
         });
-        let mut addresses: HashMap<String, Vec<String>> = HashMap::default();
-        for address in HashSet::from_iter(hosts) {
-            let host = queries::split(address).0.to_owned();
-            addresses.entry(host).or_default().push(address.clone());
-        }
+        let mut addresses = Vec::from_iter(hosts);
+        addresses.sort_by_cached_key(|it| queries::split(it));
+        addresses.dedup();
+        let addresses = addresses.into_iter().cloned().collect();
         let mut gateways = Gateways::new();
         for (address, roles) in self
             .node

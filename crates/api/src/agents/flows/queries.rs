@@ -69,8 +69,7 @@ fn role_of(status: &Status) -> String {
 #[derive(Serialize, Deserialize)]
 pub(super) struct Receivers {
     pub filter: Filter,
-    /// By their host.
-    pub addresses: HashMap<String, Vec<String>>,
+    pub addresses: Vec<String>,
 }
 
 partition::client::register!(Receivers, "flow_receivers");
@@ -110,7 +109,10 @@ impl Query for Receivers {
 impl Receivers {
     /// The declared addresses, and the agents whose config decides. It cannot be parsed under the catalog's lock.
     fn scan(&self, catalog: &Catalog) -> (Gateways, Vec<Host<'_>>) {
-        let at = |host: &str| self.addresses.get(host).map_or(&[][..], Vec::as_slice);
+        // The addresses are sorted, so those of one host are adjacent.
+        let chunks = self.addresses.chunk_by(|a, b| split(a).0 == split(b).0);
+        let by_host: HashMap<&str, &[String]> = chunks.map(|it| (split(&it[0]).0, it)).collect();
+        let at = |host: &str| by_host.get(host).copied().unwrap_or_default();
         let statuses = catalog.by_class(|it| Some(it.status).filter(|it| !it.family().is_empty()));
         let (mut declared, mut hosts) = (HashSet::default(), Vec::new());
         let selection = self.filter.select(catalog, &Norms::default());
@@ -123,8 +125,11 @@ impl Receivers {
                 );
             }
         }
-        let mut names: HashSet<&str> = self.addresses.keys().map(String::as_str).collect();
-        names.remove("localhost");
+        let names = by_host
+            .keys()
+            .copied()
+            .filter(|it| *it != "localhost")
+            .collect();
         for (table, slot, name) in selection.find_values("host.name", &names) {
             for address in at(name) {
                 let (config, uid) = (catalog.config(table, slot).clone(), table.uid(slot));
