@@ -105,11 +105,7 @@ async fn carry_on(nodes_each: u8) {
     world.regions.kill(AP);
     let stopped = world.reaches(&bad, "rolling back").await;
     assert!(stopped.cause.contains("rejected"), "{}", stopped.cause);
-    world
-        .until(&bad, "only ap to be awaited", |it| {
-            it.awaited_regions == ["ap"]
-        })
-        .await;
+    assert_eq!(stopped.awaited_regions, ["ap"]);
     let mistaken = ["--without-region", "us", "--reason", "typo"];
     let refused = cli.run(&[&["rollout", "rollback", &bad], &mistaken[..]].concat());
     // Another region is listed too while one of its partitions has no confirmed leader.
