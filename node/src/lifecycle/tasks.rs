@@ -19,6 +19,9 @@ use crate::{denials, idempotency};
 const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
 
+/// A replica counts as stale after 5 s. While the controller keeps its pace, none gets older than this.
+const REFRESH_AFTER_MS: u64 = 2_000;
+
 impl Node {
     pub(super) fn spawn_tasks(self: Arc<Self>, store: raft::Store, switch: crate::storage::Switch) {
         let (node, stop) = (|| self.clone(), || self.stop.clone());
@@ -31,6 +34,7 @@ impl Node {
             tasks.spawn(replicas::supervise(node(), store, stop()));
             tasks.spawn(follow_addresses(node(), stop()));
             tasks.spawn(run_membership(node(), stop()));
+            tasks.spawn(every(TICK / 2, stop(), node(), refresh_replicas));
         }
         tasks.spawn(every(TICK, stop(), node(), update_catalogs));
         tasks.spawn(resend_pending(node(), stop()));
@@ -100,6 +104,22 @@ async fn run_membership(node: Arc<Node>, stop: CancellationToken) {
         reconcile::run(&*node, stop.clone()),
         every(handover::FITNESS_INTERVAL, stop, (), resign),
     );
+}
+
+/// Syncs the control leader's replicas while the controller cannot. It waits more than 5 s to fence a lost region, and the
+/// leader's own region must not be reported as unavailable meanwhile.
+async fn refresh_replicas(node: Arc<Node>) {
+    if !node.leads() {
+        return;
+    }
+    let is_due = |index: usize| {
+        let replica = node.client(index).local();
+        replica.is_some_and(|replica| replica.evidence_age_ms() > REFRESH_AFTER_MS)
+    };
+    let others = node.layout().partitions().filter(|index| !is_due(*index));
+    let due = node.without(others.collect());
+    // A partition without a leader must not delay the next refresh of the others.
+    let _unreadable = tokio::time::timeout(TICK, due.sync_all()).await;
 }
 
 async fn update_catalogs(node: Arc<Node>) {

@@ -1,6 +1,6 @@
 //! Rollouts while one of three regions is down.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use muster_loadtest::Fleet;
 use muster_loadtest::script::Script;
@@ -106,6 +106,13 @@ async fn carry_on(nodes_each: u8) {
     let stopped = world.reaches(&bad, "rolling back").await;
     assert!(stopped.cause.contains("rejected"), "{}", stopped.cause);
     assert_eq!(stopped.awaited_regions, ["ap"]);
+    // The controller now waits out the lost region's leases. The other regions stay available throughout.
+    let fencing = Instant::now();
+    while fencing.elapsed() < Duration::from_secs(7) {
+        let rollout = world.regions.api(US).rollout(&bad).await;
+        assert_eq!(rollout.awaited_regions, ["ap"], "{:?}", rollout.unreadable);
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     let mistaken = ["--without-region", "us", "--reason", "typo"];
     let refused = cli.run(&[&["rollout", "rollback", &bad], &mistaken[..]].concat());
     // Another region is listed too while one of its partitions has no confirmed leader.
