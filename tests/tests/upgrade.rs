@@ -73,12 +73,17 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     crowd.converge(&id, 2).await;
 
     let new = binary();
+    let is_mixed = program != new;
     let others = (2..=NODES).map(|number| (number, &*new));
     for (number, program) in [(1, &*new), (1, program), (1, &*new)]
         .into_iter()
         .chain(others)
     {
         let name = node(number);
+        if is_mixed {
+            // Releases before 0.4.0 can move a leader to a stopping node, so the manual says to finish such moves first.
+            arrange(&crowd.cli);
+        }
         cluster.stop(&name);
         cluster.again(&name, program);
         cluster.is_ready(&name);
