@@ -1,9 +1,10 @@
 //! The foreign programs as processes: built once, each in a process group of its own, which ends with the test.
 
+mod own_metrics;
+
 use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -23,9 +24,6 @@ pub const QUICK: &str = "--apply-timeout=5s";
 
 /// A supervisor that is asked to stop has stopped its collector and itself after this.
 const STOP: Duration = Duration::from_secs(15);
-
-/// A config file that the collector reads last. It keeps port 8888 free while the Supervisor bootstraps.
-const METRICS_SWITCH: &str = "metrics-switch.yaml";
 
 /// The folder of this file.
 pub fn source() -> &'static Path {
@@ -203,57 +201,6 @@ impl Supervisor {
     pub fn enroll(setup: Setup<'_>, home: &Home, api: &str) -> Self {
         let metrics_off = "--set=service.telemetry.metrics.level=none";
         Self::start_with(setup, home, metrics_off, false, Some(api))
-    }
-
-    /// As [`Supervisor::start`], but own metrics are off only until [`Supervisor::allow_own_metrics`]. `outdated` removes
-    /// from its config what releases without own metrics did not print.
-    pub fn start_for_own_metrics(setup: Setup<'_>, home: &Home, outdated: bool) -> Self {
-        let switch = home.directory(setup.name).join(METRICS_SWITCH);
-        std::fs::write(&switch, "service: {telemetry: {metrics: {level: none}}}").unwrap();
-        Self::start_with(
-            setup,
-            home,
-            &format!("--config={}", switch.display()),
-            outdated,
-            None,
-        )
-    }
-
-    /// Takes effect when its collector next starts.
-    pub fn allow_own_metrics(&self) {
-        self.override_config("{}");
-    }
-
-    /// As [`Supervisor::allow_own_metrics`], with settings that win over those that it is sent.
-    pub fn override_config(&self, yaml: &str) {
-        std::fs::write(self.directory.join(METRICS_SWITCH), yaml).unwrap();
-    }
-
-    /// Turns own metrics off until the collector starts with a config that contains `word`. Call it while the Supervisor is stopped.
-    ///
-    /// A wrapper of the collector flips the switch, since a test that watches the config can be slower than the restart.
-    pub fn allow_own_metrics_once_config_has(&self, word: &str) {
-        self.override_config("service: {telemetry: {metrics: {level: none}}}");
-        let [wrapper, settings] =
-            ["collector.sh", "supervisor.yaml"].map(|it| self.directory.join(it));
-        if wrapper.exists() {
-            return;
-        }
-        let yaml = std::fs::read_to_string(&settings).unwrap();
-        let collector = yaml
-            .lines()
-            .find_map(|it| it.strip_prefix("  executable: "))
-            .unwrap();
-        let script = format!(
-            r#"#!/bin/sh
-switch="${{0%/*}}/{METRICS_SWITCH}"
-grep -qs {word} "${{0%/*}}/storage/effective.yaml" && grep -q 'level: none' "$switch" && echo '{{}}' >"$switch"
-exec {collector} "$@"
-"#
-        );
-        std::fs::write(&wrapper, script).unwrap();
-        std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
-        std::fs::write(settings, yaml.replace(collector, &format!("{wrapper:?}"))).unwrap();
     }
 
     fn start_with(

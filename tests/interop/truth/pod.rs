@@ -105,8 +105,7 @@ impl Pod {
     pub fn start_successor(&mut self) {
         std::fs::remove_dir_all(&self.storage).unwrap();
         // Without its config, own metrics would take port 8888.
-        self.supervisor
-            .allow_own_metrics_once_config_has("METRICS_PORT");
+        self.supervisor.allow_own_metrics_once_configured();
         self.supervisor.again();
         eventually_blocking(ARRIVAL, "the successor's config", || {
             let config =
