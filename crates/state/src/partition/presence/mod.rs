@@ -181,7 +181,10 @@ impl Core {
             // number is stale unless it is higher. A distant one is from the other side of a restart, and a leader would
             // have handled a newer restart itself. After `DELAY_MAX_MS`, any presence is believed.
             let elsewhere = |live: &&Live| {
-                let is_stale = match live.number.abs_diff(presence.number) <= DELAYED_MESSAGES_MAX {
+                let is_nearby = live.number.abs_diff(presence.number) <= DELAYED_MESSAGES_MAX;
+                // A return to the first number counts as a restart too. Keeping the old number could hide a lost message.
+                let starts_over = presence.number <= 1 && presence.number < live.number;
+                let is_stale = match is_nearby && !starts_over {
                     true => presence.number <= live.number,
                     false => leads && live.seen_ms >= led_from_ms,
                 };

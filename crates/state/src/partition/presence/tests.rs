@@ -265,6 +265,17 @@ fn a_follower_accepts_a_restart_at_another_gateway() {
     assert_eq!(core.age_ms(uid(1), 7_000), 1_000);
 }
 
+/// A follower that kept number 2 would, as the next leader, accept message 3 although the new message 2 was lost.
+#[test]
+fn a_follower_accepts_a_restart_soon_after_the_previous_start() {
+    for (leads, age_ms, expected) in [(false, 0, 1), (false, 4_000, 2), (true, 0, 2)] {
+        let mut core = Core::new(TIMING, 0);
+        core.record_presence("a", &[presence(2, 0)], leads, 12_000);
+        core.record_presence("b", &[presence(1, age_ms)], leads, 15_000);
+        assert_eq!(last(&core), Some(expected), "{leads} {age_ms}");
+    }
+}
+
 #[test]
 fn a_new_leader_accepts_a_restart_that_its_predecessor_handled() {
     let mut core = Core::new(TIMING, 0);
