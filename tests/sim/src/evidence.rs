@@ -105,7 +105,7 @@ async fn live(plan: Plan, story: Story, cluster: Arc<Cluster>) -> Result<Tally, 
     for _ in 0..PODS {
         let _pod = spawn(pod::live(world.clone()));
     }
-    let _trouble = spawn(async move {
+    let trouble = spawn(async move {
         sleep_ms(10_000).await;
         match story {
             Story::Trouble => {
@@ -121,7 +121,7 @@ async fn live(plan: Plan, story: Story, cluster: Arc<Cluster>) -> Result<Tally, 
             Story::CutRegion => cut_region(&cluster).await,
         }
     });
-    auditor::audit(&world, story).await
+    auditor::audit(&world, story, trouble).await
 }
 
 /// Makes the overlay stable, and has it composed into a config.

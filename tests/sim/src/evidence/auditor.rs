@@ -54,7 +54,11 @@ fn causes(leaks: &Leaks) -> Vec<LeakGapCause> {
         .collect()
 }
 
-pub(super) async fn audit(world: &World, story: Story) -> Result<Tally, String> {
+pub(super) async fn audit(
+    world: &World,
+    story: Story,
+    trouble: impl Future,
+) -> Result<Tally, String> {
     let mut shown: BTreeMap<Uid, u64> = BTreeMap::new();
     while now_ms() < TROUBLE_MS {
         sleep_ms(2_300).await;
@@ -63,6 +67,8 @@ pub(super) async fn audit(world: &World, story: Story) -> Result<Tally, String> 
             *most = agent.matched.max(*most);
         }
     }
+    // A fault that begins just before `TROUBLE_MS` lasts beyond it.
+    trouble.await;
     sleep_ms(SETTLE_MS).await;
     let whole = read(world, 0, 0)?;
     check_totals(world, &whole, &shown)?;
