@@ -12,6 +12,7 @@ use muster_loadtest::pod::Pods;
 use system_tests::by_hand::{ByHand, arrange, node};
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::plan;
+use system_tests::metrics::Exposed;
 use system_tests::server::{Server, binary};
 use system_tests::wait::{eventually, holds};
 
@@ -104,6 +105,12 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     }
     for number in 1..=GATEWAYS {
         let name = format!("gateway-{number}");
+        // Its log does not say why it refused a message, and the restart resets the counters.
+        let metrics = Exposed::at(cluster.address(&name));
+        for reason in ["queue", "unavailable", "overloaded", "malformed"] {
+            let series = format!("muster_gateway_refused_total{{reason=\"{reason}\"}}");
+            println!("{name}: {series} {:?}", metrics.value(&series));
+        }
         cluster.stop(&name);
         cluster.again(&name, &new);
         cluster.is_ready(&name);
