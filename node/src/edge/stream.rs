@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use opentelemetry::trace::FutureExt;
+use partition::ledger::Leadership;
 use partition::{Error, chain};
 use proto::batch::batches;
 use proto::edge::refused::Kind;
@@ -204,6 +205,7 @@ impl GatewayStream {
         let (gateway, mut notices) = (&self.hello.gateway, self.node.notices());
         // The gateway missed the notices sent while it had no stream, and would keep responding from memory.
         self.node.resend_pending();
+        let mut announced = Vec::new();
         loop {
             match notices.recv().await {
                 // They are about agents of another region, and would only load the WAN.
@@ -213,6 +215,7 @@ impl GatewayStream {
                     let is_due = |it: &&Notice| it.holder.is_empty() || it.holder != *gateway;
                     let notices: Vec<Notice> = batch.iter().filter(is_due).cloned().collect();
                     if !notices.is_empty() {
+                        self.announce_leadership(&mut announced).await;
                         self.send(downward::What::Notices(Notices { notices }))
                             .await;
                     }
@@ -220,6 +223,18 @@ impl GatewayStream {
                 Err(RecvError::Lagged(missed)) => self.node.has_missed(missed),
                 Err(RecvError::Closed) => return,
             }
+        }
+    }
+
+    /// Sends the routes at once if a replica's role has changed. If a new leader's notice overtook them, the gateway would ask
+    /// the deposed leader, which may know of no pending work, and would then forget the notice.
+    async fn announce_leadership(&self, announced: &mut Vec<Leadership>) {
+        let replicas = self.replicas();
+        let current = Vec::from_iter(replicas.iter().map(|it| it.ledger.leadership()));
+        if current != *announced {
+            *announced = current;
+            let routes = self.node.routes(&self.hello.region);
+            self.send(downward::What::Routes(routes)).await;
         }
     }
 
@@ -305,6 +320,32 @@ mod tests {
             permits: Arc::new(Semaphore::new(0)),
         };
         (stream, answered)
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_leaders_routes_precede_its_first_notice() {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Node::standalone(directory.path()).await.unwrap();
+        let (mut stream, _answered) = stream(&node);
+        let (down, mut sent) = mpsc::channel(WAITING);
+        stream.down = down;
+        let gateway = async {
+            for _ in 0..2 {
+                node.notices.send(vec![Notice::default()].into()).unwrap();
+            }
+            let mut next = async || sent.recv().await.unwrap().unwrap().what.unwrap();
+            assert_eq!(next().await, downward::What::Routes(node.routes("")));
+            for _ in 0..2 {
+                assert!(matches!(next().await, downward::What::Notices(_)));
+            }
+        };
+        tokio::select! {
+            biased;
+            () = stream.send_notices() => panic!("the notices have ended"),
+            () = gateway => {}
+        }
+        drop(stream);
+        node.stop().await;
     }
 
     #[tokio::test(flavor = "multi_thread")]
