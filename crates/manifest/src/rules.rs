@@ -1,6 +1,5 @@
 //! Reads the `require` and `forbid` rules of a family or a fleet policy.
 
-use fleet::search::SIGNALS;
 use fleet::sensitive::masks;
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
@@ -18,6 +17,9 @@ pub(super) fn policy(value: &Value, at: &str, reader: &mut Reader) -> Option<Pol
     let rule = rule(map, at, reader)?;
     Some(Policy { rule, only })
 }
+
+/// A pipeline's name starts with one of these.
+const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
 
 fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
     if map.contains_key("require") && map.contains_key("forbid") {
