@@ -178,8 +178,7 @@ impl Series {
     pub fn record(&mut self, export: Export, layouts: &mut Layouts) -> Option<counts::Interval> {
         let (now, last) = (export.totals, self.last);
         let previous = self.intervals.last().copied();
-        let behind_ms = last.time_ms.checked_sub(now.time_ms);
-        if previous.is_some() && behind_ms.is_some_and(|ms| ms < REORDERED_MS) {
+        if previous.is_some_and(|it| self.is_stale(&export, &it)) {
             return None;
         }
         let process = previous.filter(|_| now.continues(&last, export.reported_start_ms));
@@ -233,6 +232,16 @@ impl Series {
             },
             steps,
         })
+    }
+
+    /// Whether this export repeats the one that ended `previous`, or was overtaken by it.
+    fn is_stale(&self, export: &Export, previous: &Interval) -> bool {
+        match self.last.time_ms.checked_sub(export.totals.time_ms) {
+            // A collector can stop in the same millisecond as a periodic export.
+            Some(0) if export.without_queues => self.exits.after(previous.to_ms).is_some(),
+            Some(behind_ms) => behind_ms < REORDERED_MS,
+            None => false,
+        }
     }
 
     /// Adds the rates since `before`, or since the export's counters began.

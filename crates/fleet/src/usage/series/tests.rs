@@ -234,3 +234,18 @@ fn every_export_of_a_shutdown_counts_as_stopped() {
     });
     assert_eq!(stopped, [false, true, true, false, false]);
 }
+
+#[test]
+fn a_last_export_with_the_time_of_a_periodic_one_counts_once() {
+    let periodic = cumulative(START_MS, 60);
+    let mut last = periodic.clone();
+    last.without_queues = true;
+    last.totals.items[3] += 25;
+    let offered_ms = periodic.received_ms - 100;
+
+    let (mut series, mut layouts) = (Series::default(), Layouts::default());
+    let exports = [&periodic, &periodic, &last, &last, &periodic];
+    let counted = exports.map(|it| series.record(it.clone(), &mut layouts).is_some());
+    assert_eq!(counted, [true, false, true, false, false]);
+    assert_eq!(series.exits().after(offered_ms).unwrap().total, 625);
+}
