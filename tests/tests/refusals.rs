@@ -7,6 +7,7 @@ use proto::api::{
 use system_tests::manifest::{Role, config, family, plan, role};
 use system_tests::raw::{Http, Script};
 use system_tests::scene::Scene;
+use system_tests::wait::{SOON, eventually, holds};
 use tonic::{Response, Status};
 
 /// What is tried, and what the refusal has to say.
@@ -628,7 +629,12 @@ async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
         let mut http = Http::connect(scene.server.opamp).await;
         http.ask(&twin.full()).await;
     }
-    let twins = scene.cli.run(&["agents", "get", "twin"]);
+    // The second twin is the better match for as long as only the first has fallen silent.
+    let twins = eventually(SOON, "the twins' refusal", async || {
+        let tried = scene.cli.run(&["agents", "get", "twin"]);
+        holds(tried.code != 0, &tried.stdout).map(|()| tried)
+    })
+    .await;
     let labels: Vec<String> = (0..65).map(|label| format!("l{label}=x")).collect();
     let labels = labels.iter().map(String::as_str);
     let uid = scene.fleet.agent(0).uid().to_string();
