@@ -34,6 +34,9 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     namespace.install("muster", {"backup": backup})
     admin = namespace.admin()
     (pod,) = namespace.pods("muster", "server")
+    # The proxy on the pod's node can learn of the Service's endpoint later than the one that `admin` uses.
+    probe = ("kubectl", "-n", namespace.name, "exec", pod.name, "--", "muster", "tokens", "list")
+    eventually("the API from the server's pod", lambda: attempt(*probe).returncode == 0)
     pod.execute("muster", "tokens", "create", "made-before-the-upgrade")
 
     namespace.upgrade("muster", "certificates.extraNames={muster.example.com},logFormat=text")
