@@ -8,7 +8,7 @@ use crate::site::Site;
 
 const CONFIG: &str = r#"
 receivers: {file_log: {include: ["${env:MUSTER_STORAGE_DIR}/none.log"]}}
-processors: {batch: {send_batch_size: 100, send_batch_max_size: 200}}
+processors: {batch: {send_batch_size: 100}}
 exporters: {otlphttp: {endpoint: "http://${env:AGENT_OTLP_ENDPOINT}"}}
 service: {pipelines: {logs: {receivers: [file_log], processors: [batch], exporters: [otlphttp]}}}
 "#;

@@ -15,7 +15,7 @@ use crate::Context;
 use manifest::{FamilySpec, Manifest};
 use partition::Partition;
 use partition::client::Query;
-use partition::control::{Documents, is_draft};
+use partition::control::{Documents, files, is_draft};
 
 mod hosts;
 mod ports;
@@ -260,4 +260,20 @@ impl Query for TakeCensus {
         }
         census.into_seen()
     }
+}
+
+/// Why the revision's generated files should be refreshed, if they should.
+pub fn why_outdated(revision: &store::Revision) -> Option<&'static str> {
+    revision.roles.iter().find_map(|role| {
+        let file = role.config.get(fleet::durability::FILE)?;
+        fleet::durability::why_outdated(&files::text(file))
+    })
+}
+
+/// [`why_outdated`] as a warning.
+pub(crate) fn outdated(revision: &store::Revision) -> Option<Finding> {
+    let why = why_outdated(revision)?;
+    let message =
+        format!("{why}: run `muster apply --refresh -f FILE`, and roll that revision out");
+    Some(warning(FindingKind::Safeguard, "", message))
 }

@@ -1,7 +1,7 @@
 //! The storage, persistent queues and file positions that `spec.durability` adds to a config.
 //!
-//! They go into a config file of their own, [`FILE`]. Delivery hashes cover it, so a change to what is generated, or to the
-//! lists of component types, turns unchanged manifests into new revisions.
+//! They go into a config file of their own, [`FILE`]. Delivery hashes cover it, so an unchanged manifest keeps the file
+//! of its stored revision until an operator refreshes it.
 
 mod batching;
 #[cfg(test)]
@@ -21,7 +21,7 @@ pub const FILE: &str = "~muster-durability.yaml";
 /// The ID of the generated storage extension.
 pub const STORAGE: &str = "file_storage/muster";
 
-/// Older collectors cannot batch by items in a persistent queue that counts requests.
+/// Older collectors cannot batch by bytes in a persistent queue that counts requests.
 pub const FIRST_RELEASE: (u64, u64) = (0, 130);
 
 /// Ten times the collector's default, because requests enter the queue before they are batched.
@@ -87,6 +87,12 @@ pub fn for_added_components(config: &Value) -> Map {
     let mut additions = Additions::new(config);
     additions.protect_components();
     additions.added
+}
+
+/// Why to generate this text of [`FILE`] again, if there is a reason.
+pub fn why_outdated(file: &str) -> Option<&'static str> {
+    let counts_records = file.lines().any(|it| it.trim() == "sizer: items");
+    counts_records.then_some("release 0.4.0 generated its `durability` settings, which can lose a backlog by sending requests that are too large")
 }
 
 /// Whether a merged config starts the generated storage.

@@ -5,6 +5,7 @@ use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::value::{Map, Value};
 use state::partition::merged_config;
 
+use super::FamilySpec;
 use super::family::CONTENT_TYPE;
 use super::reader::Reader;
 use super::write::{map, text};
@@ -99,6 +100,21 @@ fn add_file(durability: &Durability, role: &mut Role) -> Result<(), String> {
     fleet::overlay::verify(&own, &generated, &merged).map_err(|_| {
         format!("a file that is merged after `{FILE}` replaces its settings: give that file a name that sorts earlier")
     })
+}
+
+impl FamilySpec {
+    /// Takes the generated files of `stored` if nothing else differs, so that upgrading Muster changes no family.
+    pub fn keep_generated(&mut self, stored: &FamilySpec) {
+        let mut kept = self.clone();
+        for (role, old) in kept.roles.iter_mut().zip(&stored.roles) {
+            if let Some((file, old)) = role.config.get_mut(FILE).zip(old.config.get(FILE)) {
+                file.clone_from(old);
+            }
+        }
+        if self.settings.durability.is_some() && kept.revision_hash() == stored.revision_hash() {
+            *self = kept;
+        }
+    }
 }
 
 /// `merged` with its receivers and exporters as their author wrote them, for comparison with an overlay's of the same ID.

@@ -26,9 +26,10 @@ const GROUPS_MAX = 200
 const COLUMNS: Column<Family>[] = [
   {
     header: 'Family',
-    cell: ({ name, source }) => (
+    cell: ({ name, source, outdated }) => (
       <>
-        <FamilyLink name={name} /> {source && <Badge tone="muted" label="Git" />}
+        <FamilyLink name={name} /> {source && <Badge tone="muted" label="Git" />}{' '}
+        {outdated && <Badge tone="warn" label="needs repair" />}
       </>
     ),
   },

@@ -24,6 +24,7 @@ import { Tabs, useTab } from '../../ui/Tabs'
 import { CanaryPreview } from './CanaryPreview'
 import { FamilySettings } from './FamilySettings'
 import { FamilySidebar } from './FamilySidebar'
+import { OutdatedNotice } from './OutdatedNotice'
 import { RevisionDiff } from './RevisionDiff'
 import { RevisionView } from './RevisionView'
 import { SourceBadge, SyncNotice } from './SourceSync'
@@ -68,6 +69,7 @@ export default function FamilyPage() {
           shown && (
             <>
               <FailureNotice family={name} revision={shown} />
+              {family.outdated && <OutdatedNotice family={family} />}
               {skipped && (
                 <Notice tone="warn">
                   This is what runs now. The later revision <RevisionLink family={name} number={skipped.number} /> was{' '}

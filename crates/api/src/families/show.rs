@@ -141,6 +141,9 @@ fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
         .ok()
         .filter(|it| lookup::is_open(it));
     let owner_change = settings.owner_change.effective(required);
+    let outdated = documents
+        .stable_revision(&stored.name)
+        .and_then(checks::why_outdated);
     api::Family {
         name: stored.name.clone(),
         owner: stored.owner.clone(),
@@ -156,6 +159,7 @@ fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
         drift_policy: drift_name(settings.drift).to_owned(),
         version_policy: versions_text(&settings.versions),
         missing_components: missing_name(settings.missing).to_owned(),
+        outdated: outdated.unwrap_or_default().to_owned(),
         ..api::Family::default()
     }
 }

@@ -49,8 +49,8 @@ pub struct ApplyArgs {
     /// Store revisions that fail validation as drafts, which cannot be rolled out
     #[arg(long, conflicts_with = "activate")]
     pub draft: bool,
-    /// Generate overlays with `sensitive` again, with the server's current built-in patterns
-    #[arg(long)]
+    /// Generate the configs of `durability` and `sensitive` again, even if their manifests are unchanged
+    #[arg(long, visible_alias = "refresh")]
     pub refresh_patterns: bool,
     /// Note to store with the new revisions
     #[arg(long, default_value = "", hide_default_value = true)]

@@ -5,7 +5,7 @@ use proto::api;
 
 use crate::render::applied::findings;
 use crate::render::effects;
-use crate::render::family::drift;
+use crate::render::family::{drift, outdated};
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
 use crate::render::{Style, Tone};
@@ -52,6 +52,7 @@ pub fn list(response: &api::ListFamiliesResponse, style: &Style) -> String {
     }
     let rows = response.families.iter();
     table(&headers, rows.map(|family| row(family, optional, style)))
+        + &outdated(&response.families, style)
 }
 
 fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], style: &Style) -> Vec<Cell> {

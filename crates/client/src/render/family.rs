@@ -26,6 +26,7 @@ pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) ->
         .find(|it| it.number == family.stable);
     let overlays = stable.map(|it| overlay_versions(&it.overlays));
     let mut text = head(family, overlays.unwrap_or_default(), style);
+    text += &outdated(response.family.as_slice(), style);
     if let Some(revision) = &response.revision {
         text += &revision_section(revision, with_config, style);
     }
@@ -53,6 +54,19 @@ pub fn validated(family: &str, response: &api::RevisionSummary, style: &Style) -
         style.state(&response.state),
         indent(&findings(&response.findings, style), 2)
     )
+}
+
+/// Names the families whose generated settings need a refresh, and the command for that. Empty if none does.
+pub fn outdated(families: &[api::Family], style: &Style) -> String {
+    let affected = families.iter().filter(|it| !it.outdated.is_empty());
+    let lines: String = affected
+        .map(|it| format!("{}: {}\n", clean(&it.name), clean(&it.outdated)))
+        .collect();
+    if lines.is_empty() {
+        return lines;
+    }
+    let remedy = "Run `muster apply --refresh -f FILE|DIR`, and roll out the new revisions. `muster export` prints the manifests.\n";
+    style.sections([("Needs repair", lines + remedy)])
 }
 
 /// Counts the drifted agents by kind, such as `3 content, 1 version`. Empty without drift.

@@ -76,7 +76,7 @@ async fn check<F: Future<Output = Findings>>(
         let documents = cx.control.read().clone();
         let mut manifests = validation::parse(&documents, &request.manifests)?;
         if !request.refresh_patterns {
-            overlays::keep_generated(&documents, &mut manifests);
+            objects::keep_generated(&documents, &mut manifests);
         }
         caller.check_apply(&documents, &request.source, &manifests)?;
         releases::check_supported(&documents, &manifests)?;
@@ -416,6 +416,7 @@ fn stage_family(
     if let Some(draft) = fixed_draft {
         validation::store_findings(tx, draft, &outcome.findings);
     }
+    outcome.findings.extend(same.and_then(checks::outdated));
     outcome.findings.extend(weakened);
 }
 

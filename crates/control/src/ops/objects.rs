@@ -291,3 +291,24 @@ pub(super) fn audit(
 ) {
     tx.audit(&format!("{kind}.{verb}"), format!("{kind}/{name}"), detail);
 }
+
+/// Gives each manifest what was generated for its latest revision, if the input for that is the same.
+pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) {
+    for manifest in manifests {
+        match manifest {
+            Manifest::Family(spec) if spec.settings.durability.is_some() => {
+                if let Some((family, latest)) = with_latest(documents, &spec.name) {
+                    spec.keep_generated(&spec_of(family, latest));
+                }
+            }
+            Manifest::Overlay { spec, .. } => {
+                if let Some(head) = overlay_head(documents, &spec.name)
+                    && let Some(latest) = documents.overlay(&spec.name, head.latest)
+                {
+                    spec.keep_generated(&latest);
+                }
+            }
+            _ => {}
+        }
+    }
+}

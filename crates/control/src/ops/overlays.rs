@@ -25,18 +25,6 @@ use crate::overlays::revisions::with_version;
 use crate::preview::Preview;
 use crate::{Context, checks};
 
-/// Gives each overlay what was generated for its latest version, if its patterns are the same.
-pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) {
-    for manifest in manifests {
-        if let Manifest::Overlay { spec, .. } = manifest
-            && let Some(head) = documents.head(&qualified(&spec.name))
-            && let Some(latest) = documents.overlay(&spec.name, head.value.latest)
-        {
-            spec.keep_generated(&latest);
-        }
-    }
-}
-
 /// The stable revisions of the selected families, except those for which only the exceptions would change.
 fn affected<'d>(
     documents: &'d Documents,

@@ -35,6 +35,7 @@ impl Inputs<'_> {
         let (findings, own_metrics) = (&mut shown.findings, new.telemetry.as_deref());
         findings.extend(self.unreported_components());
         findings.extend(drift::outside(cx, family, &new.versions, &members));
+        findings.extend(checks::outdated(&self.revision));
         findings.extend(self.changed_settings());
         findings.extend(impossible_checks(cx, plan));
         findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));

@@ -1,10 +1,13 @@
 //! Moves batching from `batch` processors into the persistent queues behind them.
 //!
 //! That processor acknowledges records before a queue has them, and drops them if the queue is full.
+//!
+//! A queue batches when it is read, so after an outage its timeout no longer keeps batches small. Its sizes are therefore
+//! in bytes. A batch leaves once it has `min_size`, so it exceeds that by less than one incoming request.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Additions, LOCAL, QUEUED, is_exporter_of, is_on, queue_storage};
+use super::{Additions, LOCAL, QUEUED, is_exporter_of, is_on, queue_storage, text};
 use crate::components::type_of;
 use crate::search::ids;
 use crate::value::{Map, Segment, Value};
@@ -14,19 +17,39 @@ const BATCH_ITEMS: i64 = 8_192;
 const BATCH_TIMEOUT: &str = "200ms";
 const QUEUE_SIZE: i64 = 1_000;
 
+/// The largest `min_size`. It leaves room for another request below 1 MB, which is a common limit.
+const FLUSH_BYTES_MAX: i64 = 500_000;
+
+/// gRPC's default limit. A queue drops a record above `max_size` with the rest of its request, so a lower one would lose
+/// records that the backend takes.
+const REQUEST_BYTES_MAX: i64 = 4 << 20;
+
+/// The default of `producer.max_message_bytes`, which also covers a message's framing.
+const KAFKA_MESSAGE_BYTES: i64 = 1_000_000;
+
+/// A small record. Converting counts with it gives batches that are seldom larger than the processor's.
+const RECORD_BYTES: i64 = 100;
+
 /// These split requests by access token before their queue, where batching would mix them again.
 const SPLITTING: [&str; 2] = ["signalfx", "splunkhec"];
 
 /// Following connectors takes quadratic time, so a config with more pipelines keeps its processors.
 const PIPELINES_MAX: usize = 256;
 
-/// The settings of a `batch` processor. The least is the one with the strictest limit.
+/// The settings of a `batch` processor. The least is the one with the smallest batches.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Batch {
-    /// `i64::MAX` for no limit.
-    max_items: i64,
     min_items: i64,
     timeout: Value,
+}
+
+/// An exporter's persistent queue.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Queue<'v> {
+    exporter: &'v str,
+    /// What it holds at least when it is full.
+    capacity_bytes: i64,
+    request_bytes_max: i64,
 }
 
 impl Batch {
@@ -35,7 +58,9 @@ impl Batch {
         let settings = config
             .at(&["processors", id])
             .filter(|it| it.as_str().is_none())?;
-        if !ids(settings.at(&["metadata_keys"]))?.is_empty() {
+        // A queue measures its batches in one unit, so it cannot limit both records and bytes.
+        let limits_records = number(settings.at(&["send_batch_max_size"]), 0)? != 0;
+        if limits_records || !ids(settings.at(&["metadata_keys"]))?.is_empty() {
             return None;
         }
         let (timeout, min_items) = match settings.at(&["timeout"]).filter(|it| !it.is_null()) {
@@ -47,30 +72,48 @@ impl Batch {
             ),
         };
         Some(Batch {
-            max_items: match number(settings.at(&["send_batch_max_size"]), 0)? {
-                0 => i64::MAX,
-                limit => limit,
-            },
             min_items,
             timeout: timeout.cloned().unwrap_or_else(|| BATCH_TIMEOUT.into()),
         })
     }
 
     /// The value of `sending_queue.batch`.
-    fn in_queue(self, queue_size: i64) -> Value {
+    fn in_queue(self, queue: &Queue<'_>) -> Value {
+        // Requests stay in the queue while their batch fills, so a batch must not need all of it.
+        let room = queue.capacity_bytes.min(queue.request_bytes_max) / 2;
+        let wanted = self.min_items.saturating_mul(RECORD_BYTES);
         let settings = [
-            ("sizer", "items".into()),
+            ("sizer", "bytes".into()),
             ("flush_timeout", self.timeout),
-            // Requests stay in the queue while their batch fills, so a batch must not need all of it.
-            ("min_size", Value::Int(self.min_items.min(queue_size / 2))),
+            (
+                "min_size",
+                Value::Int(wanted.min(room).min(FLUSH_BYTES_MAX)),
+            ),
+            ("max_size", Value::Int(queue.request_bytes_max)),
         ];
-        let limit = (self.max_items < i64::MAX).then_some(("max_size", Value::Int(self.max_items)));
-        let settings = settings.into_iter().chain(limit);
-        Value::Map(
-            settings
-                .map(|(key, value)| (key.to_owned(), value))
-                .collect(),
-        )
+        Value::Map(settings.map(|(key, value)| (key.to_owned(), value)).into())
+    }
+}
+
+impl<'v> Queue<'v> {
+    /// `None` if the exporter has no persistent queue that can batch.
+    fn of(config: &'v Value, exporter: &'v str) -> Option<Self> {
+        let can_batch = is_exporter_of(&QUEUED, exporter) && !is_exporter_of(&SPLITTING, exporter);
+        let settings = config.at(&["exporters", exporter]).filter(|_| can_batch)?;
+        queue_storage(settings)?;
+        let size = number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?;
+        let message_bytes = settings.at(&["producer", "max_message_bytes"]);
+        Some(Queue {
+            exporter,
+            capacity_bytes: match text(settings, &["sending_queue", "sizer"]) {
+                None | Some("requests" | "items") => size.saturating_mul(RECORD_BYTES),
+                Some(_) => size,
+            },
+            request_bytes_max: match type_of(exporter) {
+                "kafka" => number(message_bytes, KAFKA_MESSAGE_BYTES)? / 100 * 99,
+                _ => REQUEST_BYTES_MAX,
+            },
+        })
     }
 }
 
@@ -81,7 +124,8 @@ pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
     }
     let own = additions.config.as_map().cloned().unwrap_or_default();
     let config = &Value::Map(crate::merge::over(own, &additions.added));
-    let mut moved: BTreeMap<(&str, i64), Batch> = BTreeMap::new();
+    let limited = behind_fixed_batches(config);
+    let mut moved: BTreeMap<Queue<'_>, Batch> = BTreeMap::new();
     for (name, pipeline) in pipelines(config) {
         let processors = ids(pipeline.at(&["processors"])).unwrap_or_default();
         let (batches, others): (Vec<_>, Vec<_>) = processors
@@ -99,6 +143,9 @@ pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
         let Some(queues) = queues_behind(config, pipeline).filter(|it| !it.is_empty()) else {
             continue;
         };
+        if queues.iter().any(|it| limited.contains(it.exporter)) {
+            continue;
+        }
         for queue in queues {
             if moved.get(&queue).is_none_or(|other| batch < *other) {
                 moved.insert(queue, batch.clone());
@@ -107,10 +154,10 @@ pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
         let others = Value::List(others.into_iter().map(Value::from).collect());
         additions.set(&["service", "pipelines", name, "processors"], others);
     }
-    for ((id, size), batch) in moved {
+    for (queue, batch) in moved {
         additions.set_default(
-            &["exporters", id, "sending_queue", "batch"],
-            batch.in_queue(size),
+            &["exporters", queue.exporter, "sending_queue", "batch"],
+            batch.in_queue(&queue),
         );
     }
 }
@@ -134,21 +181,24 @@ pub(crate) fn batches_in_queues(config: &Value, pipeline: &Value) -> bool {
     is_on(config) && senders_behind(config, pipeline).is_some_and(|all| all.iter().any(batches))
 }
 
-/// Each exporter behind a pipeline with the size of its queue. `None` if one has no persistent queue that can batch.
-fn queues_behind<'v>(config: &'v Value, pipeline: &'v Value) -> Option<Vec<(&'v str, i64)>> {
-    let queue = |id: &'v str| {
-        let settings = config
-            .at(&["exporters", id])
-            .filter(|_| is_exporter_of(&QUEUED, id) && !is_exporter_of(&SPLITTING, id))?;
-        queue_storage(settings)?;
-        Some((
-            id,
-            number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?,
-        ))
-    };
-    senders_behind(config, pipeline)?
-        .into_iter()
-        .map(queue)
+/// The queues behind a pipeline. `None` if one of its exporters has none that can batch.
+fn queues_behind<'v>(config: &'v Value, pipeline: &'v Value) -> Option<Vec<Queue<'v>>> {
+    let senders = senders_behind(config, pipeline)?.into_iter();
+    senders.map(|id| Queue::of(config, id)).collect()
+}
+
+/// The exporters behind a `batch` processor that cannot move. Their queues must not join its batches into larger ones.
+fn behind_fixed_batches(config: &Value) -> BTreeSet<&str> {
+    let is_fixed = |id: &&str| type_of(id) == "batch" && Batch::of(config, id).is_none();
+    pipelines(config)
+        .filter(|(_, it)| {
+            ids(it.at(&["processors"]))
+                .unwrap_or_default()
+                .iter()
+                .any(is_fixed)
+        })
+        .filter_map(|(_, it)| senders_behind(config, it))
+        .flatten()
         .collect()
 }
 

@@ -45,7 +45,7 @@ fn a_plain_config_is_protected_completely() {
     let expected = "{extensions: {file_storage/muster: {directory: /data/agent, create_directory: true}},
         receivers: {filelog: {storage: file_storage/muster, retry_on_failure: {enabled: true, max_elapsed_time: 0s}}},
         exporters: {otlp: {retry_on_failure: {max_elapsed_time: 0s}, sending_queue: {storage: file_storage/muster,
-            queue_size: 10000, batch: {sizer: items, min_size: 5000, flush_timeout: 200ms}}}},
+            queue_size: 10000, batch: {sizer: bytes, min_size: 500000, max_size: 4194304, flush_timeout: 200ms}}}},
         service: {extensions: [zpages, file_storage/muster], pipelines: {logs: {processors: [filter]}}}}";
     assert_eq!(Value::Map(generated.unwrap()), flow(expected));
     let config = durable(change);
@@ -171,18 +171,19 @@ fn settings_that_still_drop_records_are_named() {
 #[test]
 fn a_queue_batches_like_the_processor_that_it_replaces() {
     for (change, expected) in [
-        ("{processors: {batch: {timeout: 5s, send_batch_size: 10, send_batch_max_size: 20}}}", "flush_timeout: 5s, min_size: 10, max_size: 20"),
+        ("{processors: {batch: {timeout: 5s, send_batch_size: 10}}}", "flush_timeout: 5s, min_size: 1000"),
         ("{processors: {batch: {timeout: 0s}}}", "flush_timeout: 200ms, min_size: 0"),
-        ("{exporters: {otlp: {sending_queue: {queue_size: 10}}}}", "flush_timeout: 200ms, min_size: 5"),
+        ("{exporters: {otlp: {sending_queue: {queue_size: 10}}}}", "flush_timeout: 200ms, min_size: 500"),
+        ("{exporters: {otlp: {sending_queue: {sizer: bytes, queue_size: 9000}}}}", "flush_timeout: 200ms, min_size: 4500"),
         (
-            "{connectors: {forward: {}}, processors: {batch/small: {send_batch_size: 1, send_batch_max_size: 2}},
+            "{connectors: {forward: {}}, processors: {batch/small: {send_batch_size: 1}},
               service: {pipelines: {logs: {exporters: [forward]},
                 logs/out: {receivers: [forward], processors: [batch/small], exporters: [otlp, forward]}}}}",
-            "flush_timeout: 200ms, min_size: 1, max_size: 2",
+            "flush_timeout: 200ms, min_size: 100",
         ),
     ] {
         let config = durable(change);
-        assert_eq!(config.at(&BATCH), Some(&flow(&format!("{{sizer: items, {expected}}}"))));
+        assert_eq!(config.at(&BATCH), Some(&flow(&format!("{{sizer: bytes, max_size: 4194304, {expected}}}"))));
         assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter]")));
     }
 }
@@ -232,4 +233,25 @@ fn it_needs_file_storage_and_a_recent_collector() {
         "support for `durability` (collector 0.130 or newer)"
     );
     assert_eq!(lacks("0.130.0"), None);
+}
+
+#[test]
+fn a_limit_on_records_keeps_the_processor_and_no_queue_joins_its_batches() {
+    let config = durable("{processors: {batch/limited: {send_batch_max_size: 10000}},
+        service: {pipelines: {traces: {receivers: [otlp], processors: [batch/limited], exporters: [otlp]}}}}");
+    assert_eq!(config.at(&BATCH), None);
+    assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter, batch]")));
+    assert!(named(&config)[1].contains("Remove its send_batch_max_size"));
+}
+
+#[test]
+fn a_batch_fits_into_a_kafka_message() {
+    for (producer, expected) in [("{}", 990_000), ("{max_message_bytes: 100000}", 99_000)] {
+        let config = durable(&format!(
+            "{{exporters: {{kafka: {{producer: {producer}}}}}, service: {{pipelines: {{logs: {{exporters: [kafka]}}}}}}}}"
+        ));
+        let size = |key| config.at(&["exporters", "kafka", "sending_queue", "batch", key]);
+        assert_eq!(size("max_size"), Some(&Value::Int(expected)));
+        assert_eq!(size("min_size"), Some(&Value::Int(expected / 2)));
+    }
 }

@@ -15,9 +15,14 @@ pub(crate) fn unprotected(config: &Value, component: &Component<'_>) -> Option<&
         }
         Kind::Receiver if component.is_one_of(&TAILING) => gives_up(component.settings),
         Kind::Processor if component.is_one_of(&["batch"]) && feeds_queue(config, component.id) => {
-            Some(
-                "it drops accepted records when a queue behind it is full, and Muster cannot move its batching into that queue",
-            )
+            Some(match component.settings.at(&["send_batch_max_size"]) {
+                Some(Value::Int(1..)) => {
+                    "it drops accepted records when a queue behind it is full. Remove its send_batch_max_size, so that the queue can batch by bytes instead"
+                }
+                _ => {
+                    "it drops accepted records when a queue behind it is full, and Muster cannot move its batching into that queue"
+                }
+            })
         }
         _ => None,
     }

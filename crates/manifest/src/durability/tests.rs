@@ -27,12 +27,29 @@ fn family(durability: &str) -> Result<FamilySpec, String> {
 }
 
 #[test]
-fn the_revision_hash_is_frozen() {
-    let hash = family("{directory: /data}").unwrap().revision_hash();
+fn an_unchanged_manifest_keeps_the_file_and_the_hash_of_release_0_4() {
+    let is_outdated =
+        |it: &FamilySpec| fleet::durability::why_outdated(&it.roles[0].config[FILE].body).is_some();
+    let mut same = family("{directory: /data}").unwrap();
+    assert!(!is_outdated(&same));
+    let mut stored = same.clone();
+    let file = stored.roles[0].config.get_mut(FILE).unwrap();
+    file.body = file
+        .body
+        .replace("        max_size: 4194304\n", "")
+        .replace("500000", "5000")
+        .replace("bytes", "items");
+
+    same.keep_generated(&stored);
     assert_eq!(
-        hash.to_hex(),
+        same.revision_hash().to_hex(),
         "c7d048fc2d2f5ca2d43ef51c7413d19e7029a795b9273aee7ad249a033bb8947"
     );
+    assert!(is_outdated(&same));
+
+    let mut edited = family("{directory: /data}, approvals: 1").unwrap();
+    edited.keep_generated(&stored);
+    assert!(!is_outdated(&edited));
 }
 
 #[test]
