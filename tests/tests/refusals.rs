@@ -443,7 +443,7 @@ fn manifests() -> Vec<(String, &'static [&'static str])> {
         (spec("policies: [{forbid: {kind: exporter, component: debug}, where: 'role =='}]"), &["spec.policies[0].where: invalid selector `role ==`"]),
         (edge("role = agent").replace("  precedence: 77\n", "  precedence: 77\n  policies: [{forbid: {kind: exporter, component: debug}, where: role = agent}]\n"), &["no debug exporter where role = agent", "is such an agent"]),
         (spec("policies: [{require: {pipeline: logs, processor: batch}, forbid: {kind: exporter, component: debug}}]"), &["spec.policies[0] has both `require` and `forbid`", "split it into two rules"]),
-        (spec("policies: [{require: {pipeline: log, processor: batch}}]"), &["pipeline is `log`, which is not a valid pipeline", "traces, metrics, logs"]),
+        (spec("policies: [{require: {pipeline: log, processor: batch}}]"), &["pipeline is `log`, which is not a valid pipeline", "logs, metrics, traces"]),
         (after("gateway"), &["role `agent` goes after `gateway`, which is no role of family `new`", "define it"]),
         (after("agent"), &["the `after` order of family `new` goes in a circle through agent", "remove one"]),
         (spec("approvals: many"), &["spec.approvals must be a whole number from 0 to 10"]),

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::components::Kind;
 use fleet::desired_state::Snapshot;
 use fleet::digest::Digest;
 use fleet::family::ConfigMap;
 use fleet::gaps::{Demand, Verdict};
+use fleet::model::Kind;
 use fleet::selector::{Facts, Selector};
 use fleet::validate::{Policy, Rule};
 use fleet::versions::Spread;

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use crate::components::Available;
 use crate::digest::Digest;
 use crate::family::{default_baseline, delivery_hash, nop_baseline};
+use crate::model::NOP;
 use crate::offer::{Failure, State, failure_of};
 
 /// A Supervisor turns this feature gate on if the collector has it, and otherwise needs the `nop` components.
@@ -33,7 +34,7 @@ pub fn delivery(
         let kinds = [&build.receivers, &build.exporters];
         kinds
             .iter()
-            .all(|it| it.as_ref().is_some_and(|it| it.contains("nop")))
+            .all(|it| it.as_ref().is_some_and(|it| it.contains(NOP)))
     };
     match last {
         _ if baseline != default => baseline,

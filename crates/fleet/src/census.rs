@@ -131,8 +131,8 @@ impl<'a> Census<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::components::Kind;
     use crate::family::ConfigMap;
+    use crate::model::Kind;
     use crate::selector::Selector;
     use crate::validate::Rule;
 

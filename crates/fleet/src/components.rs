@@ -5,28 +5,11 @@
 //! A type counts as used when it is defined, also without a pipeline: a collector refuses to start on an unknown type
 //! wherever it stands. An agent that reports nothing of a kind is *unknown* there, which is neither present nor missing.
 
+use crate::model::{Config, Kind, is_renamed, type_of};
 use crate::selector::{Facts, Version};
 use crate::telemetry::{FIRST_RELEASE, is_before, is_too_old};
-use crate::value::{Map, Value};
+use crate::value::Value;
 use std::collections::BTreeSet;
-use std::fmt;
-
-pub(crate) use aliases::canonical as canonical_type;
-use aliases::{canonical, is_renamed};
-
-mod aliases;
-
-/// A kind of component; its config section and, in an agent's report, the top-level key is [`Kind::section`].
-#[derive(
-    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
-)]
-pub enum Kind {
-    Receiver,
-    Processor,
-    Exporter,
-    Extension,
-    Connector,
-}
 
 /// What a family does about agents whose build lacks what a config needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -126,53 +109,8 @@ pub fn new_name<'a>(kind: Kind, used: &str, available: &'a Available) -> Option<
     renamed.map(String::as_str)
 }
 
-/// True if both are names of one component type, deprecated or not.
-pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
-    canonical(kind, one) == canonical(kind, other)
-}
-
-/// The type of a component id: `otlp` of `otlp/backend`.
-pub fn type_of(id: &str) -> &str {
-    id.split('/').next().unwrap_or(id).trim()
-}
-
 fn accepts(kind: Kind, reported: &BTreeSet<String>, used: &str) -> bool {
     reported.contains(used) || reported.iter().any(|name| is_renamed(kind, used, name))
-}
-
-// === impl Kind ===
-
-impl Kind {
-    pub const ALL: [Self; 5] = [
-        Self::Receiver,
-        Self::Processor,
-        Self::Exporter,
-        Self::Extension,
-        Self::Connector,
-    ];
-
-    /// The section of a config that defines components of this kind.
-    pub const fn section(self) -> &'static str {
-        match self {
-            Self::Receiver => "receivers",
-            Self::Processor => "processors",
-            Self::Exporter => "exporters",
-            Self::Extension => "extensions",
-            Self::Connector => "connectors",
-        }
-    }
-
-    /// The kind of a section; `None` for any other key.
-    pub fn of_section(section: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.section() == section)
-    }
-}
-
-impl fmt::Display for Kind {
-    /// In the singular: `processor`.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.section().trim_end_matches('s'))
-    }
 }
 
 // === impl Used ===
@@ -181,10 +119,8 @@ impl Used {
     /// The types in a config. Sections that are no map count as empty: `validate` names them.
     pub fn by(config: &Value) -> Self {
         let types = |kind: Kind| {
-            let section = config.at(&[kind.section()]).and_then(Value::as_map);
-            section
-                .into_iter()
-                .flat_map(Map::keys)
+            Config::of(config)
+                .defined(kind)
                 .map(|id| type_of(id).to_owned())
                 .collect()
         };

@@ -14,7 +14,6 @@ use crate::redact;
 use crate::value::{Map, Path, Segment, Value};
 use std::fmt;
 
-pub(crate) use effects::{Component, in_use};
 pub use effects::{Effect, EffectKind, bound_addresses, effects, listens_on, masked_effects};
 
 mod effects;

@@ -8,8 +8,8 @@ mod batching;
 mod tests;
 mod unprotected;
 
-use crate::components::{Kind, canonical_type, type_of};
-use crate::diff::{Component, in_use};
+use crate::model::write::Additions;
+use crate::model::{Component, Config, EXTENSIONS, Kind, Trait};
 use crate::value::{Map, Value};
 
 pub(crate) use batching::batches_in_queues;
@@ -26,24 +26,6 @@ pub const FIRST_RELEASE: (u64, u64) = (0, 130);
 
 /// Ten times the collector's default, because requests enter the queue before they are batched.
 const QUEUE_REQUESTS: i64 = 10_000;
-
-/// Exporters whose `sending_queue` and `retry_on_failure` are on by default. Others may refuse to start with those keys.
-const QUEUED: [&str; 8] = [
-    "clickhouse",
-    "coralogix",
-    "kafka",
-    "otlpgrpc",
-    "otlphttp",
-    "signalfx",
-    "splunkhec",
-    "zipkin",
-];
-
-/// Exporters that have no backend to wait for.
-pub(crate) const LOCAL: [&str; 5] = ["debug", "file", "logging", "nop", "prometheus"];
-
-/// Receivers that have both `storage` and `retry_on_failure`.
-const TAILING: [&str; 3] = ["filelog", "journald", "windowseventlog"];
 
 /// `spec.durability` of a family.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,10 +79,7 @@ pub fn why_outdated(file: &str) -> Option<&'static str> {
 
 /// Whether a merged config starts the generated storage.
 pub(crate) fn is_on(config: &Value) -> bool {
-    let extensions = config
-        .at(&["service", "extensions"])
-        .and_then(Value::as_list);
-    extensions.is_some_and(|ids| ids.contains(&STORAGE.into()))
+    Config::of(config).extensions().contains(STORAGE)
 }
 
 /// Whether it is a receiver that remembers how far it has read, and takes a `storage` for that.
@@ -112,10 +91,7 @@ pub(crate) fn keeps_position(component: &Component<'_>) -> bool {
             .flatten()
             .any(|it| text(it, &["tracking_column"]).is_some())
     };
-    component.kind == Kind::Receiver
-        && (component.is_one_of(&TAILING)
-            || component.is_one_of(&["otlpjsonfile"])
-            || component.is_one_of(&["sqlquery"]) && tracks_rows())
+    component.has(Trait::KeepsPosition) || component.is_one_of(&["sqlquery"]) && tracks_rows()
 }
 
 /// The ID of the extension that stores an exporter's queue. `None` if the queue is in memory or off.
@@ -138,48 +114,7 @@ fn may_wait_for_result(exporter: &Value) -> bool {
     !matches!(waits, None | Some(Value::Null | Value::Bool(false)))
 }
 
-fn is_exporter_of(types: &[&str], id: &str) -> bool {
-    types.contains(&canonical_type(Kind::Exporter, type_of(id)).as_str())
-}
-
-/// Settings to merge over a config.
-struct Additions<'a> {
-    config: &'a Value,
-    added: Map,
-}
-
-impl<'a> Additions<'a> {
-    fn new(config: &'a Value) -> Self {
-        Additions {
-            config,
-            added: Map::new(),
-        }
-    }
-
-    /// Whether the config has no value at the path, and no reference above it that a new value would replace.
-    fn is_unset(&self, path: &[&str]) -> bool {
-        let is_open = |end| {
-            matches!(
-                self.config.at(&path[..end]),
-                None | Some(Value::Null | Value::Map(_))
-            )
-        };
-        (1..path.len()).all(is_open) && self.config.at(path).is_none_or(Value::is_null)
-    }
-
-    fn set(&mut self, path: &[&str], value: Value) {
-        let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
-        if let Value::Map(top) = path.iter().rfold(value, nest) {
-            self.added = crate::merge::over(std::mem::take(&mut self.added), &top);
-        }
-    }
-
-    fn set_default(&mut self, path: &[&str], value: Value) {
-        if self.is_unset(path) {
-            self.set(path, value);
-        }
-    }
-
+impl Additions<'_> {
     fn add_storage(&mut self, directory: Value) -> Result<(), Error> {
         let path = ["extensions", STORAGE, "directory"];
         match self.config.at(&path) {
@@ -193,7 +128,7 @@ impl<'a> Additions<'a> {
             Value::Bool(true),
         );
         // A Supervisor joins the files' lists, but `otelcol validate` takes the last, so the author's entries are repeated.
-        let path = ["service", "extensions"];
+        let path = EXTENSIONS;
         let mut started = match self.config.at(&path) {
             Some(Value::List(own)) => own.clone(),
             _ if self.is_unset(&path) => vec![],
@@ -212,14 +147,14 @@ impl<'a> Additions<'a> {
     }
 
     fn protect_components(&mut self) {
-        for component in in_use(self.config) {
+        for component in Config::of(self.config).in_use() {
             // The settings of a component from a host's local file are unknown, so they could not be kept.
             if self.is_local(&component) {
                 continue;
             }
             if keeps_position(&component) {
                 self.protect_receiver(&component);
-            } else if component.kind == Kind::Exporter && is_exporter_of(&QUEUED, component.id) {
+            } else if component.has(Trait::Queues) {
                 self.protect_exporter(&component);
             }
         }
@@ -228,7 +163,7 @@ impl<'a> Additions<'a> {
     fn protect_receiver(&mut self, receiver: &Component<'_>) {
         self.set_default(&["receivers", receiver.id, "storage"], STORAGE.into());
         // Without retries it would drop what a full queue refuses, and read on.
-        if receiver.is_one_of(&TAILING) && !is_off(receiver.settings, "retry_on_failure") {
+        if receiver.has(Trait::Retries) && !is_off(receiver.settings, "retry_on_failure") {
             let retry = |key| ["receivers", receiver.id, "retry_on_failure", key];
             self.set_default(&retry("enabled"), Value::Bool(true));
             self.set_default(&retry("max_elapsed_time"), "0s".into());

@@ -12,9 +12,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::components::type_of;
 use crate::digest::Digest;
-use crate::search::SIGNALS;
+use crate::model::{SIGNALS, type_of};
 use crate::usage::components::{Key, Kind, Sum};
 
 pub use map::{Edge, Gateways, Map, Node, Place, Traffic, draw};

@@ -1,8 +1,8 @@
 //! The part of an agent's config that comes from its host's local files.
 
-use crate::components::Kind;
 use crate::diff::listens_on;
 use crate::merge::over;
+use crate::model::{Config, Kind, NOP, PIPELINES, write};
 use crate::validate::{Finding, validate};
 use crate::value::{Map, Value};
 
@@ -25,21 +25,18 @@ pub enum Local {
 ///
 /// Components and pipeline keys that were not delivered are local, so the next config is merged over them too.
 pub fn check(config: &Value, delivered: &Value, effective: &Value) -> Local {
-    let (Some(config), Some(mut running)) = (config.as_map(), effective.as_map().cloned()) else {
+    let (Value::Map(config), Value::Map(_)) = (config, effective) else {
         return Local::Incomplete;
     };
+    let mut running = effective.clone();
     remove_placeholder(&mut running);
-    let running = Value::Map(running);
     let lacking = |host: Map| {
         let mut findings = validate(&Value::Map(over(host, config)));
         findings.retain(|finding| finding.incomplete);
         findings
     };
     let local = undelivered(&running, delivered);
-    let has_pipelines = local["service"]
-        .at(&["pipelines"])
-        .and_then(Value::as_map)
-        .is_some_and(|all| !all.is_empty());
+    let has_pipelines = Config::of(&Value::Map(local.clone())).has_pipelines();
     let mut findings = lacking(local);
     if findings.is_empty() {
         return Local::Complete;
@@ -58,13 +55,9 @@ pub fn check(config: &Value, delivered: &Value, effective: &Value) -> Local {
 ///
 /// A port that its collector does without today is not one of them, so that a stale list blocks no change.
 pub fn closed_ports(ports: &str, config: &Value, delivered: &Value, effective: &Value) -> Vec<u16> {
-    let mut running = effective.as_map().cloned().unwrap_or_default();
+    let mut running = effective.clone();
     remove_placeholder(&mut running);
-    let running = Value::Map(running);
-    let pipelines = running
-        .at(&["service", "pipelines"])
-        .and_then(Value::as_map);
-    let is_new = pipelines.is_none_or(Map::is_empty);
+    let is_new = !Config::of(&running).has_pipelines();
     let local = Value::Map(undelivered(&running, delivered));
     // The Supervisor joins the lists of extensions, so the local ones stay.
     let extensions = Map::from([(
@@ -83,84 +76,54 @@ pub fn closed_ports(ports: &str, config: &Value, delivered: &Value, effective: &
 
 /// The components and pipelines of `running`, without what `delivered` sets.
 fn undelivered(running: &Value, delivered: &Value) -> Map {
-    let map_at = |keys: &[&str]| {
-        running
-            .at(keys)
-            .and_then(Value::as_map)
-            .cloned()
-            .unwrap_or_default()
-    };
-    let rest = |keys: &[&str]| {
-        let mut rest = map_at(keys);
-        match delivered.at(keys) {
-            None => {}
-            Some(Value::Map(sent)) => rest.retain(|key, _| !sent.contains_key(key)),
-            Some(_) => rest.clear(),
-        }
-        rest
-    };
     let mut host = Map::from(Kind::ALL.map(|kind| {
-        (
-            kind.section().to_owned(),
-            Value::Map(rest(&[kind.section()])),
-        )
+        let [all, sent] = [running, delivered].map(|it| it.at(&[kind.section()]));
+        (kind.section().to_owned(), Value::Map(unsent(all, sent)))
     }));
-    let mut pipelines = Map::new();
-    if delivered
-        .at(&["service", "pipelines"])
-        .is_none_or(|sent| sent.as_map().is_some())
-    {
-        for id in map_at(&["service", "pipelines"]).into_keys() {
-            let mut lists = rest(&["service", "pipelines", &id]);
-            // A collector also reports the lists that no file sets.
-            lists.retain(|_, list| {
-                !list.is_null() && list.as_list().is_none_or(|ids| !ids.is_empty())
-            });
-            if !lists.is_empty() {
-                pipelines.insert(id, Value::Map(lists));
-            }
-        }
-    }
-    let service = Map::from([("pipelines".to_owned(), Value::Map(pipelines))]);
-    host.insert("service".to_owned(), Value::Map(service));
+    let is_merged = delivered
+        .at(&PIPELINES)
+        .is_none_or(|sent| sent.as_map().is_some());
+    let pipelines = Config::of(running).pipelines().filter_map(|pipeline| {
+        let sent = Config::of(delivered).pipeline(pipeline.id);
+        let mut lists = unsent(Some(pipeline.body), sent.map(|it| it.body));
+        // A collector also reports the lists that no file sets.
+        lists.retain(|_, list| !list.is_null() && list.as_list().is_none_or(|ids| !ids.is_empty()));
+        (is_merged && !lists.is_empty()).then(|| (pipeline.id.to_owned(), Value::Map(lists)))
+    });
+    host.insert("service".to_owned(), write::service(pipelines));
     host
+}
+
+/// The entries of a running map that were not sent. Anything but a map has replaced all of the host's.
+fn unsent(running: Option<&Value>, sent: Option<&Value>) -> Map {
+    let mut rest = running.and_then(Value::as_map).cloned().unwrap_or_default();
+    match sent {
+        None => {}
+        Some(Value::Map(sent)) => rest.retain(|key, _| !sent.contains_key(key)),
+        Some(_) => rest.clear(),
+    }
+    rest
 }
 
 /// Removes the `nop` pipeline and components that a Supervisor runs until its first remote config. They are not from a
 /// local file. A local `traces` pipeline replaces that pipeline and leaves the components.
-pub(crate) fn remove_placeholder(root: &mut Map) {
-    let (nop, sides) = (Value::from("nop"), ["receivers", "exporters"]);
-    let is_defined = sides.iter().all(|side| {
-        root.get(*side)
-            .is_some_and(|all| all.at(&["nop"]).is_some())
-    });
-    let Some(Value::Map(service)) = root.get_mut("service").filter(|_| is_defined) else {
+pub(crate) fn remove_placeholder(running: &mut Value) {
+    let (config, ends) = (Config::of(running), [Kind::Receiver, Kind::Exporter]);
+    if !config.shows_pipelines() || ends.iter().any(|it| config.settings(*it, NOP).is_none()) {
         return;
-    };
-    let Some(Value::Map(pipelines)) = service.get_mut("pipelines") else {
-        return;
-    };
-    let ids = |pipeline: &Value, side: &str| {
-        pipeline
-            .at(&[side])
-            .and_then(Value::as_list)
-            .unwrap_or_default()
-            .to_vec()
-    };
-    pipelines.retain(|id, pipeline| {
-        id != "traces"
-            || sides
-                .iter()
-                .any(|side| ids(pipeline, side) != [nop.clone()])
-    });
-    let used = sides.map(|side| {
-        pipelines
-            .values()
-            .any(|pipeline| ids(pipeline, side).contains(&nop))
-    });
-    for (side, used) in sides.into_iter().zip(used) {
-        if !used && let Some(Value::Map(section)) = root.get_mut(side) {
-            section.remove("nop");
+    }
+    if config.pipeline("traces").is_some_and(|it| {
+        ends.iter()
+            .all(|end| it.stage(*end).has_only(|id| id == NOP))
+    }) {
+        write::retain_pipelines(running, |id, _| id != "traces");
+    }
+    for end in ends {
+        if !Config::of(running)
+            .pipelines()
+            .any(|it| it.stage(end).contains(NOP))
+        {
+            write::retain_components(running, end, |id| id != NOP);
         }
     }
 }

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::components::Kind;
 use crate::host::remove_placeholder;
+use crate::model::Kind;
 use crate::redact::redact;
 use crate::value::{Map, Value};
 
@@ -108,7 +108,9 @@ pub fn without_disabled_protocols(reported: &Value) -> Value {
 
 /// The agent's config as a file could have it, without what its Supervisor adds.
 fn as_written(agent: &Source<'_>) -> Value {
-    let mut config = agent.effective.as_map().cloned().unwrap_or_default();
+    let mut running = agent.effective.clone();
+    remove_placeholder(&mut running);
+    let mut config = map(&mut running).map(std::mem::take).unwrap_or_default();
     if has_defaults(agent) {
         let sections = config.values_mut().filter_map(map);
         sections.flat_map(Map::values_mut).for_each(encode);
@@ -180,7 +182,6 @@ fn overlay(base: &mut Map, top: Map) {
 }
 
 fn remove_supervisor_keys(config: &mut Map, attributes: &[&str]) {
-    remove_placeholder(config);
     if let Some(extensions) = child(config, "extensions") {
         extensions.remove("opamp");
     }

@@ -24,6 +24,7 @@ pub mod import;
 pub mod leak_test;
 pub mod memo;
 pub mod merge;
+pub mod model;
 pub mod overlay;
 pub mod policy;
 pub mod redact;

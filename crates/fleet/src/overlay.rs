@@ -6,14 +6,14 @@ pub mod stages;
 #[cfg(test)]
 mod tests;
 
-use crate::components::{Kind, type_of};
 use crate::digest::Digest;
 use crate::exception::Exception;
 use crate::family::ConfigMap;
 use crate::leak_test::LeakTest;
+use crate::model::{Config, Kind, Pipeline, type_of};
 use crate::selector::Version;
 use crate::sensitive::{Pattern, Rules, Sensitive, branch};
-use crate::value::{Map, Value};
+use crate::value::Value;
 
 pub use compose::{Error, compose, verify};
 pub use remove::{defined, without};
@@ -102,21 +102,21 @@ impl Overlay {
     /// One sentence for each pipeline of a config that lacks a component of this overlay. `None` if it is not a
     /// collector's config, or if a reference hides its pipelines.
     pub fn gaps(&self, config: &Value) -> Option<Vec<String>> {
-        let mut gaps = Vec::new();
-        for (id, pipeline) in config.at(&["service", "pipelines"])?.as_map()? {
-            for insertion in &self.insert {
-                if !insertion.targets(config, id, pipeline).ok()? {
+        let (config, mut gaps) = (Config::of(config), Vec::new());
+        for pipeline in config.pipelines() {
+            for insertion @ Insertion { kind, id, .. } in &self.insert {
+                if !insertion.targets(pipeline).ok()? {
                     continue;
                 }
-                let (kind, component) = (insertion.kind, &insertion.id);
-                let list = ids(pipeline, kind).ok()?;
-                let mut reached = list.iter().take_while(|it| !ends_pipeline(kind, it));
-                if !reached.any(|it| it == component) {
-                    gaps.push(format!("pipeline {id} lacks {kind} {component}"));
+                if pipeline.stage(*kind).is_hidden() {
+                    return None;
+                }
+                if !pipeline.reached(*kind).any(|it| it == id) {
+                    gaps.push(format!("pipeline {} lacks {kind} {id}", pipeline.id));
                 }
             }
         }
-        Some(gaps)
+        config.shows_pipelines().then_some(gaps)
     }
 
     /// Its counter, if it counts matches and changes no data.
@@ -127,11 +127,11 @@ impl Overlay {
 
     /// Whether it inserts anything into a config. False if a reference hides that.
     pub fn selects_a_pipeline(&self, config: &Value) -> bool {
-        let selects = |(id, pipeline): (&String, &Value)| {
-            let mut all = self.insert.iter();
-            all.any(|it| it.targets(config, id, pipeline).unwrap_or(false))
-        };
-        pipelines(config).any(selects)
+        Config::of(config).pipelines().any(|pipeline| {
+            self.insert
+                .iter()
+                .any(|it| it.targets(pipeline).unwrap_or(false))
+        })
     }
 
     /// A pipeline that it selects by ID in `before`, and that none of `after` has, although they still export its signal
@@ -143,13 +143,12 @@ impl Overlay {
                 ..insertion.clone()
             };
             let escapes = |config: &&Value| {
-                pipelines(config).any(|(other, pipeline)| {
-                    let targets =
-                        |it: &Insertion| it.targets(config, other, pipeline).unwrap_or(false);
+                Config::of(config).pipelines().any(|pipeline| {
+                    let targets = |it: &Insertion| it.targets(pipeline).unwrap_or(false);
                     targets(&anywhere) && !targets(insertion)
                 })
             };
-            let has = |config: &Value| config.at(&["service", "pipelines", id]).is_some();
+            let has = |config: &Value| Config::of(config).pipeline(id).is_some();
             has(before) && !after.iter().any(|it| has(it)) && after.iter().any(escapes)
         };
         let named = self
@@ -243,59 +242,23 @@ impl Overlay {
 struct Hidden;
 
 impl Insertion {
-    fn targets(&self, config: &Value, id: &str, pipeline: &Value) -> Result<bool, Hidden> {
-        if crate::spelling::has_reference(id) {
+    fn targets(&self, pipeline: Pipeline<'_>) -> Result<bool, Hidden> {
+        if crate::spelling::has_reference(pipeline.id) {
             return Err(Hidden);
         }
-        let names = |name: &String| name == id || name == type_of(id);
-        if !self.pipelines.is_empty() && !self.pipelines.iter().any(names) {
-            return Ok(false);
-        }
-        if branch::is_pipeline(id, pipeline) {
-            return Ok(false);
-        }
+        let names = |name: &String| name == pipeline.id || name == pipeline.signal();
+        let is_selected = self.pipelines.is_empty() || self.pipelines.iter().any(names);
         // A pipeline that only discards its data needs nothing. The default baseline is one.
-        if ids(pipeline, Kind::Exporter)
-            .is_ok_and(|all| !all.is_empty() && all.iter().all(|it| type_of(it) == "nop"))
-        {
+        if !is_selected || branch::is_pipeline(pipeline) || pipeline.is_inert(Kind::Exporter) {
             return Ok(false);
         }
         if self.kind == Kind::Processor {
             return Ok(true);
         }
         // On both sides of a connector, a receiver or an exporter would handle the same data twice.
-        let ends = ids(pipeline, self.kind)?;
-        Ok(ends.is_empty()
-            || ends
-                .iter()
-                .any(|id| config.at(&["connectors", id]).is_none()))
+        let listed = pipeline.stage(self.kind).known().ok_or(Hidden)?;
+        Ok(listed.is_empty() || pipeline.ends(self.kind).next().is_some())
     }
-}
-
-/// The `routing` processor exports by itself, so nothing after it runs.
-fn ends_pipeline(kind: Kind, id: &str) -> bool {
-    kind == Kind::Processor && type_of(id) == "routing"
-}
-
-fn pipelines(config: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    let all = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-    all.into_iter().flatten()
-}
-
-fn ids(pipeline: &Value, kind: Kind) -> Result<Vec<&str>, Hidden> {
-    const NONE: &Map = &Map::new();
-    let stages = match pipeline {
-        Value::Null => NONE,
-        other => other.as_map().ok_or(Hidden)?,
-    };
-    let list = match stages.get(kind.section()) {
-        None | Some(Value::Null) => &[],
-        Some(list) => list.as_list().ok_or(Hidden)?,
-    };
-    let written = list
-        .iter()
-        .map(|id| id.as_str().filter(|id| !crate::spelling::has_reference(id)));
-    written.collect::<Option<_>>().ok_or(Hidden)
 }
 
 /// `*` stands for any text and `?` for one character. Names are short ASCII, so this needs no compiled pattern.

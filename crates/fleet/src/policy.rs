@@ -2,6 +2,7 @@
 
 use crate::exception::{self, Exception};
 use crate::leak_test::LeakTest;
+use crate::model::PIPELINES;
 use crate::search::{Allowlist, Stray, Topology};
 use crate::validate::{Finding, Policy};
 use crate::value::{Path, Value};
@@ -49,10 +50,7 @@ pub fn check_destinations(
     };
     let Some(topology) = Topology::of(config) else {
         let message = "the pipelines come from a reference or a local file, so their destinations cannot be checked";
-        return vec![unknown(
-            Path::of(["service", "pipelines"]),
-            message.to_owned(),
-        )];
+        return vec![unknown(Path::of(PIPELINES), message.to_owned())];
     };
     let finding = |stray: Stray| {
         let path = Path::of(["exporters", &stray.exporter]);

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::durability::{LOCAL, queue_storage};
+use crate::durability::queue_storage;
+use crate::model::{Config, Kind, Output};
 use crate::telemetry::DEFAULT_INTERVAL_MS;
 use crate::usage::loss::{QUEUE_BUSY, QUEUE_FULL};
 use crate::value::Value;
@@ -103,13 +104,9 @@ impl Exporter {
 impl Exporters {
     /// Only the exporters that a pipeline uses count.
     pub fn of(config: &Value) -> Exporters {
-        let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-        let pipelines = pipelines.into_iter().flat_map(|it| it.values());
-        let used = pipelines.filter_map(|it| it.at(&["exporters"])?.as_list());
-        let is_remote = |id: &&str| {
-            !LOCAL.contains(&id.split('/').next().unwrap_or(id))
-                && config.at(&["connectors", id]).is_none()
-        };
+        let used = Config::of(config)
+            .pipelines()
+            .flat_map(|it| it.ends(Kind::Exporter));
         let exporter = |id: &str| {
             let settings = config.at(&["exporters", id]).unwrap_or(&Value::Null);
             (id.to_owned(), Exporter::of(settings, config))
@@ -120,7 +117,7 @@ impl Exporters {
             let interval = reader.at(&["periodic"])?.as_map()?.get("interval");
             Some(interval.and_then(number).unwrap_or(DEFAULT_INTERVAL_MS))
         };
-        let ids = used.flatten().filter_map(Value::as_str).filter(is_remote);
+        let ids = used.filter(|id| Output::of(id) == Output::Sent);
         Exporters {
             by_id: ids.map(exporter).collect(),
             interval_ms: readers.iter().filter_map(interval_ms).min(),

@@ -8,9 +8,8 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::components::{Kind, is_same_type, type_of};
-use crate::diff::{Component, in_use};
 use crate::durability::{self, keeps_position, queue_storage, text};
+use crate::model::{Component, Config, Kind, Trait, is_same_type, traits, type_of};
 use crate::value::{Path, Segment, Value};
 use crate::{bridge, sensitive};
 
@@ -21,26 +20,6 @@ const ID_BYTES_MAX: usize = 128;
 
 /// Where `file_storage` writes on Linux if it is given no directory.
 const DEFAULT_DIRECTORY: &str = "/var/lib/otelcol/file_storage";
-
-/// Component types without underscores, and what each keeps in memory.
-const STATEFUL: [(Kind, &str, &str); 8] = [
-    (Kind::Receiver, "statsd", "the current interval's metrics"),
-    (Kind::Processor, "tailsampling", "open traces"),
-    (Kind::Processor, "groupbytrace", "open traces"),
-    (
-        Kind::Processor,
-        "cumulativetodelta",
-        "the last value of each series",
-    ),
-    (Kind::Processor, "deltatocumulative", "running totals"),
-    (
-        Kind::Processor,
-        "interval",
-        "the current interval's metrics",
-    ),
-    (Kind::Connector, "spanmetrics", "running totals"),
-    (Kind::Connector, "servicegraph", "unpaired spans"),
-];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RiskKind {
@@ -105,10 +84,10 @@ pub fn risks(from: &Value, to: &Value) -> Vec<Risk> {
 
 /// Whether a config exports nothing, like that of a new Supervisor.
 pub fn is_idle(config: &Value) -> bool {
-    let exports = |it: &Component<'_>| it.kind == Kind::Exporter && !it.is_one_of(&["nop"]);
+    let exports = |it: &Component<'_>| it.kind == Kind::Exporter && !it.has(Trait::Inert);
     !bridge::configs(config)
         .iter()
-        .any(|(_, it)| in_use(it).iter().any(exports))
+        .any(|(_, it)| Config::of(it).in_use().iter().any(exports))
 }
 
 fn key(segment: &Segment) -> Option<&str> {
@@ -153,7 +132,8 @@ enum Location<'a> {
 
 impl<'a> Collector<'a> {
     fn new(config: &'a Value) -> Self {
-        let used = in_use(config)
+        let used = Config::of(config)
+            .in_use()
             .into_iter()
             .filter(|it| !sensitive::branch::is_component(it.id));
         Collector {
@@ -263,9 +243,12 @@ fn without_position(named: &Component<'_>, reader: &Component<'_>, cause: &str) 
 }
 
 fn lost_state(component: &Component<'_>) -> Option<Risk> {
-    let mut stateful = STATEFUL.iter();
-    let (.., state) =
-        stateful.find(|(kind, name, _)| *kind == component.kind && component.is_one_of(&[name]))?;
+    let state = traits(component.kind, component.id)
+        .iter()
+        .find_map(|it| match it {
+            Trait::Holds(state) => Some(state),
+            _ => None,
+        })?;
     let what = format!("keeps {state} in memory, which the restart clears");
     Some(risk(RiskKind::Stateful, component, &what))
 }

@@ -6,16 +6,13 @@ pub(crate) mod destinations;
 mod tests;
 mod topology;
 
-use crate::components::{Kind, canonical_type, type_of};
+use crate::model::{Kind, SIGNALS, canonical_type, type_of};
 use crate::selector::Pattern;
 use crate::sensitive::masks;
 
 pub use allowlist::{Allowlist, Stray};
 pub use destinations::AGENT_SPECIFIC;
 pub use topology::Topology;
-pub(crate) use topology::ids;
-
-pub const SIGNALS: [&str; 4] = ["logs", "metrics", "traces", "profiles"];
 
 /// Of all kinds together. Each term is evaluated for every distinct config.
 const TERMS_MAX: usize = 16;

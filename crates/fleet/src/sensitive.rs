@@ -19,9 +19,9 @@ pub mod watch;
 pub use allowed::allowed_names;
 pub use finder::{Finder, compile_re2};
 
-use crate::components::Kind;
 use crate::digest::Digest;
 use crate::leak_test::{LeakTest, Signal};
+use crate::model::Kind;
 use crate::overlay::Insertion;
 use crate::selector::Version;
 use crate::value::Value;

@@ -5,7 +5,7 @@
 
 use std::net::IpAddr;
 
-use crate::components::Kind;
+use crate::model::Kind;
 use crate::search::destinations::decides_destination;
 use crate::spelling::is_unresolved;
 use crate::value::{Path, Segment, Value};

@@ -7,8 +7,8 @@
 //! every section has the shape a collector expects. Findings come in the
 //! order of the document, errors and warnings mixed.
 
-use crate::components::{Kind, type_of};
 use crate::durability::STORAGE;
+use crate::model::{Kind, type_of};
 use crate::spelling::has_reference;
 use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};

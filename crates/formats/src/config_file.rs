@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use fleet::components::Kind;
+use fleet::model::{Kind, PIPELINES};
 use fleet::value::{Path, Value};
 
 use crate::yaml_file::YamlFile;
@@ -266,9 +266,9 @@ fn is_config(value: &Value) -> bool {
             .is_some_and(|it| it.as_map().is_some())
     };
     Kind::ALL.iter().any(has_components)
-        || ["pipelines", "telemetry"]
+        || [PIPELINES, ["service", "telemetry"]]
             .iter()
-            .any(|key| value.at(&["service", key]).is_some())
+            .any(|path| value.at(path).is_some())
 }
 
 /// A broken config counts, so that its error is reported.

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 
 pub use fleet::import::Import;
 use fleet::import::{Source, import};
+use fleet::model::PIPELINES;
 use fleet::selector::Selector;
+use fleet::sensitive::masks;
 use fleet::telemetry;
 use fleet::value::Value;
 use proto::api;
 
 pub use self::file::from_files;
-use crate::render::generated_masking;
 use crate::yaml_file::write;
 
 const OVERLAYS_LEFT_OUT: &str = "generated masking and other recognised parts of overlays are left out: check in the preview that the family gets its overlays";
@@ -118,7 +119,7 @@ pub fn imported(
     }
     let config = &import.config;
     (import.variables).retain(|it| config.get(&it.path).is_some());
-    match import.config.at(&["service", "pipelines"]) {
+    match import.config.at(&PIPELINES) {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
     }
@@ -175,7 +176,7 @@ fn overlay_file(detail: &api::AgentDetail) -> Option<&api::ConfigFile> {
 fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
     let added = overlay_file(detail).and_then(|it| proto::yaml::parse(&it.body).ok());
     let added = fleet::overlay::defined(&added.unwrap_or_default());
-    fleet::overlay::without(config, &(&added | &generated_masking(config)))
+    fleet::overlay::without(config, &(&added | &masks::generated(config)))
 }
 
 fn is_version_drift(drift: &api::Drift) -> bool {

@@ -1,11 +1,9 @@
 //! Writes overlays into a config that another tool delivers, such as Argo CD or Flux.
 
-use std::collections::BTreeSet;
-
-use fleet::components::{Kind, type_of};
 use fleet::merge;
+use fleet::model::{Config, EXTENSIONS, Kind, PIPELINES, write};
 use fleet::overlay::{self, Overlay};
-use fleet::sensitive::branch;
+use fleet::sensitive::masks;
 use fleet::value::{Map, Path, Value};
 use proto::api;
 
@@ -13,8 +11,6 @@ use crate::config_file::{ConfigFile, Form};
 
 /// Linux refuses to start a process with a variable above 128 KiB. The rest is room for the Operator's own formatting.
 const SIDECAR_BYTES_MAX: usize = 100 << 10;
-
-const EXTENSIONS: [&str; 2] = ["service", "extensions"];
 
 /// The stable overlays that a file gets, in the order of composition, with a note for each one that is left out.
 pub fn choose(
@@ -165,7 +161,7 @@ pub fn render(
 
 /// Where comments were lost, generated masking is known by its content. A copy under another name is the team's own.
 fn own_config(file: &ConfigFile, overlays: &[(u64, Overlay)], removes_all: bool) -> Value {
-    let mut generated = generated_masking(file.config());
+    let mut generated = masks::generated(file.config());
     generated.retain(|(_, id)| {
         removes_all
             || overlays
@@ -175,22 +171,8 @@ fn own_config(file: &ConfigFile, overlays: &[(u64, Overlay)], removes_all: bool)
     overlay::without(&file.unrendered(), &generated)
 }
 
-/// The processors of a config that `spec.sensitive` has generated.
-pub fn generated_masking(config: &Value) -> BTreeSet<(Kind, String)> {
-    let mut found = overlay::defined(config);
-    found.retain(|(_, id)| match type_of(id) {
-        // Every version of the stock statements has this attribute.
-        "transform" => config
-            .at(&["processors", id])
-            .is_some_and(|it| it.to_string().contains("muster.suspect")),
-        name => name == branch::NATIVE && branch::native_counter(id).is_some(),
-    });
-    found
-}
-
 /// The config with the pipelines that will run. It is refused if some of them are defined elsewhere.
 fn running_config(own: &Value, form: Form) -> Result<Map, String> {
-    const PIPELINES: [&str; 2] = ["service", "pipelines"];
     let mut config = own.clone();
     if form == (Form::Helm { has_defaults: true }) {
         for signal in ["logs", "metrics", "traces"] {
@@ -200,26 +182,24 @@ fn running_config(own: &Value, form: Form) -> Result<Map, String> {
                         .iter()
                         .all(|key| it.at(&[key]).is_some())
             };
-            if !own
-                .at(&["service", "pipelines", signal])
-                .is_some_and(is_whole)
+            if !Config::of(own)
+                .pipeline(signal)
+                .is_some_and(|it| is_whole(it.body))
             {
                 return Err(format!(
                     "pipeline {signal} is completed by the chart or by other values: write out its processors and exporters as `helm template` shows them, or set it to null"
                 ));
             }
         }
-        if let Some(Value::Map(pipelines)) = config.at_mut(&PIPELINES) {
-            pipelines.retain(|_, it| !it.is_null());
-        }
+        write::retain_pipelines(&mut config, |_, it| !it.is_null());
     }
     let root = config.as_map().cloned().unwrap_or_default();
     if Value::Map(merge::expand(&root)).at(&PIPELINES) != config.at(&PIPELINES) {
         return Err("its pipelines use keys with `::`: write them as nested maps".to_owned());
     }
-    match config.at(&PIPELINES).and_then(Value::as_map) {
-        Some(all) if !all.is_empty() => Ok(root),
-        _ => {
+    match Config::of(&config).has_pipelines() {
+        true => Ok(root),
+        false => {
             Err("its config has no pipelines: pass the file that has service.pipelines".to_owned())
         }
     }

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::baseline::NO_PIPELINES_GATE;
-use fleet::components::{self, Available, Kind, Used, is_same_type};
+use fleet::components::{self, Available, Used};
 use fleet::family::{ConfigFile, ConfigMap, default_baseline};
 use fleet::leak_test::LeakTest;
+use fleet::model::{Kind, is_same_type};
 use fleet::value::Value;
 use proto::api::{
     LeakTestResult, Readiness, RoleReadiness, StableConfig, StableTest, TestOutcome, UpgradeProblem,

@@ -8,10 +8,10 @@ mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::components::type_of;
 use fleet::family::ConfigMap;
 use fleet::leak_test::Signal;
 use fleet::merge;
+use fleet::model::{self, Config, Graph, Kind, Output, Trait, type_of};
 use fleet::value::{Map, Value};
 
 use crate::references;
@@ -67,26 +67,25 @@ impl Rig {
     pub fn of(config: &ConfigMap) -> Result<Rig, String> {
         let config =
             merged(config).map_err(|error| format!("The config cannot be read: {error}"))?;
-        let config = fleet::sensitive::branch::without(&config);
-        let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-        let pipelines = pipelines.ok_or("The config has no pipelines of its own")?;
-        if pipelines.len() > PIPELINES_MAX {
+        let own = fleet::sensitive::branch::without(&config);
+        let config = Config::of(&own);
+        if !config.shows_pipelines() {
+            return Err("The config has no pipelines of its own".to_owned());
+        }
+        if config.pipelines().count() > PIPELINES_MAX {
             return Err(format!(
                 "The config has more than {PIPELINES_MAX} pipelines"
             ));
         }
-        if config
-            .at(&["connectors"])
-            .is_some_and(|it| it.as_str().is_some())
-        {
+        if config.hides(Kind::Connector) {
             return Err("The config's connectors are given by a reference".to_owned());
         }
         let mut rig = Rig::default();
-        for (id, stages) in pipelines {
-            rig.add_pipeline(&config, id, stages)?;
+        for pipeline in config.pipelines() {
+            rig.add_pipeline(config, pipeline)?;
         }
         if !(0..rig.pipelines.len()).any(|at| rig.exporters(at).next().is_some()) {
-            let has_profiles = pipelines.keys().any(|id| type_of(id) == "profiles");
+            let has_profiles = config.pipelines().any(|it| it.signal() == "profiles");
             return Err(match has_profiles {
                 true => "The config exports only profiles, which are not tested".to_owned(),
                 false => "No pipeline has an exporter, so no control record can arrive".to_owned(),
@@ -95,19 +94,27 @@ impl Rig {
         Ok(rig)
     }
 
-    fn add_pipeline(&mut self, config: &Value, id: &str, stages: &Value) -> Result<(), String> {
-        let ids = |stage| {
-            let ids = ids(stages, stage).filter(|_| !id.contains('$'));
-            ids.ok_or_else(|| format!("The {stage} of pipeline {id} are not a list of IDs; references are not resolved"))
-        };
-        let (receivers, processors, exporters) =
-            (ids("receivers")?, ids("processors")?, ids("exporters")?);
+    fn add_pipeline(
+        &mut self,
+        config: Config<'_>,
+        written: model::Pipeline<'_>,
+    ) -> Result<(), String> {
+        let id = written.id;
+        for stage in Kind::STAGES {
+            // Older collectors also resolve `$NAME`.
+            let is_literal = |ids: Vec<&str>| ids.iter().chain([&id]).all(|it| !it.contains('$'));
+            if written.body.is_null() || !written.stage(stage).known().is_some_and(is_literal) {
+                return Err(format!(
+                    "The {stage}s of pipeline {id} are not a list of IDs; references are not resolved"
+                ));
+            }
+        }
         let Some(signal) = Signal::ALL.into_iter().find(|it| it.name() == type_of(id)) else {
             self.bypassed.insert(format!("pipeline {id}"));
             return Ok(());
         };
         let (mut kept, mut unknown) = (vec![], None);
-        for processor in processors {
+        for processor in written.stage(Kind::Processor).visible() {
             if self.add_processor(config, processor)? {
                 kept.push(processor.to_owned());
             } else if allowed::settings(type_of(processor)).is_some() {
@@ -117,25 +124,26 @@ impl Rig {
         let pipeline = Pipeline {
             id: id.to_owned(),
             signal,
-            receivers: self.ends(config, &receivers),
+            receivers: self.ends(written, Kind::Receiver),
             processors: kept,
             unknown,
-            exporters: self.ends(config, &exporters),
+            exporters: self.ends(written, Kind::Exporter),
         };
         self.pipelines.push(pipeline);
         Ok(())
     }
 
     /// Returns whether the processor runs.
-    fn add_processor(&mut self, config: &Value, id: &str) -> Result<bool, String> {
-        if allowed::only_delays(type_of(id)) {
+    fn add_processor(&mut self, config: Config<'_>, id: &str) -> Result<bool, String> {
+        // Leaving such a processor out cannot change a result.
+        if Kind::Processor.has(id, Trait::OnlyDelays) {
             return Ok(false);
         }
         let Some(known) = allowed::settings(type_of(id)) else {
             self.bypassed.insert(format!("processor {id}"));
             return Ok(false);
         };
-        let settings = config.at(&["processors", id]);
+        let settings = config.settings(Kind::Processor, id);
         let settings = settings.filter(|it| it.is_null() || it.as_map().is_some());
         let settings = settings.ok_or_else(|| {
             format!("Processor {id} is not defined in the config, or is given by a reference")
@@ -158,27 +166,28 @@ impl Rig {
         Ok(true)
     }
 
-    fn ends(&mut self, config: &Value, ids: &[&str]) -> Ends {
-        let mut ends = Ends::default();
-        for &id in ids {
-            let is_connector = config.at(&["connectors", id]).is_some();
-            if is_connector && type_of(id) != "forward" {
-                self.bypassed.insert(format!("connector {id}"));
-            }
-            let set = match is_connector {
-                false => &mut ends.outside,
-                true if allowed::passes_records_on(type_of(id)) => &mut ends.forwards,
-                true => &mut ends.converters,
-            };
-            set.insert(id.to_owned());
+    fn ends(&mut self, pipeline: model::Pipeline<'_>, stage: Kind) -> Ends {
+        let replaced = pipeline
+            .connectors(stage)
+            .filter(|id| type_of(id) != "forward");
+        self.bypassed
+            .extend(replaced.map(|id| format!("connector {id}")));
+        let (forwards, converters) = pipeline
+            .connectors(stage)
+            .map(str::to_owned)
+            .partition(|id| Kind::Connector.has(id, Trait::Forwards));
+        Ends {
+            outside: pipeline.ends(stage).map(str::to_owned).collect(),
+            forwards,
+            converters,
         }
-        ends
     }
 
     /// The exporters of a pipeline that send data somewhere.
     pub(crate) fn exporters(&self, pipeline: usize) -> impl Iterator<Item = &str> {
         let all = self.pipelines[pipeline].exporters.outside.iter();
-        all.map(String::as_str).filter(|id| type_of(id) != "nop")
+        all.map(String::as_str)
+            .filter(|id| Output::of(id) != Output::Discarded)
     }
 
     /// The entries that stand for the output of the connectors which a pipeline feeds.
@@ -241,20 +250,17 @@ impl Rig {
     }
 
     /// These pipelines, and all from which data can get to them.
-    fn with_sources(&self, mut found: BTreeSet<usize>) -> BTreeSet<usize> {
-        let mut pending: Vec<usize> = found.iter().copied().collect();
-        while let Some(to) = pending.pop().map(|at| &self.pipelines[at]) {
-            for (at, from) in self.pipelines.iter().enumerate() {
-                let converts = !from
-                    .exporters
-                    .converters
-                    .is_disjoint(&to.receivers.converters);
-                if (converts || from.links_to(to) > 0) && found.insert(at) {
-                    pending.push(at);
-                }
-            }
-        }
-        found
+    fn with_sources(&self, found: BTreeSet<usize>) -> BTreeSet<usize> {
+        let graph = Graph::new(self.pipelines.iter().map(|it| {
+            [&it.receivers, &it.exporters].map(|ends| {
+                // A connector that forwards joins only pipelines of one signal.
+                let forwards = ends.forwards.iter().map(|id| (id, Some(it.signal)));
+                forwards
+                    .chain(ends.converters.iter().map(|id| (id, None)))
+                    .collect()
+            })
+        }));
+        BTreeSet::from_iter(graph.reversed().reach(found, |_| true))
     }
 }
 
@@ -283,18 +289,6 @@ fn merged(config: &ConfigMap) -> Result<Value, String> {
         bodies.insert(name.clone(), body);
     }
     merge::merge(&bodies).map_err(|error| error.to_string())
-}
-
-/// `None` if the stage is not a list of IDs, or has a reference.
-fn ids<'a>(stages: &'a Value, stage: &str) -> Option<Vec<&'a str>> {
-    match stages.as_map()?.get(stage) {
-        None | Some(Value::Null) => Some(vec![]),
-        Some(list) => {
-            let ids = list.as_list()?.iter();
-            ids.map(|id| id.as_str().filter(|id| !id.contains('$')))
-                .collect()
-        }
-    }
 }
 
 #[cfg(test)]

@@ -5,10 +5,11 @@
 //! and a new key may add bytes only when it differs from its default. Selectors and versions are hashed in their
 //! canonical syntax, which is also how they are stored.
 
-use fleet::components::{self, Kind};
+use fleet::components;
 use fleet::desired_state::OwnerChange;
 use fleet::digest::Digest;
 use fleet::leak_test::LeakTest;
+use fleet::model::Kind;
 use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
 use fleet::variables::{Values, Variables};

@@ -4,10 +4,9 @@ mod compose;
 
 use std::collections::BTreeMap;
 
-use fleet::components::Kind;
 use fleet::family::check_name;
+use fleet::model::{Kind, SIGNALS};
 use fleet::overlay::{self, Insertion, Overlay};
-use fleet::search::SIGNALS;
 use fleet::selector::Version;
 use fleet::value::{Map, Value};
 use fleet::variables::references;
@@ -19,8 +18,6 @@ use super::write::{map, text, texts};
 use super::{Manifest, exceptions, leak_tests, sensitive};
 
 pub use compose::{ComposeError, compose, exempt_roles, trial_config};
-
-const INSERTABLE: [Kind; 3] = [Kind::Receiver, Kind::Processor, Kind::Exporter];
 
 /// The config is copied into every role of every selected family.
 const CONFIG_BYTES_MAX: usize = 64 << 10;
@@ -158,7 +155,7 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
         at,
         &["receiver", "processor", "exporter", "pipelines", "at"],
     );
-    let kinds: Vec<Kind> = INSERTABLE
+    let kinds: Vec<Kind> = Kind::STAGES
         .into_iter()
         .filter(|it| fields.contains_key(&it.to_string()))
         .collect();
@@ -172,7 +169,7 @@ fn insertion(value: &Value, at: &str, reader: &mut Reader) -> Option<Insertion> 
     let pipelines = reader.words(fields, at, "pipelines");
     for name in pipelines
         .iter()
-        .filter(|it| !SIGNALS.contains(&fleet::components::type_of(it)))
+        .filter(|it| !SIGNALS.contains(&fleet::model::type_of(it)))
     {
         reader.mistake(
             format!("{at}.pipelines"),

@@ -1,5 +1,6 @@
 //! Reads the `require` and `forbid` rules of a family or a fleet policy.
 
+use fleet::model::SIGNALS;
 use fleet::sensitive::masks;
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
@@ -17,9 +18,6 @@ pub(super) fn policy(value: &Value, at: &str, reader: &mut Reader) -> Option<Pol
     let rule = rule(map, at, reader)?;
     Some(Policy { rule, only })
 }
-
-/// A pipeline's name starts with one of these.
-const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
 
 fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
     if map.contains_key("require") && map.contains_key("forbid") {
@@ -44,8 +42,8 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
             reader.text(rule, &at, "kind")?,
             reader.text(rule, &at, "component")?,
         );
-        let Some(kind) = fleet::components::Kind::of_section(&format!("{kind}s"))
-            .or_else(|| fleet::components::Kind::of_section(&kind))
+        let Some(kind) = fleet::model::Kind::of_section(&format!("{kind}s"))
+            .or_else(|| fleet::model::Kind::of_section(&kind))
         else {
             reader.mistake(
                 format!("{at}.kind"),

@@ -3,7 +3,7 @@
 mod queries;
 
 use fleet::flows::{self, Cohort, Edge, Gateways, Node, Peer, Place, Traffic};
-use fleet::search::SIGNALS;
+use fleet::model::SIGNALS;
 use fleet::wording::thousands;
 use foldhash::HashMap;
 use proto::api::{self, FlowNodeKind};

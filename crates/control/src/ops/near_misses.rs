@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::components::{Kind, is_same_type, type_of};
 use fleet::family::Role;
 use fleet::governance::grants::{is_confined, team_term};
+use fleet::model::{Kind, is_same_type, type_of};
 use fleet::selector::Selector;
 use fleet::value::{Path, Value};
 use manifest::FamilySpec;

@@ -8,6 +8,7 @@ use fleet::digest::Digest;
 use fleet::family::delivery_hash;
 use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
 use fleet::governance::pin;
+use fleet::model::{Config, Kind};
 use fleet::overlay::{Overlay, qualified};
 use fleet::selector::{Facts, Version};
 use fleet::sensitive::branch;
@@ -263,13 +264,10 @@ impl Target {
 
 /// The pipelines for which a config sets a list of processors.
 fn with_processors(config: &Value) -> BTreeSet<String> {
-    let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-    let has_list = |pipeline: &Value| pipeline.at(&["processors"]).is_some_and(|it| !it.is_null());
-    let listed = pipelines
-        .into_iter()
-        .flatten()
-        .filter(|(_, it)| has_list(it));
-    listed.map(|(id, _)| id.clone()).collect()
+    let listed = Config::of(config)
+        .pipelines()
+        .filter(|it| it.stage(Kind::Processor).is_set());
+    listed.map(|it| it.id.to_owned()).collect()
 }
 
 #[derive(Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use fleet::components::{Kind, type_of};
+use fleet::model::{Kind, type_of};
 use fleet::selector::Selector;
 use fleet::value::Value;
 use partition::Partition;
@@ -144,7 +144,7 @@ impl Settings {
     /// The paths of a type under any of its names, since upstream has renamed many.
     pub fn paths(&self, kind: Kind, name: &str) -> BTreeSet<&str> {
         let same = self.by_component.iter().filter(|((other_kind, other), _)| {
-            *other_kind == kind && fleet::components::is_same_type(kind, name, other)
+            *other_kind == kind && fleet::model::is_same_type(kind, name, other)
         });
         let paths = same.flat_map(|(_, paths)| paths);
         paths.map(String::as_str).collect()

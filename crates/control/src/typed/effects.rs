@@ -112,6 +112,10 @@ fn describe(kind: EffectKind, subject: &str, data: &str) -> (api::EffectKind, St
             Api::TlsOff,
             format!("leave it to each host whether {subject} uses and verifies TLS"),
         ),
+        EffectKind::PipelineDiscards => (
+            Api::PipelineRemoved,
+            format!("no longer deliver the {data} of the pipeline {subject}"),
+        ),
         EffectKind::SignalRemoved => (
             Api::PipelineRemoved,
             format!("no longer take {data} from {subject}"),

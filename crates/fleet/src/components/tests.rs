@@ -1,4 +1,5 @@
 use super::*;
+use crate::model::is_same_type;
 use crate::value::testing::map;
 
 fn config() -> Value {

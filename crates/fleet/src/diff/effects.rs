@@ -2,23 +2,21 @@
 //!
 //! Components are judged by the names of their settings, so this finds the usual cases and proves no change harmless.
 
+mod pipelines;
 mod ports;
 mod settings;
 #[cfg(test)]
 mod tests;
-mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::bridge;
-use crate::components::{Kind, type_of};
-use crate::redact::{REDACTED, redact_path, redact_text};
+use crate::model::{Component, Config, Kind, Trait, type_of};
+use crate::redact::{REDACTED, redact, redact_path, redact_text};
 use crate::search::destinations::{self, Destination, Purpose};
-use crate::search::ids;
 use crate::value::{Path, Value};
 use crate::variables::Mask;
 pub use ports::{bound_addresses, listens_on};
-pub(crate) use usage::{Component, in_use};
 
 /// Longer subjects are cut.
 const SUBJECT_CHARS_MAX: usize = 300;
@@ -39,6 +37,8 @@ pub enum EffectKind {
     NewListener,
     ListenerRemoved,
     PipelineRemoved,
+    /// A pipeline stays, but its records no longer reach a backend.
+    PipelineDiscards,
     /// A receiver that stays no longer takes a signal.
     SignalRemoved,
 }
@@ -66,7 +66,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
     }
     let [before, after] = [before, after].map(crate::sensitive::branch::without);
     let (before, after) = (&*before, &*after);
-    let (old, new) = (in_use(before), in_use(after));
+    let [old, new] = [before, after].map(|it| Config::of(it).in_use());
     let previous = |component: &Component| {
         let at = old.binary_search_by_key(&(component.kind, component.id), |it| (it.kind, it.id));
         at.ok().map(|at| &old[at])
@@ -74,7 +74,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
     let is_changed = |it: &&Component| {
         previous(it).is_none_or(|old| (old.settings, &old.signals) != (it.settings, &it.signals))
     };
-    let mut found = removed_pipelines(before, after);
+    let mut found = pipelines::losses(Config::of(before), Config::of(after));
     found.extend(removed_signals(&old, &new, &found));
     found.extend(new_images(before, after));
     found.extend(removed_listeners((before, &old), (after, &new)));
@@ -171,7 +171,7 @@ impl Fact {
 
 fn facts(config: &Value, component: &Component) -> Vec<Fact> {
     let leaves = component.settings.leaves();
-    let is_server = settings::is_server(component);
+    let is_server = component.has(Trait::Listens);
     let sends = component.kind == Kind::Exporter && !is_server;
     let mut facts = match sends {
         true => destination_facts(config, component, &leaves),
@@ -323,7 +323,7 @@ fn shown(component: &Component, facts: Vec<Fact>) -> Vec<Effect> {
     if facts.is_empty() {
         return vec![];
     }
-    let redacted = component.redacted();
+    let redacted = redacted(component);
     let text_at = |path: &Path| {
         let text = redacted.get(path).and_then(Value::as_str);
         redact_text(text.unwrap_or(REDACTED))
@@ -373,7 +373,7 @@ fn removed_listeners(before: (&Value, &[Component]), after: (&Value, &[Component
     let listeners = |config, component: &Component| {
         // A Supervisor adds extensions of its own, and they carry no data.
         let carries_data = component.kind == Kind::Receiver
-            || component.kind == Kind::Exporter && settings::is_server(component);
+            || component.kind == Kind::Exporter && component.has(Trait::Listens);
         let mut found = if carries_data {
             facts(config, component)
         } else {
@@ -424,33 +424,6 @@ fn new_images(before: &Value, after: &Value) -> Vec<Effect> {
     keys.filter_map(effect).collect()
 }
 
-fn removed_pipelines(before: &Value, after: &Value) -> Vec<Effect> {
-    let [old, new] = [before, after].map(|config| config.at(&["service", "pipelines"]));
-    if new.is_some_and(|it| it.as_str().is_some()) {
-        return vec![]; // a reference hides them
-    }
-    let [old, new] = [old, new].map(|it| it.and_then(Value::as_map));
-    // A Supervisor runs such a pipeline until its first config.
-    let discards = |stages: &Value| ids(stages.at(&["exporters"])).is_some_and(|it| it == ["nop"]);
-    let is_kept = |id: &str, stages: &Value| {
-        let mut exporting = new.into_iter().flatten().filter(|(_, it)| !discards(it));
-        exporting.any(|(other, others)| {
-            let is_new = old.is_none_or(|old| !old.contains_key(other));
-            other == id || is_new && type_of(other) == type_of(id) && others == stages
-        })
-    };
-    let removed = old.into_iter().flatten();
-    removed
-        .filter(|(id, stages)| !is_kept(id, stages) && !discards(stages))
-        .map(|(id, _)| Effect {
-            kind: EffectKind::PipelineRemoved,
-            subject: id.clone(),
-            signals: [type_of(id).to_owned()].into(),
-            path: Path::of(["service", "pipelines", id]),
-        })
-        .collect()
-}
-
 /// The signals that a receiver loses although it stays in use, unless they go with one of the removed `pipelines`.
 fn removed_signals(old: &[Component], new: &[Component], pipelines: &[Effect]) -> Vec<Effect> {
     let effect = |was: &Component| {
@@ -478,7 +451,7 @@ fn removed_signals(old: &[Component], new: &[Component], pipelines: &[Effect]) -
     };
     let receivers = old
         .iter()
-        .filter(|it| it.kind == Kind::Receiver && type_of(it.id) != "nop");
+        .filter(|it| it.kind == Kind::Receiver && !it.has(Trait::Inert));
     receivers.filter_map(effect).collect()
 }
 
@@ -495,4 +468,17 @@ fn merged(effects: Vec<Effect>) -> Vec<Effect> {
         merged.entry(key).or_insert(effect).signals.extend(signals);
     }
     merged.into_values().collect()
+}
+
+/// A component's settings without secrets.
+fn redacted(component: &Component) -> Value {
+    let nest = |key: &str, value| Value::Map([(key.to_owned(), value)].into());
+    // What is secret depends on the section and the ID.
+    let config = nest(
+        component.kind.section(),
+        nest(component.id, component.settings.clone()),
+    );
+    let config = redact(&config);
+    let settings = config.get(&component.path(&Path::root()));
+    settings.cloned().unwrap_or_else(|| REDACTED.into())
 }

@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::consistency::Consistency;
+use crate::model::{EXTENSIONS, Kind, PIPELINES};
 use crate::redact::{is_marked, may_agree};
 use crate::spelling::{is_quantity, is_unresolved, same_value, scalar};
 use crate::value::{Map, Path, Segment, Value};
@@ -73,15 +74,6 @@ pub struct Content {
     /// At least one delivered key was found unchanged.
     confirmed: bool,
 }
-
-/// Sections in which every entry is a component of its own.
-const SECTIONS: [&str; 5] = [
-    "receivers",
-    "processors",
-    "exporters",
-    "connectors",
-    "extensions",
-];
 
 /// Compares the merged delivered config with the effective one. `layers` are what else is known to be merged under it.
 pub fn content(delivered: &Value, effective: &Value, layers: &[Layer]) -> Content {
@@ -178,7 +170,7 @@ impl Compare<'_> {
     }
 
     fn list(&mut self, sent: &[Value], there: &[Value], path: &Path) {
-        if *path == Path::of(["service", "extensions"]) {
+        if *path == Path::of(EXTENSIONS) {
             self.extensions(sent, there, path);
             return;
         }
@@ -268,7 +260,7 @@ impl Compare<'_> {
     fn extra(&mut self, there: &Value, path: &Path) {
         if let Value::Map(map) = there
             && !map.is_empty()
-            && (path.segments().len() < 2 || keys(path) == ["service", "pipelines"])
+            && (path.segments().len() < 2 || keys(path) == PIPELINES)
         {
             for (key, value) in map {
                 self.node(None, Some(value), &path.key(key));
@@ -276,7 +268,7 @@ impl Compare<'_> {
             return;
         }
         if let Value::List(list) = there
-            && *path == Path::of(["service", "extensions"])
+            && *path == Path::of(EXTENSIONS)
         {
             self.extensions(&[], list, path);
             return;
@@ -343,8 +335,8 @@ fn is_workload_setting(path: &Path) -> bool {
 /// The path of a whole component or pipeline.
 fn is_entry(path: &Path) -> bool {
     match keys(path)[..] {
-        [section, _] => SECTIONS.contains(&section),
-        ["service", "pipelines", _] => true,
+        [section, _] => Kind::of_section(section).is_some(),
+        [service, section, _] => [service, section] == PIPELINES,
         _ => false,
     }
 }
@@ -352,7 +344,7 @@ fn is_entry(path: &Path) -> bool {
 /// Inside of one component's settings.
 fn within_component(path: &Path) -> bool {
     let keys = keys(path);
-    keys.len() > 2 && SECTIONS.contains(&keys[0])
+    keys.len() > 2 && Kind::of_section(keys[0]).is_some()
 }
 
 /// The keys within a collector's config, which a bridged resource has under `config`.

@@ -7,10 +7,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Additions, LOCAL, QUEUED, is_exporter_of, is_on, queue_storage, text};
-use crate::components::type_of;
-use crate::search::ids;
-use crate::value::{Map, Segment, Value};
+use super::{is_on, queue_storage, text};
+use crate::model::write::Additions;
+use crate::model::{Config, Ids, Kind, Pipeline, Trait, type_of};
+use crate::value::{Segment, Value};
 
 /// The collector's defaults.
 const BATCH_ITEMS: i64 = 8_192;
@@ -29,9 +29,6 @@ const KAFKA_MESSAGE_BYTES: i64 = 1_000_000;
 
 /// A small record. Converting counts with it gives batches that are seldom larger than the processor's.
 const RECORD_BYTES: i64 = 100;
-
-/// These split requests by access token before their queue, where batching would mix them again.
-const SPLITTING: [&str; 2] = ["signalfx", "splunkhec"];
 
 /// Following connectors takes quadratic time, so a config with more pipelines keeps its processors.
 const PIPELINES_MAX: usize = 256;
@@ -60,7 +57,7 @@ impl Batch {
             .filter(|it| it.as_str().is_none())?;
         // A queue measures its batches in one unit, so it cannot limit both records and bytes.
         let limits_records = number(settings.at(&["send_batch_max_size"]), 0)? != 0;
-        if limits_records || !ids(settings.at(&["metadata_keys"]))?.is_empty() {
+        if limits_records || !Ids::of(settings.at(&["metadata_keys"])).known()?.is_empty() {
             return None;
         }
         let (timeout, min_items) = match settings.at(&["timeout"]).filter(|it| !it.is_null()) {
@@ -98,7 +95,8 @@ impl Batch {
 impl<'v> Queue<'v> {
     /// `None` if the exporter has no persistent queue that can batch.
     fn of(config: &'v Value, exporter: &'v str) -> Option<Self> {
-        let can_batch = is_exporter_of(&QUEUED, exporter) && !is_exporter_of(&SPLITTING, exporter);
+        let can_batch = Kind::Exporter.has(exporter, Trait::Queues)
+            && !Kind::Exporter.has(exporter, Trait::SplitsByToken);
         let settings = config.at(&["exporters", exporter]).filter(|_| can_batch)?;
         queue_storage(settings)?;
         let size = number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?;
@@ -126,8 +124,8 @@ pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
     let config = &Value::Map(crate::merge::over(own, &additions.added));
     let limited = behind_fixed_batches(config);
     let mut moved: BTreeMap<Queue<'_>, Batch> = BTreeMap::new();
-    for (name, pipeline) in pipelines(config) {
-        let processors = ids(pipeline.at(&["processors"])).unwrap_or_default();
+    for pipeline in Config::of(config).pipelines() {
+        let processors = pipeline.stage(Kind::Processor).known().unwrap_or_default();
         let (batches, others): (Vec<_>, Vec<_>) = processors
             .into_iter()
             .partition(|id| type_of(id) == "batch");
@@ -151,8 +149,7 @@ pub(super) fn move_into_queues(additions: &mut Additions<'_>) {
                 moved.insert(queue, batch.clone());
             }
         }
-        let others = Value::List(others.into_iter().map(Value::from).collect());
-        additions.set(&["service", "pipelines", name, "processors"], others);
+        additions.set_stage(pipeline.id, Kind::Processor, &others);
     }
     for (queue, batch) in moved {
         additions.set_default(
@@ -172,7 +169,7 @@ fn uses_metadata(config: &Value) -> bool {
 }
 
 /// Whether durability batches the pipeline's data in queues, which satisfies a policy that requires `batch`.
-pub(crate) fn batches_in_queues(config: &Value, pipeline: &Value) -> bool {
+pub(crate) fn batches_in_queues(config: &Value, pipeline: Pipeline<'_>) -> bool {
     let batches = |id: &&str| {
         config
             .at(&["exporters", id, "sending_queue", "batch"])
@@ -182,60 +179,29 @@ pub(crate) fn batches_in_queues(config: &Value, pipeline: &Value) -> bool {
 }
 
 /// The queues behind a pipeline. `None` if one of its exporters has none that can batch.
-fn queues_behind<'v>(config: &'v Value, pipeline: &'v Value) -> Option<Vec<Queue<'v>>> {
+fn queues_behind<'v>(config: &'v Value, pipeline: Pipeline<'v>) -> Option<Vec<Queue<'v>>> {
     let senders = senders_behind(config, pipeline)?.into_iter();
     senders.map(|id| Queue::of(config, id)).collect()
 }
 
 /// The exporters behind a `batch` processor that cannot move. Their queues must not join its batches into larger ones.
 fn behind_fixed_batches(config: &Value) -> BTreeSet<&str> {
-    let is_fixed = |id: &&str| type_of(id) == "batch" && Batch::of(config, id).is_none();
-    pipelines(config)
-        .filter(|(_, it)| {
-            ids(it.at(&["processors"]))
-                .unwrap_or_default()
-                .iter()
-                .any(is_fixed)
-        })
-        .filter_map(|(_, it)| senders_behind(config, it))
+    let is_fixed = |id: &str| type_of(id) == "batch" && Batch::of(config, id).is_none();
+    Config::of(config)
+        .pipelines()
+        .filter(|it| it.stage(Kind::Processor).visible().any(is_fixed))
+        .filter_map(|it| senders_behind(config, it))
         .flatten()
         .collect()
 }
 
-/// The exporters with a backend that a pipeline's data reaches, also through connectors. `None` if they are unknown.
+/// [`Pipeline::senders`], unless the config has too many pipelines to ask that for each.
 pub(super) fn senders_behind<'v>(
-    config: &'v Value,
-    pipeline: &'v Value,
+    config: &Value,
+    pipeline: Pipeline<'v>,
 ) -> Option<BTreeSet<&'v str>> {
-    if pipelines(config).nth(PIPELINES_MAX).is_some() {
-        return None;
-    }
-    let is_connector = |id: &str| config.at(&["connectors", id]).is_some();
-    let mut reached = BTreeSet::new();
-    let mut others: Vec<&Value> = pipelines(config).map(|(_, it)| it).collect();
-    let mut pending = vec![pipeline];
-    while let Some(next) = pending.pop() {
-        let exporters = ids(next.at(&["exporters"]))?;
-        let connectors: BTreeSet<&str> = exporters
-            .iter()
-            .copied()
-            .filter(|id| is_connector(id))
-            .collect();
-        let is_fed = |it: &mut &Value| {
-            !connectors.is_empty()
-                && ids(it.at(&["receivers"]))
-                    .is_none_or(|all| all.iter().any(|id| connectors.contains(id)))
-        };
-        pending.extend(others.extract_if(.., is_fed));
-        reached.extend(exporters);
-    }
-    reached.retain(|id| !is_connector(id) && !is_exporter_of(&LOCAL, id));
-    Some(reached)
-}
-
-pub(super) fn pipelines(config: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    let pipelines = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-    pipelines.into_iter().flat_map(Map::iter)
+    let is_small = Config::of(config).pipelines().nth(PIPELINES_MAX).is_none();
+    is_small.then(|| pipeline.senders())?
 }
 
 /// Whether a duration is `0`, `0s` or the like.

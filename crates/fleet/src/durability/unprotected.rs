@@ -1,19 +1,17 @@
 //! The components that can still lose accepted records in a config with durability.
 
-use super::batching::{is_zero, pipelines, senders_behind};
-use super::{LOCAL, QUEUED, TAILING, is_exporter_of, is_off, may_wait_for_result, queue_storage};
-use crate::components::Kind;
-use crate::diff::Component;
-use crate::search::ids;
+use super::batching::{is_zero, senders_behind};
+use super::{is_off, may_wait_for_result, queue_storage};
+use crate::model::{Component, Config, Kind, Output, Trait};
 use crate::value::Value;
 
 /// Why durability does not protect a component of `config`. `None` if it does, or if there is nothing to protect.
 pub(crate) fn unprotected(config: &Value, component: &Component<'_>) -> Option<&'static str> {
     match component.kind {
-        Kind::Exporter if !is_exporter_of(&LOCAL, component.id) => {
+        Kind::Exporter if Output::of(component.id) == Output::Sent => {
             without_queue(component).or_else(|| gives_up(component.settings))
         }
-        Kind::Receiver if component.is_one_of(&TAILING) => gives_up(component.settings),
+        Kind::Receiver if component.has(Trait::Retries) => gives_up(component.settings),
         Kind::Processor if component.is_one_of(&["batch"]) && feeds_queue(config, component.id) => {
             Some(match component.settings.at(&["send_batch_max_size"]) {
                 Some(Value::Int(1..)) => {
@@ -36,7 +34,7 @@ fn without_queue(exporter: &Component<'_>) -> Option<&'static str> {
         Some("its sending_queue is disabled")
     } else if may_wait_for_result(settings) {
         Some("a queue with wait_for_result cannot be persistent")
-    } else if is_exporter_of(&QUEUED, exporter.id) {
+    } else if exporter.has(Trait::Queues) {
         Some(
             "its queue is disabled, or its settings come from a local file or a reference. Set sending_queue.storage there",
         )
@@ -63,8 +61,11 @@ fn feeds_queue(config: &Value, processor: &str) -> bool {
             .and_then(queue_storage)
             .is_some()
     };
-    pipelines(config).any(|(_, pipeline)| {
-        ids(pipeline.at(&["processors"])).is_none_or(|all| all.contains(&processor))
+    Config::of(config).pipelines().any(|pipeline| {
+        pipeline
+            .stage(Kind::Processor)
+            .known()
+            .is_none_or(|all| all.contains(&processor))
             && senders_behind(config, pipeline).is_none_or(|all| all.iter().any(is_persistent))
     })
 }

@@ -3,11 +3,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::settings::{added_settings, missing_setting};
-use crate::components::Kind;
+use crate::model::{Config, Kind};
 use crate::overlay::Overlay;
 use crate::search::{Allowlist, Topology};
 use crate::sensitive::branch;
-use crate::spelling::is_unresolved;
 use crate::telemetry;
 use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
 use crate::value::{Map, Segment, Value};
@@ -146,10 +145,8 @@ fn by_rule(config: &Value, policy: &Policy) -> Verdict {
 fn breach(config: &Value, rule: &Rule, finding: &Finding) -> Option<String> {
     match (rule, finding.path.segments()) {
         (Rule::RequireProcessor { processor, .. }, [_, _, Segment::Key(id), _]) => {
-            let pipeline = config.at(&["service", "pipelines", id])?;
-            let list = pipeline.at(&["processors"]).unwrap_or(pipeline);
-            let mut items = list.as_list().unwrap_or_default().iter().chain([list]);
-            (!items.any(is_unresolved)).then(|| match rule.mask() {
+            let listed = Config::of(config).pipeline(id)?.stage(Kind::Processor);
+            (!listed.is_hidden()).then(|| match rule.mask() {
                 Some((_, pattern)) => format!("pipeline {id} does not mask {pattern}"),
                 None => format!("pipeline {id} has no {processor} processor"),
             })
@@ -176,7 +173,10 @@ fn by_destinations(config: &Value, allowed: &Allowlist) -> Verdict {
 }
 
 fn by_processors(config: &Value, pipeline: &str) -> Verdict {
-    let list = config.at(&["service", "pipelines", pipeline, "processors"]);
+    // A reference would be lost like any other entry.
+    let list = Config::of(config)
+        .pipeline(pipeline)
+        .and_then(|it| it.body.at(&["processors"]));
     let ids = list.and_then(Value::as_list).unwrap_or_default().iter();
     broken(ids.filter_map(Value::as_str).map(str::to_owned).collect())
 }
@@ -196,8 +196,7 @@ fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]
         .enumerate()
         .map(|(at, (it, defined))| {
             let verdict = by_overlay(config, &it.overlay, defined);
-            let processors = defined.at(&["processors"]).and_then(Value::as_map);
-            let mut ids = processors.into_iter().flat_map(Map::keys);
+            let mut ids = Config::of(defined).defined(Kind::Processor);
             let is_absent = matches!(verdict, Verdict::Broken(_))
                 && ids.all(|id| config.at(&["processors", id]).is_none());
             (is_absent.then_some(at), verdict)
@@ -227,15 +226,14 @@ fn by_counter(config: &Value, counter: u32, components: &Value) -> Verdict {
     if branch::exporting(config).next().is_none() {
         return Verdict::Unaffected;
     }
-    let processors = components.at(&["processors"]).and_then(Value::as_map);
-    let ids = processors.into_iter().flat_map(Map::keys);
+    let ids = Config::of(components).defined(Kind::Processor);
     let counting = ids.filter(|id| branch::is_component(id));
     let gaps = branch::gaps(config, components, counter);
     by_settings(
         config,
         components,
         gaps,
-        counting.map(|id| (Kind::Processor, id.as_str())),
+        counting.map(|id| (Kind::Processor, id)),
     )
 }
 

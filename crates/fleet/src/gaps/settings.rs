@@ -1,6 +1,6 @@
 //! Compares the settings of an overlay's components with those that a collector reports, which include its defaults.
 
-use crate::components::type_of;
+use crate::model::type_of;
 use crate::spelling::is_unresolved;
 use crate::value::Value;
 

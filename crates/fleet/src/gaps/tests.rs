@@ -1,5 +1,5 @@
 use super::*;
-use crate::components::Kind;
+use crate::model::Kind;
 use crate::overlay::{Insertion, Overlay};
 use crate::validate::Rule;
 use crate::value::testing::flow;

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Source;
 use crate::diff::bound_addresses;
+use crate::model::{EXTENSIONS, PIPELINES};
 use crate::validate::marks::OF_ONE_HOST;
 use crate::value::{Path, Value};
 
@@ -126,7 +127,7 @@ fn share(value: &mut Value, path: &Path, host: &Host<'_>, peers: &[&Host<'_>]) {
 }
 
 fn names_components(path: &Path) -> bool {
-    let lists = ["pipelines", "extensions"].map(|it| Path::of(["service", it]));
+    let lists = [PIPELINES, EXTENSIONS].map(Path::of);
     lists
         .iter()
         .any(|it| path.segments().starts_with(it.segments()))

@@ -1,6 +1,6 @@
 //! Marks the settings that a collector is known to leave out of its effective config, so that `apply` refuses the import.
 
-use crate::components::{Kind, is_same_type, type_of};
+use crate::model::{Kind, is_same_type, type_of};
 use crate::validate::marks::NOT_REPORTED;
 use crate::value::{Map, Path, Value};
 

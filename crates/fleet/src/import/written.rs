@@ -1,8 +1,9 @@
 //! A config as its author wrote it: how an agent differs from it, and which parts only serve to report to Muster.
 
-use super::{Source, is_empty};
+use super::Source;
 use crate::drift::{Difference, Sort, content};
 use crate::host::remove_placeholder;
+use crate::model::{Config, Kind, NOP, write};
 use crate::redact::redact;
 use crate::sensitive::branch;
 use crate::telemetry::{OWN_READER_ATTRIBUTE, remove_reader};
@@ -12,14 +13,13 @@ const INSTANCE_ID: &str = "service.instance.id";
 
 /// One sentence for each difference. `None` if the agent runs no pipeline.
 pub fn differences(written: &Value, agent: &Source<'_>) -> Option<Vec<String>> {
-    let mut running = agent.effective.as_map()?.clone();
-    if written.at(&["receivers", "nop"]).is_none() {
+    let mut running = agent.effective.clone();
+    if Config::of(written).settings(Kind::Receiver, NOP).is_none() {
         remove_placeholder(&mut running);
     }
-    let running = Value::Map(running);
-    running
-        .at(&["service", "pipelines"])
-        .filter(|it| !is_empty(it))?;
+    if !Config::of(&running).has_pipelines() && !Config::of(&running).hides_pipelines() {
+        return None;
+    }
     let compared = content(&redact(&branch::without(written)), &running, &[]);
     // A raw report has no defaults, so each further setting is the host's own.
     let settings = compared
@@ -57,12 +57,7 @@ pub fn remove_reporting(config: &mut Value) -> bool {
         return false;
     }
     remove_reader(config);
-    if let Some(Value::Map(extensions)) = config.at_mut(&["extensions"]) {
-        extensions.remove("opamp");
-    }
-    if let Some(Value::List(enabled)) = config.at_mut(&["service", "extensions"]) {
-        enabled.retain(|id| id.as_str() != Some("opamp"));
-    }
+    write::retain_components(config, Kind::Extension, |id| id != "opamp");
     if let Some(Value::Map(resource)) = config.at_mut(&["service", "telemetry", "resource"]) {
         resource.remove(INSTANCE_ID);
         if let Some(Value::List(attributes)) = resource.get_mut("attributes") {

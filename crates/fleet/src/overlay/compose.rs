@@ -2,9 +2,10 @@
 //!
 //! A Supervisor's merge replaces lists, so the file repeats each list that it extends.
 
-use super::{Hidden, Insertion, Overlay, ends_pipeline, ids};
-use crate::components::{Kind, type_of};
+use super::{Hidden, Insertion, Overlay};
 use crate::merge;
+use crate::model::write::Additions;
+use crate::model::{Config, EXTENSIONS, Kind, PIPELINES, Pipeline, type_of};
 use crate::sensitive::branch;
 use crate::value::{Map, Value};
 
@@ -46,88 +47,81 @@ pub fn compose(
     components: &Value,
 ) -> Result<Map, Error> {
     let config = Value::Map(merge::over(config.clone(), &generated));
-    let mut added = Map::new();
+    let mut additions = Additions::new(&config);
     let mut inserted = false;
-    for (id, pipeline) in section(&config, &["service", "pipelines"])?
-        .into_iter()
-        .flatten()
-    {
-        for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
-            let hidden =
-                |Hidden| Error::Reference(format!("service.pipelines.{id}.{}", kind.section()));
+    section(&config, &PIPELINES)?;
+    for pipeline in Config::of(&config).pipelines() {
+        for kind in Kind::STAGES {
+            let hidden = |Hidden| {
+                Error::Reference(format!(
+                    "service.pipelines.{}.{}",
+                    pipeline.id,
+                    kind.section()
+                ))
+            };
             let mut wanted = Vec::new();
             for insertion in overlay.insert.iter().filter(|it| it.kind == kind) {
-                if insertion.targets(&config, id, pipeline).map_err(hidden)? {
+                if insertion.targets(pipeline).map_err(hidden)? {
                     wanted.push(insertion);
                 }
             }
             if wanted.is_empty() {
                 continue;
             }
-            check_complete(id, pipeline, kind)?;
-            check_reached(id, pipeline, &wanted)?;
-            let list = insert(ids(pipeline, kind).map_err(hidden)?, &wanted);
-            set(
-                &mut added,
-                &["service", "pipelines", id, kind.section()],
-                list,
-            );
+            check_complete(pipeline, kind)?;
+            check_reached(pipeline, &wanted)?;
+            let listed = pipeline.stage(kind).known().ok_or_else(|| hidden(Hidden))?;
+            additions.set_stage(pipeline.id, kind, &insert(listed, &wanted));
             for insertion in wanted {
-                define(&config, components, kind, &insertion.id, &mut added)?;
+                define(&mut additions, components, kind, &insertion.id)?;
             }
             inserted = true;
         }
     }
     if let Some(sensitive) = &overlay.sensitive {
-        add_branches(&config, components, sensitive.counter, &mut added)?;
+        add_branches(&mut additions, components, sensitive.counter)?;
     }
     if inserted {
-        add_extensions(&config, components, &mut added)?;
+        add_extensions(&mut additions, components)?;
     }
-    Ok(merge::over(generated, &added))
+    Ok(merge::over(generated, &additions.added))
 }
 
-fn add_extensions(config: &Value, components: &Value, added: &mut Map) -> Result<(), Error> {
+fn add_extensions(additions: &mut Additions<'_>, components: &Value) -> Result<(), Error> {
     let Some(extensions) = components.at(&["extensions"]).and_then(Value::as_map) else {
         return Ok(());
     };
-    let listed = config.at(&["service", "extensions"]);
+    let listed = additions.config.at(&EXTENSIONS);
     if listed.is_some_and(|it| it.as_str().is_some()) {
         return Err(Error::Reference("service.extensions".to_owned()));
     }
     for id in extensions.keys() {
-        define(config, components, Kind::Extension, id, added)?;
+        define(additions, components, Kind::Extension, id)?;
     }
     // This one list is merged as a union.
     let ids = Value::List(extensions.keys().map(|id| Value::from(&**id)).collect());
-    set(added, &["service", "extensions"], ids);
+    additions.set(&EXTENSIONS, ids);
     Ok(())
 }
 
 /// Has each pipeline that exports feed the counter. One that cannot stays uncounted, so that it can still be masked.
 fn add_branches(
-    config: &Value,
+    additions: &mut Additions<'_>,
     components: &Value,
     counter: u32,
-    added: &mut Map,
 ) -> Result<(), Error> {
     let entry = branch::entry(counter);
-    for (id, exporters) in branch::exporting(config) {
+    for (pipeline, exporters) in branch::exporting(additions.config) {
         let Some(exporters) = exporters else { continue };
         let all = exporters
             .into_iter()
             .filter(|it| *it != entry)
             .chain([&*entry]);
-        let all = Value::List(all.map(Value::from).collect());
-        set(added, &["service", "pipelines", id, "exporters"], all);
-        for (id, pipeline) in branch::for_signal(components, id) {
-            set(added, &["service", "pipelines", id], pipeline.clone());
-            for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
-                for id in ids(pipeline, kind).unwrap_or_default() {
-                    let is_connector = components.at(&["connectors", id]).is_some();
-                    let kind = if is_connector { Kind::Connector } else { kind };
-                    define(config, components, kind, id, added)?;
-                }
+        additions.set_stage(pipeline.id, Kind::Exporter, &Vec::from_iter(all));
+        for counting in branch::for_signal(components, pipeline.signal()) {
+            additions.set_pipeline(counting.id, counting.body.clone());
+            for (kind, id) in counting.components() {
+                define(additions, components, kind, id)?;
             }
         }
     }
@@ -148,7 +142,7 @@ pub fn verify(config: &Map, generated: &Map, merged: &Value) -> Result<(), Error
     match lost {
         Some(path) => Err(Error::Overridden(path.to_string())),
         // A later file could also append to a list, which no leaf of the generated file shows.
-        None if merged.at(&["service", "pipelines"]) != expected.at(&["service", "pipelines"]) => {
+        None if merged.at(&PIPELINES) != expected.at(&PIPELINES) => {
             Err(Error::Overridden("service.pipelines".to_owned()))
         }
         None => Ok(()),
@@ -168,34 +162,25 @@ fn section<'v>(config: &'v Value, path: &[&str]) -> Result<Option<&'v Map>, Erro
 }
 
 /// A list that only a local file has cannot be repeated.
-fn check_complete(id: &str, pipeline: &Value, kind: Kind) -> Result<(), Error> {
-    let has = |kind: Kind| {
-        pipeline
-            .at(&[kind.section()])
-            .is_some_and(|it| !it.is_null())
-    };
+fn check_complete(pipeline: Pipeline<'_>, kind: Kind) -> Result<(), Error> {
+    let has = |kind| pipeline.stage(kind).is_set();
     match has(kind) || has(Kind::Receiver) && has(Kind::Exporter) {
         true => Ok(()),
-        false => Err(Error::LocalPipeline(id.to_owned(), kind.section())),
+        false => Err(Error::LocalPipeline(pipeline.id.to_owned(), kind.section())),
     }
 }
 
-fn check_reached(id: &str, pipeline: &Value, wanted: &[&Insertion]) -> Result<(), Error> {
-    let processors = ids(pipeline, Kind::Processor).unwrap_or_default();
+fn check_reached(pipeline: Pipeline<'_>, wanted: &[&Insertion]) -> Result<(), Error> {
     let is_late =
         |it: &&Insertion| it.kind == Kind::Exporter || it.kind == Kind::Processor && !it.first;
-    match processors
-        .iter()
-        .any(|it| ends_pipeline(Kind::Processor, it))
-        && wanted.iter().any(is_late)
-    {
-        true => Err(Error::Routing(id.to_owned())),
+    match pipeline.ends_early() && wanted.iter().any(is_late) {
+        true => Err(Error::Routing(pipeline.id.to_owned())),
         false => Ok(()),
     }
 }
 
 /// A component that the team has listed itself moves to the overlay's position.
-fn insert<'a>(mut list: Vec<&'a str>, wanted: &[&'a Insertion]) -> Value {
+fn insert<'a>(mut list: Vec<&'a str>, wanted: &[&'a Insertion]) -> Vec<&'a str> {
     list.retain(|id| wanted.iter().all(|it| it.id != *id));
     let at = |first| {
         wanted
@@ -215,39 +200,32 @@ fn insert<'a>(mut list: Vec<&'a str>, wanted: &[&'a Insertion]) -> Value {
     let end = list.len() - batches;
     list.splice(end..end, at(false));
     list.splice(start..start, at(true));
-    Value::List(list.into_iter().map(Value::from).collect())
+    list
 }
 
 /// Maps are merged key by key, so another definition of the same ID could add settings that weaken the overlay's.
 fn define(
-    config: &Value,
+    additions: &mut Additions<'_>,
     components: &Value,
     kind: Kind,
     id: &str,
-    added: &mut Map,
 ) -> Result<(), Error> {
     let definition = components
         .at(&[kind.section(), id])
         .cloned()
         .unwrap_or_default();
-    let existing = section(config, &[kind.section()])?.and_then(|it| it.get(id));
+    let existing = section(additions.config, &[kind.section()])?.and_then(|it| it.get(id));
     if existing.is_some_and(|existing| *existing != definition) {
         return Err(Error::SameId(kind, id.to_owned()));
     }
-    if added
+    if additions
+        .added
         .get(kind.section())
         .is_none_or(|it| it.at(&[id]).is_none())
     {
-        set(added, &[kind.section(), id], definition);
+        additions.set(&[kind.section(), id], definition);
     }
     Ok(())
-}
-
-fn set(map: &mut Map, path: &[&str], value: Value) {
-    let nest = |inner, key: &&str| Value::Map(Map::from([((*key).to_owned(), inner)]));
-    if let Value::Map(top) = path.iter().rfold(value, nest) {
-        *map = merge::over(std::mem::take(map), &top);
-    }
 }
 
 #[cfg(test)]

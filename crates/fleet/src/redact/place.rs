@@ -1,6 +1,7 @@
 //! Where the walk through a document is, as far as it matters for what is secret there.
 
 use super::keys::{Class, HEADER_WORDS, classify, is_about, qualifies, words};
+use crate::model::{Kind, PIPELINES};
 use crate::value::{Path, Segment};
 
 /// Endings of the settings that hold a credential in a processor or connector.
@@ -167,14 +168,7 @@ impl Place {
 
     /// True where the keys are component or pipeline ids, which say nothing about what is under them.
     fn names_components(&self) -> bool {
-        let sections = [
-            "receivers",
-            "processors",
-            "exporters",
-            "connectors",
-            "extensions",
-        ];
-        self.depth == 1 && sections.contains(&self.section.as_str())
-            || self.depth == 2 && self.section == "service" && self.parent == "pipelines"
+        self.depth == 1 && Kind::of_section(&self.section).is_some()
+            || self.depth == 2 && [&*self.section, &*self.parent] == PIPELINES
     }
 }

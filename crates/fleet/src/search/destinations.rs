@@ -2,8 +2,7 @@
 
 mod vendors;
 
-use super::SIGNALS;
-use crate::components::type_of;
+use crate::model::{Output, SIGNALS, type_of};
 use crate::redact::{is_marked, redact_text};
 use crate::selector::Pattern;
 use crate::spelling::{has_reference, is_unresolved};
@@ -41,9 +40,6 @@ const FREE_FORM: [&str; 6] = [
 /// The address of an exporter that has no address setting.
 const IMPLIED: &str = "${}";
 
-/// Exporters whose data stays on the host.
-const LOCAL_EXPORTERS: [&str; 4] = ["debug", "file", "logging", "nop"];
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
     Backend,
@@ -76,7 +72,7 @@ pub(crate) struct Destination {
 /// The destinations of the exporter with this ID.
 pub(crate) fn of(config: &Value, id: &str) -> Vec<Destination> {
     let mut found = vec![];
-    if LOCAL_EXPORTERS.contains(&type_of(id)) {
+    if Output::of(id) <= Output::File {
         return found;
     }
     // A load balancer reports a placeholder endpoint under `protocol`, and sends only to its resolver's hosts.

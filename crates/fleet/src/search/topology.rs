@@ -5,26 +5,24 @@ use std::sync::{Arc, OnceLock};
 
 use super::destinations::{self, Destination, Purpose};
 use super::{Allowlist, Component, Stray};
-use crate::components::{Kind, type_of};
 use crate::flows::{Peer, Routes, Use};
+use crate::model::{self, Config, Graph, Kind, Output, Trait, type_of};
 use crate::selector::Pattern;
 use crate::sensitive::masks;
-use crate::spelling::has_reference;
 use crate::value::Value;
 
 /// Holds only the components that are in use.
 #[derive(Debug)]
 pub struct Topology {
     pipelines: Vec<Pipeline>,
-    /// For each connector, the pipelines that receive from it.
-    connectors: Vec<Vec<usize>>,
+    graph: Graph,
     extensions: Vec<Component>,
     /// For each exporter, with its ID.
     destinations: Vec<(String, Vec<Destination>)>,
     routes: OnceLock<Arc<Routes>>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Pipeline {
     id: String,
     signal: String,
@@ -33,26 +31,17 @@ struct Pipeline {
     receivers: Vec<String>,
     /// Indexes into [`Topology::destinations`]. Connectors and `nop` are not exporters.
     exporters: Vec<usize>,
-    /// Indexes into [`Topology::connectors`].
-    connectors: Vec<usize>,
 }
 
-/// Numbers a config's connectors by ID. `None` if the section is not a map.
-fn connector_indexes(config: &Value) -> Option<BTreeMap<&str, usize>> {
-    let Some(section) = config.at(&["connectors"]).filter(|it| !it.is_null()) else {
-        return Some(BTreeMap::new());
-    };
-    let names = section.as_map()?.keys().map(String::as_str);
-    Some(names.zip(0..).collect())
-}
-
-/// A stand-in for each pattern that these processors mask. `routing` exports by itself, so later ones see no data.
-fn masked(config: &Value, processors: &[&str]) -> Vec<Component> {
-    let reached = processors.iter().take_while(|id| type_of(id) != "routing");
-    reached
-        .flat_map(|id| masks::patterns(config, id))
-        .map(Component::mask)
-        .collect()
+/// A pipeline's components, and a stand-in for each pattern that it masks. `whole` still has its counting branches.
+fn components(whole: &Value, pipeline: model::Pipeline<'_>) -> Vec<Component> {
+    let masked = pipeline
+        .reached(Kind::Processor)
+        .flat_map(|id| masks::patterns(Config::of(whole), id));
+    let listed = pipeline
+        .components()
+        .map(|(kind, id)| Component::new(kind, id));
+    masked.map(Component::mask).chain(listed).collect()
 }
 
 /// Where an exporter sends one signal. The `prometheus` exporter waits to be scraped.
@@ -65,7 +54,7 @@ fn peer(exporter: &str, destinations: &[Destination], signal: &str) -> Peer {
         .map(Destination::host)
         .collect::<Option<BTreeSet<_>>>()
     {
-        _ if destinations.is_empty() || name == "prometheus" => Peer::Local(name),
+        _ if Output::of(exporter) != Output::Sent => Peer::Local(name),
         Some(hosts) if !hosts.is_empty() => Peer::Hosts(hosts.into_iter().collect()),
         _ => Peer::Unknown(name),
     }
@@ -74,62 +63,36 @@ fn peer(exporter: &str, destinations: &[Destination], signal: &str) -> Peer {
 impl Topology {
     /// `None` if this is not a collector's config, or if a reference hides a part of its pipelines.
     pub fn of(whole: &Value) -> Option<Self> {
-        let config = &*crate::sensitive::branch::without(whole);
-        let connectors = connector_indexes(config)?;
-        let extensions = ids(config.at(&["service", "extensions"]))?;
-        let mut topology = Topology {
-            pipelines: vec![],
-            connectors: vec![vec![]; connectors.len()],
+        let own = &*crate::sensitive::branch::without(whole);
+        let config = Config::of(own);
+        if !config.shows_pipelines()
+            || config.hides(Kind::Connector)
+            || !config.pipelines().all(|it| it.is_known())
+        {
+            return None;
+        }
+        let extensions = config.extensions().known()?.into_iter();
+        let exporters = BTreeSet::from_iter(config.pipelines().flat_map(|it| it.exits()));
+        let positions = BTreeMap::from_iter(exporters.iter().copied().zip(0..));
+        let pipelines = config.pipelines().map(|it| Pipeline {
+            id: it.id.to_owned(),
+            signal: it.signal().to_owned(),
+            components: components(whole, it),
+            receivers: it.ends(Kind::Receiver).map(str::to_owned).collect(),
+            exporters: it.exits().map(|id| positions[id]).collect(),
+        });
+        Some(Topology {
+            pipelines: pipelines.collect(),
+            graph: config.graph(),
             extensions: extensions
-                .into_iter()
                 .map(|id| Component::new(Kind::Extension, id))
                 .collect(),
-            destinations: vec![],
+            destinations: exporters
+                .into_iter()
+                .map(|id| (id.to_owned(), destinations::of(own, id)))
+                .collect(),
             routes: OnceLock::new(),
-        };
-        let mut exporters = BTreeMap::new();
-        for (index, (id, stages)) in config
-            .at(&["service", "pipelines"])?
-            .as_map()?
-            .iter()
-            .enumerate()
-        {
-            let stages = stages.as_map().filter(|_| !has_reference(id))?;
-            let mut pipeline = Pipeline {
-                id: id.clone(),
-                signal: type_of(id).to_owned(),
-                components: masked(whole, &ids(stages.get("processors"))?),
-                ..Pipeline::default()
-            };
-            for kind in [Kind::Receiver, Kind::Processor, Kind::Exporter] {
-                for id in ids(stages.get(kind.section()))? {
-                    let connector = connectors.get(id).filter(|_| kind != Kind::Processor);
-                    pipeline.components.push(Component::new(
-                        connector.map_or(kind, |_| Kind::Connector),
-                        id,
-                    ));
-                    match (kind, connector) {
-                        (Kind::Receiver, Some(connector)) => {
-                            topology.connectors[*connector].push(index)
-                        }
-                        (Kind::Receiver, None) => pipeline.receivers.push(id.to_owned()),
-                        (Kind::Exporter, Some(connector)) => pipeline.connectors.push(*connector),
-                        (Kind::Exporter, None) if type_of(id) != "nop" => {
-                            pipeline
-                                .exporters
-                                .push(*exporters.entry(id).or_insert_with(|| {
-                                    let found = destinations::of(config, id);
-                                    topology.destinations.push((id.to_owned(), found));
-                                    topology.destinations.len() - 1
-                                }));
-                        }
-                        _ => {}
-                    }
-                }
-            }
-            topology.pipelines.push(pipeline);
-        }
-        Some(topology)
+        })
     }
 
     pub(super) fn uses(&self, signal: &str, term: &Component) -> bool {
@@ -164,7 +127,11 @@ impl Topology {
             let (unmasked, mut uses) = (self.unmasked(masks::ANY), Vec::new());
             for pipeline in self.carrying("", None) {
                 let signal = pipeline.signal.as_str();
-                for id in pipeline.receivers.iter().filter(|id| type_of(id) != "nop") {
+                for id in pipeline
+                    .receivers
+                    .iter()
+                    .filter(|id| !Kind::Receiver.has(id, Trait::Inert))
+                {
                     let peer = Peer::Source(type_of(id).to_owned());
                     uses.push(Use {
                         peer,
@@ -241,51 +208,16 @@ impl Topology {
     /// The pipelines that received data can reach as this signal, or after a connector has converted it to another. An
     /// empty signal stands for all.
     fn carrying(&self, signal: &str, avoided: Option<&Component>) -> Vec<&Pipeline> {
-        // A pipeline is visited at most twice: before the data has been of the signal, and after.
-        let mut seen = vec![[false; 2]; self.pipelines.len()];
-        let mut crossed = vec![[false; 2]; self.connectors.len()];
-        let sources = self
-            .pipelines
-            .iter()
-            .enumerate()
-            .filter(|(_, pipeline)| !pipeline.receivers.is_empty());
-        let mut pending: Vec<_> = sources
-            .map(|(index, _)| (index, signal.is_empty()))
-            .collect();
-        let mut carrying = vec![];
-        while let Some((index, was_signal)) = pending.pop() {
-            let pipeline = &self.pipelines[index];
-            let is_signal = was_signal || pipeline.signal == signal;
-            let is_avoided = || {
-                avoided
-                    .is_some_and(|term| pipeline.components.iter().any(|it| it.is_named_by(term)))
-            };
-            if std::mem::replace(&mut seen[index][usize::from(is_signal)], true) || is_avoided() {
-                continue;
-            }
-            carrying.extend(is_signal.then_some(pipeline));
-            for connector in &pipeline.connectors {
-                if !std::mem::replace(&mut crossed[*connector][usize::from(is_signal)], true) {
-                    pending.extend(
-                        self.connectors[*connector]
-                            .iter()
-                            .map(|next| (*next, is_signal)),
-                    );
-                }
-            }
+        let all = &self.pipelines;
+        let is_open = |at: usize| {
+            avoided.is_none_or(|term| !all[at].components.iter().any(|it| it.is_named_by(term)))
+        };
+        let sources = (0..all.len()).filter(|at| !all[*at].receivers.is_empty());
+        let mut reached = self.graph.reach(sources, is_open);
+        if !signal.is_empty() {
+            reached.retain(|at| all[*at].signal == signal);
+            reached = self.graph.reach(reached, is_open);
         }
-        carrying
-    }
-}
-
-/// A list of component IDs. `None` if it is a reference, or contains one.
-pub(crate) fn ids(list: Option<&Value>) -> Option<Vec<&str>> {
-    match list {
-        None | Some(Value::Null) => Some(vec![]),
-        Some(list) => list
-            .as_list()?
-            .iter()
-            .map(|id| id.as_str().filter(|id| !has_reference(id)))
-            .collect(),
+        reached.into_iter().map(|at| &all[at]).collect()
     }
 }

@@ -3,7 +3,7 @@
 use regex::Regex;
 
 use super::{branch, keys};
-use crate::components::type_of;
+use crate::model::type_of;
 use crate::value::{Map, Value};
 
 /// Begins the stock engine's statement that sets a log record's allowed attributes aside.

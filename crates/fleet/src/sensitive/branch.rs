@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::components::{Kind, type_of};
 use crate::leak_test::Signal;
-use crate::search::ids;
-use crate::value::{Map, Value};
+use crate::model::{Config, Kind, NOP, Pipeline, type_of, write};
+use crate::value::Value;
 
 /// Begins the name of each of its components and pipelines.
 const PREFIX: &str = "muster.count.";
@@ -73,101 +72,76 @@ pub fn is_component(id: &str) -> bool {
     has_prefix(id)
         && matches!(
             type_of(id),
-            "forward" | "transform" | "filter" | "nop" | NATIVE
+            "forward" | "transform" | "filter" | NOP | NATIVE
         )
 }
 
 /// Whether a pipeline belongs to a branch. A name alone does not do, or it would exempt any pipeline from masking.
-pub fn is_pipeline(id: &str, pipeline: &Value) -> bool {
-    let is_ours =
-        |kind| listed(pipeline, kind).is_some_and(|all| all.iter().all(|it| is_component(it)));
-    has_prefix(id) && [Kind::Receiver, Kind::Exporter].into_iter().all(is_ours)
-}
-
-/// `None` if the list is missing, or a reference hides it.
-fn listed(pipeline: &Value, kind: Kind) -> Option<Vec<&str>> {
-    ids(pipeline.at(&[kind.section()])).filter(|all| !all.is_empty())
-}
-
-fn pipelines(config: &Value) -> impl Iterator<Item = (&String, &Value)> {
-    let all = config.at(&["service", "pipelines"]).and_then(Value::as_map);
-    all.into_iter().flatten()
+pub fn is_pipeline(pipeline: Pipeline<'_>) -> bool {
+    has_prefix(pipeline.id)
+        && [Kind::Receiver, Kind::Exporter]
+            .iter()
+            .all(|it| pipeline.stage(*it).has_only(is_component))
 }
 
 /// The pipelines from which records can leave the collector. Each has its exporters, unless none can be added to them.
-pub fn exporting(config: &Value) -> impl Iterator<Item = (&String, Option<Vec<&str>>)> {
-    let sends = |id: &&str| type_of(id) != "nop" && config.at(&["connectors", id]).is_none();
-    pipelines(config).filter_map(move |(id, pipeline)| {
-        let exporters = listed(pipeline, Kind::Exporter);
-        let is_counted = Signal::ALL.iter().any(|it| it.name() == type_of(id))
-            && exporters.as_ref().is_none_or(|all| all.iter().any(sends));
-        // The `routing` processor exports by itself.
-        let processors = listed(pipeline, Kind::Processor).unwrap_or_default();
-        let is_reached = processors.iter().all(|it| type_of(it) != "routing");
-        is_counted.then(|| (id, exporters.filter(|_| is_reached)))
+pub fn exporting(config: &Value) -> impl Iterator<Item = (Pipeline<'_>, Option<Vec<&str>>)> {
+    Config::of(config).pipelines().filter_map(|pipeline| {
+        let exporters = pipeline
+            .stage(Kind::Exporter)
+            .known()
+            .filter(|all| !all.is_empty());
+        let is_counted = Signal::ALL.iter().any(|it| it.name() == pipeline.signal())
+            && (exporters.is_none() || pipeline.exits().next().is_some());
+        is_counted.then(|| (pipeline, exporters.filter(|_| !pipeline.ends_early())))
     })
 }
 
-/// The pipelines of `components` that count the signal of this pipeline.
-pub fn for_signal<'v>(
-    components: &'v Value,
-    pipeline: &str,
-) -> impl Iterator<Item = (&'v String, &'v Value)> {
-    pipelines(components).filter(move |(id, _)| type_of(id) == type_of(pipeline))
+/// The pipelines of `components` that count this signal.
+pub fn for_signal<'v>(components: &'v Value, signal: &str) -> impl Iterator<Item = Pipeline<'v>> {
+    Config::of(components)
+        .pipelines()
+        .filter(move |it| it.signal() == signal)
 }
 
 /// One sentence for each pipeline of `config` that exports records which this counter does not see.
 pub fn gaps(config: &Value, components: &Value, counter: u32) -> Vec<String> {
-    let is_intact = |(id, wanted): (&String, &Value)| {
-        let found = config.at(&["service", "pipelines", id]);
-        [Kind::Receiver, Kind::Processor, Kind::Exporter]
-            .into_iter()
-            .all(|kind| found.and_then(|it| listed(it, kind)) == listed(wanted, kind))
+    let is_intact = |wanted: Pipeline<'_>| {
+        Config::of(config).pipeline(wanted.id).is_some_and(|found| {
+            Kind::STAGES
+                .iter()
+                .all(|it| found.stage(*it).known() == wanted.stage(*it).known())
+        })
     };
     let entry = entry(counter);
-    let is_counted = |id: &str, exporters: &Option<Vec<&str>>| {
-        exporters.as_ref().is_some_and(|all| all.contains(&&*entry))
-            && for_signal(components, id).all(is_intact)
-    };
-    exporting(config)
-        .filter(|(id, exporters)| !is_counted(id, exporters))
-        .map(|(id, _)| format!("pipeline {id} is not counted"))
+    let uncounted = exporting(config).filter(|(pipeline, exporters)| {
+        exporters.as_ref().is_none_or(|all| !all.contains(&&*entry))
+            || !for_signal(components, pipeline.signal()).all(is_intact)
+    });
+    uncounted
+        .map(|(it, _)| format!("pipeline {} is not counted", it.id))
         .collect()
 }
 
 /// The config without its branches, as searches, policies and leak tests see it.
-pub fn without(config: &Value) -> Cow<'_, Value> {
-    let (ours, others): (Vec<_>, Vec<_>) =
-        pipelines(config).partition(|(id, pipeline)| is_pipeline(id, pipeline));
+pub fn without(whole: &Value) -> Cow<'_, Value> {
+    let config = Config::of(whole);
+    let (ours, others): (Vec<_>, Vec<_>) = config.pipelines().partition(|it| is_pipeline(*it));
     // Anything else that takes data from a branch, or uses its processors, makes it a part of the config.
-    let is_shared = others.iter().any(|(_, pipeline)| {
-        let stages = [Kind::Receiver, Kind::Processor].map(|kind| listed(pipeline, kind));
-        stages.iter().flatten().flatten().any(|it| is_component(it))
-    });
-    let Some(root) = config.as_map().filter(|_| !ours.is_empty() && !is_shared) else {
-        return Cow::Borrowed(config);
+    let shares = |pipeline: &Pipeline<'_>| {
+        [Kind::Receiver, Kind::Processor]
+            .iter()
+            .any(|it| pipeline.stage(*it).visible().any(is_component))
     };
-    let mut root = root.clone();
+    if ours.is_empty() || others.iter().any(shares) {
+        return Cow::Borrowed(whole);
+    }
+    let mut rest = whole.clone();
+    write::retain_pipelines(&mut rest, |id, _| {
+        !config.pipeline(id).is_some_and(is_pipeline)
+    });
     for kind in [Kind::Processor, Kind::Exporter, Kind::Connector] {
-        if let Some(Value::Map(section)) = root.get_mut(kind.section()) {
-            section.retain(|id, _| !is_component(id));
-        }
+        write::retain_components(&mut rest, kind, |id| !is_component(id));
     }
-    let kept = others
-        .into_iter()
-        .map(|(id, it)| (id.clone(), without_entries(it)));
-    if let Some(Value::Map(service)) = root.get_mut("service") {
-        service.insert("pipelines".to_owned(), Value::Map(Map::from_iter(kept)));
-    }
-    Cow::Owned(Value::Map(root))
-}
-
-fn without_entries(pipeline: &Value) -> Value {
-    let mut pipeline = pipeline.clone();
-    if let Value::Map(stages) = &mut pipeline
-        && let Some(Value::List(exporters)) = stages.get_mut(Kind::Exporter.section())
-    {
-        exporters.retain(|id| !id.as_str().is_some_and(is_component));
-    }
-    pipeline
+    Cow::Owned(rest)
 }

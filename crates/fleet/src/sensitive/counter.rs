@@ -10,6 +10,7 @@
 use super::Sensitive;
 use super::branch::{self, Id, UNREADABLE};
 use super::statements::{self, MATCHES};
+use crate::model::{NOP, write};
 use crate::value::{Map, Value};
 
 /// Each signal with its setting in the `filter` processor, and the OTTL context of its records.
@@ -29,7 +30,7 @@ pub(super) fn components(
     let id = |kind: &str, suffix: &str| format!("{kind}/{}{suffix}", branch::name(counter));
     let filter_id = |pattern, label: &str| Id { counter, pattern }.filter(label);
     let (entry, matches) = (branch::entry(counter), id("forward", ".matches"));
-    let end = id("nop", "");
+    let end = id(NOP, "");
 
     let sampler = sampler(sensitive.sample_percent).map(|it| (id("filter", ""), it));
     let marking = statements::marking(sensitive, oldest);
@@ -39,12 +40,15 @@ pub(super) fn components(
     first.push((filter_id(Some(UNREADABLE), "unreadable"), unreadable()));
     first.push((filter_id(None, overlay), filter(matches_none)));
     let ids: Vec<&str> = first.iter().map(|it| it.0.as_str()).collect();
-    let mut pipelines = vec![(String::new(), pipeline(&entry, &ids, &matches))];
+    let mut pipelines = vec![(
+        String::new(),
+        write::pipeline([&[&*entry], &ids, &[&*matches]]),
+    )];
     let mut processors = Map::from_iter(first);
 
     for (index, name) in (0..).zip(sensitive.names()) {
         let (own, suffix) = (filter_id(Some(index), name), format!(".{name}"));
-        pipelines.push((suffix, pipeline(&matches, &[&own], &end)));
+        pipelines.push((suffix, write::pipeline([&[&matches], &[&own], &[&end]])));
         let label = statements::label(index.into());
         let lacks = |[own, scope]: [String; 2]| {
             format!(r#"not IsMatch(Concat([{own}, {scope}], ""), "{label}")"#)
@@ -54,24 +58,15 @@ pub(super) fn components(
     let of_signals = |(suffix, stages): (String, Value)| {
         SIGNALS.map(|(signal, ..)| (id(signal, &suffix), stages.clone()))
     };
-    let pipelines = Value::Map(pipelines.into_iter().flat_map(of_signals).collect());
+    let pipelines = pipelines.into_iter().flat_map(of_signals);
     let without_settings = |id| (id, Value::Map(Map::new()));
     let sections = [
         ("connectors", map([&*entry, &matches].map(without_settings))),
         ("processors", Value::Map(processors)),
         ("exporters", map([without_settings(&end)])),
-        ("service", map([("pipelines", pipelines)])),
+        ("service", write::service(pipelines)),
     ];
     sections.map(|(key, value)| (key.to_owned(), value)).into()
-}
-
-pub(super) fn pipeline(from: &str, processors: &[&str], to: &str) -> Value {
-    let list = |ids: &[&str]| Value::List(ids.iter().map(|it| (*it).into()).collect());
-    map([
-        ("receivers", list(&[from])),
-        ("processors", list(processors)),
-        ("exporters", list(&[to])),
-    ])
 }
 
 /// `drops` gets the paths of the record's matches and of its scope's, and returns a condition.

@@ -1,11 +1,14 @@
 //! Which processors of a config mask which patterns, for searches, policies and the map of flows.
 //!
-//! Processors are recognised by their IDs and patterns. An overlay's compliance check compares their settings.
+//! A processor is recognised by what Muster has generated, since a team can give its own any name. An overlay's compliance
+//! check compares all settings.
 
-use super::KEYS;
-use super::branch::{Id, NATIVE, UNREADABLE};
-use crate::components::type_of;
-use crate::value::{Map, Value};
+use std::collections::BTreeSet;
+
+use super::branch::{self, Id, NATIVE, UNREADABLE};
+use super::{KEYS, compile_re2, statements};
+use crate::model::{Config, Kind, type_of};
+use crate::value::Value;
 
 /// Stands before a pattern where a processor is expected, as in `mask:email`. No component ID has a colon in its type.
 pub const PREFIX: &str = "mask:";
@@ -25,46 +28,66 @@ pub fn is_built_in(name: &str) -> bool {
 }
 
 /// The patterns that this processor masks. `config` must still have its counting branches.
-pub(crate) fn patterns<'c>(config: &'c Value, processor: &str) -> Vec<&'c str> {
-    match processor.split_once('/') {
-        Some(("transform", overlay)) => of_stock_engine(config, overlay),
-        _ if processor == MASK_EMAILS && blocks_addresses(config) => vec!["email"],
-        _ if type_of(processor) == NATIVE => config
-            .at(&["processors", processor])
-            .map_or(vec![], of_native_engine),
+pub(crate) fn patterns<'c>(config: Config<'c>, processor: &str) -> Vec<&'c str> {
+    let Some(settings) = config.settings(Kind::Processor, processor) else {
+        return vec![];
+    };
+    match type_of(processor) {
+        "transform" => of_stock_engine(config, settings),
+        NATIVE => of_native_engine(settings),
+        _ if processor == MASK_EMAILS && blocks_addresses(settings) => vec!["email"],
         _ => vec![],
     }
 }
 
-fn blocks_addresses(config: &Value) -> bool {
-    let blocked = config
-        .at(&["processors", MASK_EMAILS, "blocked_values"])
-        .and_then(Value::as_list);
-    blocked
+/// The processors of a config that `spec.sensitive` has generated.
+pub fn generated(merged: &Value) -> BTreeSet<(Kind, String)> {
+    let config = Config::of(merged);
+    let ids = config
+        .defined(Kind::Processor)
+        .filter(|id| match type_of(id) {
+            "transform" => config
+                .settings(Kind::Processor, id)
+                .is_some_and(statements::is_generated),
+            name => name == NATIVE && branch::native_counter(id).is_some(),
+        });
+    ids.map(|id| (Kind::Processor, id.to_owned())).collect()
+}
+
+/// Users have adapted that overlay's regex, so it is tried instead of compared.
+fn blocks_addresses(settings: &Value) -> bool {
+    /// An agent can report any number, and compiling one is slow.
+    const TRIED_MAX: usize = 4;
+    let blocked = settings.at(&["blocked_values"]).and_then(Value::as_list);
+    let regexes = blocked
         .into_iter()
         .flatten()
         .filter_map(Value::as_str)
-        .any(|it| it.contains('@'))
+        .filter(|it| it.contains('@'));
+    regexes
+        .take(TRIED_MAX)
+        .any(|it| compile_re2(it).is_ok_and(|it| it.is_match("jane@example.com")))
 }
 
 /// The masking statements do not name their patterns, but the filters of the same overlay's counter do.
-fn of_stock_engine<'c>(config: &'c Value, overlay: &str) -> Vec<&'c str> {
-    let ids = config
-        .at(&["processors"])
-        .and_then(Value::as_map)
-        .into_iter()
-        .flat_map(Map::keys);
-    let filters = ids.filter_map(|id| Some((Id::of_filter(id)?, id.rsplit('.').next()?)));
-    let Some((own, _)) = filters
-        .clone()
-        .find(|(id, label)| id.pattern.is_none() && *label == overlay)
-    else {
-        return vec![];
+fn of_stock_engine<'c>(config: Config<'c>, masking: &Value) -> Vec<&'c str> {
+    let filters = config
+        .defined(Kind::Processor)
+        .filter_map(|id| Some((Id::of_filter(id)?, id.rsplit('.').next()?)));
+    let is_own = |counter: &u32| {
+        let marking = config.settings(
+            Kind::Processor,
+            &format!("transform/{}", branch::name(*counter)),
+        );
+        marking.is_some_and(|it| statements::masks_what_is_marked(masking, it))
     };
+    let mut counters = filters
+        .clone()
+        .filter(|(id, _)| id.pattern.is_none())
+        .map(|(id, _)| id.counter);
+    let own = counters.find(is_own);
     filters
-        .filter(|(id, _)| {
-            id.counter == own.counter && id.pattern.is_some_and(|it| it != UNREADABLE)
-        })
+        .filter(|(id, _)| Some(id.counter) == own && id.pattern.is_some_and(|it| it != UNREADABLE))
         .map(|(_, label)| label)
         .collect()
 }

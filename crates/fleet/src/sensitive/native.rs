@@ -1,9 +1,10 @@
 //! Writes the config of the native engine, the processor in `processor/`. One instance masks, and another counts what leaves.
 
 use super::branch::{self, NATIVE};
-use super::counter::{map, pipeline};
+use super::counter::map;
 use super::{Sensitive, escape_references};
 use crate::leak_test::Signal;
+use crate::model::{NOP, write};
 use crate::value::{Map, Value};
 
 /// A collector whose processor has other matchers refuses the config.
@@ -23,8 +24,13 @@ pub(super) fn masking_id(overlay: &str, counter: u32) -> String {
 
 pub(super) fn components(overlay: &str, counter: u32, sensitive: &Sensitive) -> Value {
     let id = |kind: &str| format!("{kind}/{}", branch::name(counter));
-    let (entry, counting, end) = (branch::entry(counter), id(NATIVE), id("nop"));
-    let pipelines = Signal::ALL.map(|it| (id(it.name()), pipeline(&entry, &[&counting], &end)));
+    let (entry, counting, end) = (branch::entry(counter), id(NATIVE), id(NOP));
+    let pipelines = Signal::ALL.map(|it| {
+        (
+            id(it.name()),
+            write::pipeline([&[&entry], &[&counting], &[&end]]),
+        )
+    });
     let mut processors = Map::from([(counting, settings(sensitive, false))]);
     if sensitive.masks {
         processors.insert(masking_id(overlay, counter), settings(sensitive, true));
@@ -33,10 +39,7 @@ pub(super) fn components(overlay: &str, counter: u32, sensitive: &Sensitive) -> 
         ("connectors", map([(&*entry, map([]))])),
         ("processors", Value::Map(processors)),
         ("exporters", map([(&*end, map([]))])),
-        (
-            "service",
-            map([("pipelines", Value::Map(pipelines.into()))]),
-        ),
+        ("service", write::service(pipelines)),
     ])
 }
 

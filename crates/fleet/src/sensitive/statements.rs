@@ -10,7 +10,7 @@ mod group;
 mod mask;
 mod search;
 
-use super::{DEFAULT_RELEASE, Sensitive};
+use super::{DEFAULT_RELEASE, MASK, Sensitive};
 use crate::value::Value;
 use group::{DATA_POINT, EXEMPLAR, Group, LOG, Level, SCOPE, SPAN, SPAN_EVENT};
 
@@ -25,6 +25,36 @@ pub(super) fn masking(sensitive: &Sensitive, oldest: (u64, u64)) -> Value {
 /// The settings of the processor that sets [`MATCHES`] on scopes, log records, spans and data points.
 pub(super) fn marking(sensitive: &Sensitive, oldest: (u64, u64)) -> Value {
     settings(sensitive, oldest, |group, whole| group.mark_matches(whole))
+}
+
+/// Whether some release has written these settings, for either processor.
+pub(super) fn is_generated(settings: &Value) -> bool {
+    mentions(settings, search::SCREENED)
+}
+
+/// Whether `masking` is the masking processor that was written together with `marking`. In every release they have the same
+/// screens, and so the same patterns.
+pub(super) fn masks_what_is_marked(masking: &Value, marking: &Value) -> bool {
+    ["log_statements", "trace_statements", "metric_statements"]
+        .iter()
+        .all(|key| {
+            let [own, other] = [masking, marking]
+                .map(|it| it.at(&[key]).and_then(Value::as_list).unwrap_or_default());
+            let mut levels = own.chunks_exact(2).zip(other.chunks_exact(2));
+            own.len() >= 2
+                && own.len() == other.len()
+                && levels.all(|(own, other)| {
+                    own[0] == other[0] && own[1] != other[1] && mentions(&own[1], MASK)
+                })
+        })
+}
+
+fn mentions(value: &Value, text: &str) -> bool {
+    match value {
+        Value::Map(map) => map.values().any(|it| mentions(it, text)),
+        Value::List(list) => list.iter().any(|it| mentions(it, text)),
+        other => other.as_str().is_some_and(|it| it.contains(text)),
+    }
 }
 
 /// Stands for the pattern at this index in [`MATCHES`].

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::counts::Queued;
 use super::loss::Activity;
+use crate::model::Output;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
@@ -107,9 +108,9 @@ impl Layouts {
     }
 }
 
-/// Whether an exporter keeps its data from every backend. `logging` is the earlier name of `debug`.
+/// Whether an exporter keeps its data from every backend.
 fn is_local(id: &str) -> bool {
-    matches!(id.split('/').next(), Some("debug" | "logging" | "nop"))
+    Output::of(id) <= Output::Printed
 }
 
 /// Counters are kept modulo 2^32, which is enough to subtract consecutive exports.
@@ -334,7 +335,7 @@ impl Components {
     pub(super) fn stalled(&self) -> u32 {
         let is_stalled = |(key, slot): &(&Key, &Slot)| {
             let [sent, failed] = slot.rates;
-            !is_local(&key.id) && sent == 0.0 && (failed > 0.0 || slot.queue_fill > 0.0)
+            sent == 0.0 && (failed > 0.0 || slot.queue_fill > 0.0) && !is_local(&key.id)
         };
         u32::try_from(self.exporters().filter(is_stalled).count()).unwrap_or(u32::MAX)
     }

@@ -1,18 +1,9 @@
 //! The pipelines of a config: ids, what they name, and connectors, which join an exporter side to a receiver side.
 
 use super::{Check, check_id, is_reference};
-use crate::components::Kind;
+use crate::model::{Kind, PIPELINES, SIGNALS, type_of};
 use crate::value::{Map, Path, Value};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// What can flow through a pipeline.
-pub(super) const SIGNALS: [&str; 4] = ["traces", "metrics", "logs", "profiles"];
-
-const KEYS: [(&str, Kind); 3] = [
-    ("receivers", Kind::Receiver),
-    ("processors", Kind::Processor),
-    ("exporters", Kind::Exporter),
-];
 
 /// In which pipelines a connector stands, on which side.
 #[derive(Default)]
@@ -23,7 +14,7 @@ struct Sides {
 
 impl Check {
     pub(super) fn pipelines(&mut self, pipelines: Option<&Value>) {
-        let path = Path::of(["service", "pipelines"]);
+        let path = Path::of(PIPELINES);
         let pipelines = match pipelines {
             Some(Value::Map(pipelines)) if !pipelines.is_empty() => pipelines,
             Some(Value::String(text)) if is_reference(text) => return self.unchecked(path, text),
@@ -65,7 +56,7 @@ impl Check {
     }
 
     fn pipeline_id(&mut self, id: &str, path: Path) {
-        let signal = id.split('/').next().unwrap_or(id).trim();
+        let signal = type_of(id);
         if !SIGNALS.contains(&signal) {
             self.error(
                 path.clone(),
@@ -91,7 +82,7 @@ impl Check {
     ) {
         for key in pipeline
             .keys()
-            .filter(|key| KEYS.iter().all(|(known, _)| known != key))
+            .filter(|key| Kind::STAGES.iter().all(|it| it.section() != *key))
         {
             let path = path.key(key);
             self.error(
@@ -99,7 +90,8 @@ impl Check {
                 format!("{path} is not a pipeline setting: use receivers, processors or exporters"),
             );
         }
-        for (key, kind) in KEYS {
+        for kind in Kind::STAGES {
+            let key = kind.section();
             let (path, list) = (path.key(key), pipeline.get(key).unwrap_or(&Value::Null));
             if kind != Kind::Processor && is_empty(list) {
                 self.incomplete(

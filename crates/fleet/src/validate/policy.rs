@@ -4,12 +4,11 @@
 //! full id (`redaction/pii`, only that one counts).
 
 use super::Finding;
-use crate::components::{Kind, is_same_type, type_of};
+use crate::model::{Config, EXTENSIONS, Kind, PIPELINES, is_same_type, type_of};
 use crate::search::Topology;
 use crate::selector::Selector;
 use crate::sensitive::masks;
-use crate::spelling::is_unresolved;
-use crate::value::{Map, Path, Value};
+use crate::value::{Path, Value};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -53,51 +52,40 @@ impl Policy {
         }
     }
 
-    fn require(&self, config: &Value, pipeline: &str, processor: &str) -> Vec<Finding> {
-        let concerned = |id: &str| {
-            if pipeline.contains('/') {
-                id == pipeline
-            } else {
-                type_of(id) == pipeline
-            }
-        };
-        let mut findings = Vec::new();
-        if config
-            .at(&["service", "pipelines"])
-            .is_some_and(is_unresolved)
+    fn require(&self, merged: &Value, selected: &str, processor: &str) -> Vec<Finding> {
+        let config = Config::of(merged);
+        let mut findings = Vec::from_iter(
+            config
+                .hides_pipelines()
+                .then(|| self.hidden(Path::of(PIPELINES))),
+        );
+        for pipeline in config
+            .pipelines()
+            .filter(|it| [it.id, it.signal()].contains(&selected))
         {
-            findings.push(self.hidden(Path::of(["service", "pipelines"])));
-        }
-        for (id, body) in entries(config, &["service", "pipelines"]).filter(|(id, _)| concerned(id))
-        {
-            let processors = body
-                .at(&["processors"])
-                .and_then(Value::as_list)
-                .unwrap_or_default();
-            let named = |item: &Value| {
-                item.as_str()
-                    .is_some_and(|id| names(Kind::Processor, processor, id))
-            };
-            let is_moved = || {
-                type_of(processor) == "batch" && crate::durability::batches_in_queues(config, body)
-            };
-            if !processors.iter().any(named) && !is_moved() {
-                let path = Path::of(["service", "pipelines", id, "processors"]);
-                let list = body.at(&["processors"]).unwrap_or(body);
-                findings.push(match is_unresolved(list) {
-                    true => self.hidden(path),
-                    false => {
-                        let message = format!("{path} has no `{processor}`, which violates the policy \"{self}\": add it to the pipeline");
-                        Finding::error(path, message)
-                    }
-                });
+            let listed = pipeline.stage(Kind::Processor);
+            if listed
+                .visible()
+                .any(|id| names(Kind::Processor, processor, id))
+                || type_of(processor) == "batch"
+                    && crate::durability::batches_in_queues(merged, pipeline)
+            {
+                continue;
             }
+            let path = pipeline.path().key("processors");
+            let message = format!(
+                "{path} has no `{processor}`, which violates the policy \"{self}\": add it to the pipeline"
+            );
+            findings.push(match listed.is_hidden() {
+                true => self.hidden(path),
+                false => Finding::error(path, message),
+            });
         }
         findings
     }
 
     fn require_mask(&self, config: &Value, pipeline: &str, pattern: &str) -> Vec<Finding> {
-        let pipelines = Path::of(["service", "pipelines"]);
+        let pipelines = Path::of(PIPELINES);
         let Some(topology) = Topology::of(config) else {
             return Vec::from_iter(
                 config
@@ -129,10 +117,10 @@ impl Policy {
 
     fn forbid(&self, config: &Value, kind: Kind, component: &str) -> Vec<Finding> {
         let mut findings = Vec::new();
-        if config.at(&[kind.section()]).is_some_and(is_unresolved) {
+        if Config::of(config).hides(kind) {
             findings.push(self.hidden(Path::of([kind.section()])));
         }
-        for (id, path) in mentions(config, kind) {
+        for (id, path) in mentions(Config::of(config), kind) {
             if names(kind, component, id) {
                 let message = format!("{path} violates the policy \"{self}\": remove `{id}`");
                 findings.push(Finding::error(path, message));
@@ -197,33 +185,24 @@ impl fmt::Display for Policy {
     }
 }
 
-fn entries<'a>(
-    config: &'a Value,
-    keys: &[&str],
-) -> impl Iterator<Item = (&'a str, &'a Value)> + use<'a> {
-    let map = config.at(keys).and_then(Value::as_map);
-    map.into_iter()
-        .flat_map(Map::iter)
-        .map(|(id, body)| (id.as_str(), body))
-}
-
 /// Each component id with its definition, or with its first use if the host defines it.
-fn mentions(config: &Value, kind: Kind) -> BTreeMap<&str, Path> {
+fn mentions(config: Config<'_>, kind: Kind) -> BTreeMap<&str, Path> {
     let section = kind.section();
-    let defined = entries(config, &[section]).map(|(id, _)| (id, Path::of([section, id])));
-    let mut found: BTreeMap<_, _> = defined.collect();
-    let lists = entries(config, &["service", "pipelines"])
-        .map(|(id, _)| Path::of(["service", "pipelines", id, section]));
-    for path in lists.chain([Path::of(["service", section])]) {
-        let list = config
-            .get(&path)
-            .and_then(Value::as_list)
-            .unwrap_or_default();
-        for id in list.iter().filter_map(Value::as_str) {
-            if config.at(&["connectors", id]).is_none() {
-                found.entry(id).or_insert_with(|| path.clone());
-            }
+    let mut found =
+        BTreeMap::from_iter(config.defined(kind).map(|id| (id, Path::of([section, id]))));
+    for pipeline in config.pipelines() {
+        for id in pipeline.ends(kind) {
+            found
+                .entry(id)
+                .or_insert_with(|| pipeline.path().key(section));
         }
+    }
+    for id in config
+        .extensions()
+        .visible()
+        .filter(|_| kind == Kind::Extension)
+    {
+        found.entry(id).or_insert_with(|| Path::of(EXTENSIONS));
     }
     found
 }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use fleet::import::{Import, differences, remove_reporting};
+use fleet::model::PIPELINES;
+use fleet::sensitive::masks;
 use fleet::value::Value;
 use fleet::wording::plural;
 use proto::api;
 
 use super::{source, turn_telemetry_on};
 use crate::config_file::{ConfigFile, Form};
-use crate::render::generated_masking;
 
 const FILES_MAX: usize = 9;
 const DIFFERENCES_MAX: usize = 30;
@@ -40,7 +41,7 @@ pub fn from_files(
         deployed.push(text);
     }
     import.config = merged(&import.files)?;
-    if import.config.at(&["service", "pipelines"]).is_none() {
+    if import.config.at(&PIPELINES).is_none() {
         return Err(
             "its config has no pipelines: pass each of the collector's config files, in its order"
                 .to_owned(),
@@ -75,7 +76,7 @@ fn config_text(text: &str, select: &str) -> Result<String, String> {
 
 fn without_musters_parts(text: &str, warnings: &mut Vec<String>) -> Result<String, String> {
     let file = ConfigFile::read(text, "")?;
-    let mut config = fleet::overlay::without(&file.unrendered(), &generated_masking(file.config()));
+    let mut config = fleet::overlay::without(&file.unrendered(), &masks::generated(file.config()));
     if config != *file.config() {
         warnings.push(super::OVERLAYS_LEFT_OUT.to_owned());
         warnings.push("the file has rendered overlays, which would conflict with the family's: run `muster overlays render --remove` on it before a Supervisor reads it".to_owned());
@@ -108,7 +109,7 @@ fn compare(
     selected: u64,
 ) {
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    let written = &fleet::overlay::without(written, &generated_masking(written));
+    let written = &fleet::overlay::without(written, &masks::generated(written));
     let mut compared = 0;
     for (name, all) in agents
         .iter()

@@ -28,20 +28,7 @@ pub fn settings(processor: &str) -> Option<&'static str> {
     })
 }
 
-/// Whether the processor never changes a record, so that leaving it out cannot change a result.
-pub fn only_delays(processor: &str) -> bool {
-    matches!(processor, "batch" | "queue_batch" | "memory_limiter")
-}
-
 /// Whether the setting only regroups records. It needs a feature gate, so a test leaves it out.
 pub fn only_regroups(setting: &str) -> bool {
     matches!(setting, "flatten" | "flatten_data")
-}
-
-/// Whether the connector's output is its input.
-pub fn passes_records_on(connector: &str) -> bool {
-    matches!(
-        connector,
-        "forward" | "routing" | "failover" | "roundrobin" | "round_robin"
-    )
 }

@@ -5,9 +5,9 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;
 
-use fleet::components::Kind;
 use fleet::family::ConfigMap;
 use fleet::merge;
+use fleet::model::Kind;
 use fleet::value::{Segment, Value};
 use tempfile::TempDir;
 

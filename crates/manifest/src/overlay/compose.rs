@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::components::Kind;
 use fleet::digest::Digest;
 use fleet::family::{ConfigFile, ConfigMap, Role, delivery_hash};
 use fleet::leak_test::Signal;
 use fleet::memo::Memo;
+use fleet::model::{Config, Kind, write};
 use fleet::overlay::{self, FILE, Insertion, Overlay};
 use fleet::sensitive::branch;
 use fleet::telemetry::{self, Telemetry};
@@ -18,7 +18,7 @@ use crate::durability;
 use crate::family::{CONFIG_NAME, CONTENT_TYPE};
 use crate::write::{map, text};
 
-use super::{INSERTABLE, components};
+use super::components;
 
 /// Displays as one sentence that names the overlay, the family, the role and the cause.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -199,12 +199,9 @@ pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap
         return generated_trial(overlay, sensitive.counter);
     }
     let mut used: BTreeMap<&str, Vec<&Insertion>> = BTreeMap::new();
-    for (id, pipeline) in generated.at(&["service", "pipelines"])?.as_map()? {
-        let lists = |it: &&Insertion| {
-            let list = pipeline.at(&[it.kind.section()]).and_then(Value::as_list);
-            list.is_some_and(|ids| ids.contains(&text(&it.id)))
-        };
-        used.entry(fleet::components::type_of(id))
+    for pipeline in Config::of(&generated).pipelines() {
+        let lists = |it: &&Insertion| pipeline.stage(it.kind).contains(&it.id);
+        used.entry(pipeline.signal())
             .or_default()
             .extend(overlay.insert.iter().filter(lists));
     }
@@ -220,13 +217,13 @@ pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap
                 .chain((kind != Kind::Processor).then(|| text("nop/trial")));
             (kind.section().to_owned(), Value::List(ids.collect()))
         };
-        Value::Map(INSERTABLE.map(list).into())
+        Value::Map(Kind::STAGES.map(list).into())
     };
     let pipelines = used
         .iter()
         .map(|(signal, it)| (signal.to_string(), pipeline(it)));
     let nop = || Value::Map(map([("nop/trial", Value::Null)]));
-    let service = Value::Map(map([("pipelines", Value::Map(pipelines.collect()))]));
+    let service = write::service(pipelines);
     let frame = map([
         ("receivers", nop()),
         ("exporters", nop()),
@@ -237,22 +234,12 @@ pub fn trial_config(overlay: &Overlay, composed: &ConfigMap) -> Option<ConfigMap
 
 /// What was generated from patterns supports every signal.
 fn generated_trial(overlay: &Overlay, counter: u32) -> Option<ConfigMap> {
-    let list = |ids: Vec<&str>| Value::List(ids.into_iter().map(text).collect());
-    let pipeline = Value::Map(map([
-        ("receivers", list(vec!["nop/trial"])),
-        (
-            "processors",
-            list(overlay.insert.iter().map(|it| &*it.id).collect()),
-        ),
-        ("exporters", list(vec![&branch::entry(counter)])),
-    ]));
+    let processors = Vec::from_iter(overlay.insert.iter().map(|it| &*it.id));
+    let pipeline = write::pipeline([&["nop/trial"], &processors, &[&*branch::entry(counter)]]);
     let pipelines = Signal::ALL.map(|it| (it.name().to_owned(), pipeline.clone()));
     let frame = map([
         ("receivers", Value::Map(map([("nop/trial", Value::Null)]))),
-        (
-            "service",
-            Value::Map(map([("pipelines", Value::Map(pipelines.into()))])),
-        ),
+        ("service", write::service(pipelines)),
     ]);
     with_components(frame, overlay)
 }

@@ -318,3 +318,34 @@ fn changes_between_versions_are_the_authors_and_hide_secrets() {
         "{changed}"
     );
 }
+
+#[test]
+fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
+    let search = fleet::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+    let overlay = |written: &str| match of_kind("Overlay", &format!("sensitive: {{{written}}}")) {
+        Manifest::Overlay { spec, .. } => spec,
+        other => panic!("{other:?}"),
+    };
+    let counting = overlay("action: count, patterns: [email]");
+    let id = &*format!("transform/{}", counting.name);
+    let of_cards = components(&overlay("action: mask, patterns: [card]").config).unwrap();
+    for (id, settings) in [
+        (
+            id,
+            r#"{log_statements: ['delete_key(log.attributes, "user.name")']}"#.to_owned(),
+        ),
+        (id, of_cards.at(&["processors", id]).unwrap().to_string()),
+        (
+            "redaction/mask-emails",
+            "{blocked_values: ['root@localhost']}".to_owned(),
+        ),
+    ] {
+        let own = role(&[
+            ("a", &logs(&format!("[{id}]"))),
+            ("b", &format!("processors: {{{id}: {settings}}}")),
+        ]);
+        let composed = compose("web", &[own], &[(&counting, &[])]).unwrap();
+        let topology = fleet::search::Topology::of(&merged_config(&composed[0].config).unwrap());
+        assert_eq!(search.matches(&topology.unwrap()), Some(true), "{id}");
+    }
+}

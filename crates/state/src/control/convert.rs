@@ -168,7 +168,7 @@ pub fn policy(stored: &store::Policy) -> Option<Policy> {
             processor: rule.processor,
         },
         store::policy::Rule::Forbid(rule) => Rule::ForbidComponent {
-            kind: fleet::components::Kind::of_section(&format!("{}s", rule.kind))?,
+            kind: fleet::model::Kind::of_section(&format!("{}s", rule.kind))?,
             component: rule.component,
         },
     };

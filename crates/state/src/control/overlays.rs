@@ -2,9 +2,9 @@
 //!
 //! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
 
-use fleet::components::Kind;
 use fleet::exception::Exception;
 use fleet::leak_test::LeakTest;
+use fleet::model::Kind;
 use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
 use fleet::policy::FleetPolicy;
 use fleet::selector::{Selector, Version};

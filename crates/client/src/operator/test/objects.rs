@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::components::{Kind, type_of};
 use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::leak_test::{LeakTest, Signal};
+use fleet::model::{Kind, type_of};
 use fleet::overlay::{Overlay, qualified};
 use fleet::policy::FleetPolicy;
 use fleet::selector::Selector;

@@ -3,9 +3,8 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 
-use super::settings::{is_listener, is_server, is_udp, may_serve};
-use super::usage::{Component, in_use};
-use crate::components::Kind;
+use super::settings::{is_listener, is_udp, may_serve};
+use crate::model::{Component, Config, Kind, Trait};
 use crate::spelling::has_reference;
 use crate::value::{Path, Segment, Value};
 
@@ -19,25 +18,29 @@ pub fn listens_on(config: &Value, port: u16) -> bool {
             let is_address = is_listener(component, path, text)
                 || is_key(path, "endpoint") && text.ends_with(&suffix);
             is_address && !is_udp(component, path) && may_serve(text, &wanted)
-                || is_server(component) && text.starts_with("${file:") && text.ends_with('}')
+                || component.has(Trait::Listens)
+                    && text.starts_with("${file:")
+                    && text.ends_with('}')
         };
-        (component.kind == Kind::Receiver || is_server(component))
+        (component.kind == Kind::Receiver || component.has(Trait::Listens))
             && component.settings.leaves().iter().any(is_it)
     };
     let readers = config.at(&["service", "telemetry", "metrics", "readers"]);
     let is_scraped = |reader: &Value| {
         reader.at(&["pull", "exporter", "prometheus", "port"]) == Some(&Value::Int(port.into()))
     };
-    let is_hidden = |key: &&str| config.at(&[key]).is_some_and(|it| it.as_str().is_some());
-    in_use(config).iter().any(serves)
+
+    Config::of(config).in_use().iter().any(serves)
         || (readers.and_then(Value::as_list)).is_some_and(|all| all.iter().any(is_scraped))
-        || ["receivers", "extensions"].iter().any(is_hidden)
+        || [Kind::Receiver, Kind::Extension]
+            .iter()
+            .any(|it| Config::of(config).hides(*it))
 }
 
 /// The addresses that a config binds to and that only one host can have.
 pub fn bound_addresses(config: &Value) -> BTreeSet<IpAddr> {
     let mut found = BTreeSet::new();
-    for component in in_use(config) {
+    for component in Config::of(config).in_use() {
         for (path, value) in component.settings.leaves() {
             let listener = value
                 .as_str()

@@ -1,44 +1,9 @@
 //! Recognises files, listening addresses, secret references and TLS settings by their names.
 
-use crate::components::Kind;
+use crate::model::{Component, Kind, Trait};
 use crate::redact::{expects_secret, redact_text};
 use crate::spelling::{has_reference, scalar};
 use crate::value::{Path, Segment, Value};
-
-use super::usage::Component;
-
-/// Receivers and extensions whose `endpoint` is an address to listen on. In others, it is a target to connect to.
-const SERVERS: [&str; 29] = [
-    "awsfirehose",
-    "awsxray",
-    "carbon",
-    "cloudflare",
-    "collectd",
-    "datadog",
-    "envoyals",
-    "faro",
-    "fluentforward",
-    "healthcheck",
-    "healthcheckv2",
-    "influxdb",
-    "jaeger",
-    "libhoney",
-    "loki",
-    "opencensus",
-    "otelarrow",
-    "otlp",
-    "pprof",
-    "prometheusremotewrite",
-    "remotetap",
-    "sapm",
-    "signalfx",
-    "skywalking",
-    "splunkhec",
-    "statsd",
-    "webhookevent",
-    "zipkin",
-    "zpages",
-];
 
 /// Settings that name a part of a URL, although they end in `path`.
 const URL_PATHS: [&str; 4] = ["url_path", "metrics_path", "health_path", "raw_path"];
@@ -60,23 +25,13 @@ fn last_word(path: &Path) -> &str {
     key(path).rsplit('_').next().unwrap_or_default()
 }
 
-/// Whether the component accepts connections. The `prometheus` exporter is scraped, and sends nothing.
-pub(super) fn is_server(component: &Component) -> bool {
-    match component.kind {
-        Kind::Receiver | Kind::Extension => component.is_one_of(&SERVERS),
-        Kind::Exporter => component.is_one_of(&["prometheus"]),
-        Kind::Processor => component.is_one_of(&["remotetap"]),
-        Kind::Connector => false,
-    }
-}
-
 pub(super) fn is_listener(component: &Component, path: &Path, text: &str) -> bool {
     let is_wildcard = ["0.0.0.0:", "[::]:", ":"]
         .iter()
         .any(|it| text.starts_with(it));
     match key(path) {
         "listen_address" => true,
-        "endpoint" => is_wildcard || is_server(component),
+        "endpoint" => is_wildcard || component.has(Trait::Listens),
         _ => false,
     }
 }
@@ -132,7 +87,7 @@ pub(super) fn is_file(component: &Component, path: &Path, text: &str) -> bool {
     match last_word(path) {
         "file" | "files" | "filename" | "directory" | "dir" => true,
         "path" | "paths" => {
-            !is_server(component) && !URL_PATHS.iter().any(|it| key(path).ends_with(it))
+            !component.has(Trait::Listens) && !URL_PATHS.iter().any(|it| key(path).ends_with(it))
         }
         // Deeper down, `include` lists names of metrics, devices and the like.
         "include" => {
@@ -198,7 +153,7 @@ pub(super) fn leaves_tls_to_host(path: &Path, value: &Value) -> bool {
 
 /// Whether the address at this path takes datagrams, and so does not share its port with a TCP listener.
 pub(super) fn is_udp(component: &Component, path: &Path) -> bool {
-    component.is_one_of(&["udplog", "statsd"])
+    component.has(Trait::Datagrams)
         || keys(path).any(|it| matches!(it, "udp" | "thrift_compact" | "thrift_binary"))
 }
 
@@ -208,7 +163,7 @@ pub(super) fn enabling_blocks(component: &Component) -> Vec<Path> {
     let accepts = |path: &Path| {
         let listens =
             component.is_one_of(&["syslog", "tcplog"]) && component.kind == Kind::Receiver;
-        (listens || is_server(component)) && matches!(key(path), "cert_file" | "cert_pem")
+        (listens || component.has(Trait::Listens)) && matches!(key(path), "cert_file" | "cert_pem")
     };
     tls_blocks(component, |path| is_kafka || accepts(path))
 }

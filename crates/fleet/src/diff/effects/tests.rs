@@ -230,7 +230,7 @@ fn data_that_stops_and_tls_that_a_host_decides_are_effects() {
         (
             "exporters: [otlp]",
             "exporters: [nop]".to_owned(),
-            "PipelineRemoved logs [logs]",
+            "PipelineDiscards logs [logs]",
         ),
         (
             "[otlp, filelog]",
@@ -320,4 +320,43 @@ fn a_protocol_that_is_reported_as_null_is_off() {
         (opened.kind, &*opened.subject),
         (EffectKind::NewListener, "localhost:4317")
     );
+}
+
+#[test]
+fn every_way_to_discard_a_signal_is_named() {
+    let connectors = (
+        "processors: {",
+        "connectors: {forward: {}, count: {}}, processors: {",
+    );
+    for (exporters, is_lost) in [
+        ("[nop/drop]", true),
+        ("[debug]", true),
+        ("[logging/a, nop]", true),
+        (
+            "[forward]}, logs/end: {receivers: [forward], exporters: [debug]",
+            true,
+        ),
+        (
+            "[count]}, metrics: {receivers: [count], exporters: [otlp]",
+            true,
+        ),
+        (
+            "[forward]}, logs/end: {receivers: [forward], exporters: [otlp]",
+            false,
+        ),
+        ("[otlp, nop]", false),
+        ("[file]", false),
+        (r#""${env:E}""#, false),
+    ] {
+        let after = edited(&[
+            connectors,
+            ("exporters: [otlp]", &format!("exporters: {exporters}")),
+        ]);
+        let found = lines(BASE, &after);
+        assert_eq!(
+            found.contains(&"PipelineDiscards logs [logs]".to_owned()),
+            is_lost,
+            "{exporters}: {found:?}"
+        );
+    }
 }

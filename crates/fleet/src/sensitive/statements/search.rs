@@ -6,7 +6,7 @@ use crate::sensitive::built_in::BuiltIn;
 use crate::sensitive::{Pattern, keys};
 
 /// The attribute that carries the screens' variables to the next group, which removes it. Groups do not share a cache.
-const SCREENED: &str = r#""muster.suspect""#;
+pub(super) const SCREENED: &str = r#""muster.suspect""#;
 
 /// OTTL has no loop, so further card-like numbers in one record are masked unchecked.
 const LUHN_CHECKS_MAX: usize = 4;

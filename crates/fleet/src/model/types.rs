@@ -1,0 +1,136 @@
+//! What each component type does. A type that is not listed has no known traits, and as an exporter sends to a backend.
+
+use super::{Kind, canonical_type, type_of};
+
+/// The receiver and the exporter that do nothing.
+pub const NOP: &str = "nop";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trait {
+    /// It receives nothing, or discards what it gets.
+    Inert,
+    /// It writes records to the collector's own log.
+    Prints,
+    WritesFile,
+    /// Its `endpoint` is an address to listen on. In other types, that is a target to connect to.
+    Listens,
+    /// Its port is a UDP port.
+    Datagrams,
+    /// Its `sending_queue` and `retry_on_failure` are on by default. Other exporters may refuse to start with those keys.
+    Queues,
+    /// It splits requests by access token before its queue, where batching would mix them again.
+    SplitsByToken,
+    /// It remembers how far it has read, and takes a `storage` for that.
+    KeepsPosition,
+    /// A receiver with `retry_on_failure`.
+    Retries,
+    /// It keeps this in memory, so a restart loses it.
+    Holds(&'static str),
+    /// A processor that never changes a record.
+    OnlyDelays,
+    /// A processor that exports by itself, so that nothing after it runs.
+    EndsPipeline,
+    /// A connector whose output is its input.
+    Forwards,
+}
+
+/// What becomes of the records that an exporter gets, from the least to the most that is left of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Output {
+    Discarded,
+    Printed,
+    File,
+    /// They wait for a scraper.
+    Served,
+    /// They go to a backend, which the collector may have to wait for.
+    Sent,
+}
+
+/// The table. Its names have no underscores, which newer releases add to the same types.
+pub fn traits(kind: Kind, id: &str) -> &'static [Trait] {
+    use Kind::{Connector, Exporter, Extension, Processor, Receiver};
+    use Trait::*;
+    const INTERVAL: Trait = Holds("the current interval's metrics");
+    match (kind, canonical_type(kind, type_of(id)).as_str()) {
+        (Receiver | Exporter, NOP) => &[Inert],
+
+        (Receiver, "filelog" | "journald" | "windowseventlog") => &[KeepsPosition, Retries],
+        (Receiver, "otlpjsonfile") => &[KeepsPosition],
+        (Receiver, "statsd") => &[Listens, Datagrams, INTERVAL],
+        (Receiver, "udplog") => &[Datagrams],
+        (
+            Receiver,
+            "awsfirehose"
+            | "awsxray"
+            | "carbon"
+            | "cloudflare"
+            | "collectd"
+            | "datadog"
+            | "envoyals"
+            | "faro"
+            | "fluentforward"
+            | "influxdb"
+            | "jaeger"
+            | "libhoney"
+            | "loki"
+            | "opencensus"
+            | "otelarrow"
+            | "otlp"
+            | "prometheusremotewrite"
+            | "sapm"
+            | "signalfx"
+            | "skywalking"
+            | "splunkhec"
+            | "webhookevent"
+            | "zipkin",
+        ) => &[Listens],
+
+        (Processor, "batch" | "memorylimiter" | "queuebatch") => &[OnlyDelays],
+        (Processor, "cumulativetodelta") => &[Holds("the last value of each series")],
+        (Processor, "deltatocumulative") => &[Holds("running totals")],
+        (Processor, "groupbytrace" | "tailsampling") => &[Holds("open traces")],
+        (Processor, "interval") => &[INTERVAL],
+        (Processor, "remotetap") => &[Listens],
+        (Processor, "routing") => &[EndsPipeline],
+
+        (Exporter, "debug" | "logging") => &[Prints],
+        (Exporter, "file") => &[WritesFile],
+        (Exporter, "prometheus") => &[Listens],
+        (Exporter, "clickhouse" | "coralogix" | "kafka" | "otlpgrpc" | "otlphttp" | "zipkin") => {
+            &[Queues]
+        }
+        (Exporter, "signalfx" | "splunkhec") => &[Queues, SplitsByToken],
+
+        (Connector, "failover" | "forward" | "roundrobin" | "routing") => &[Forwards],
+        (Connector, "servicegraph") => &[Holds("unpaired spans")],
+        (Connector, "spanmetrics") => &[Holds("running totals")],
+
+        (
+            Extension,
+            "datadog" | "healthcheck" | "healthcheckv2" | "pprof" | "remotetap" | "zpages",
+        ) => &[Listens],
+        _ => &[],
+    }
+}
+
+impl Kind {
+    /// Whether the component of this kind with this ID has the trait.
+    pub fn has(self, id: &str, wanted: Trait) -> bool {
+        traits(self, id).contains(&wanted)
+    }
+}
+
+impl Output {
+    pub fn of(exporter: &str) -> Output {
+        let output = traits(Kind::Exporter, exporter)
+            .iter()
+            .find_map(|it| match it {
+                Trait::Inert => Some(Output::Discarded),
+                Trait::Prints => Some(Output::Printed),
+                Trait::WritesFile => Some(Output::File),
+                Trait::Listens => Some(Output::Served),
+                _ => None,
+            });
+        output.unwrap_or(Output::Sent)
+    }
+}
