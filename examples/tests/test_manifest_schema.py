@@ -184,6 +184,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Budget.spec", [], [ABSENT]),
     ("Budget.spec.label", ["rack"], [""]),
     ("Family.metadata.reach", [{"upTo": 5}, {"upTo": 5, "from": ["a"]}], [{"from": ["a"]}, {"upTo": -1}]),
+    ("Family.spec.roles.0.localConfig", ["merge", "replace"], ["clear", True]),
     ("Family.spec.roles.0.featureGates", [["service.profilesSupport", "-a.b"]], [["a,b"], "a.b"]),
     ("Budget.spec.size", [3, "50%"], [0, "0%"]),
     ("Budget.spec.urgent", ["100%"], ["101%"]),

@@ -189,6 +189,8 @@ fn delivery() -> store::Delivery {
         package: None,
         previous_owner: None,
         crashed_epoch: 0,
+        overlap: 0,
+        removal_check: None,
         loss: None,
     }
 }

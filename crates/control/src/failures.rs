@@ -235,7 +235,9 @@ pub(crate) fn same_roles(
 fn content(role: &store::Role) -> Digest {
     static CACHE: Memo<Digest> = Memo::new(CACHED_MAX);
     let written = files::delivery(&role.config);
-    let hash = |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes()]);
+    let clears = u8::from(role.config.contains_key(fleet::merge::CLEARING_FILE));
+    let hash =
+        |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes(), &[clears]]);
     CACHE.get_or(written, 1, || {
         merged_config(&config_map(&role.config)).map_or(written, hash)
     })

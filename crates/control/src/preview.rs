@@ -11,6 +11,7 @@ mod findings;
 mod groups;
 mod kept;
 mod keys;
+mod local_files;
 mod lost;
 mod matrix;
 mod settings;
@@ -244,7 +245,7 @@ impl<'a> Inputs<'a> {
     fn compare_configs(&self, shown: &mut api::PreviewResponse) -> Result<(), Error> {
         let (revision, candidates) = (&self.revision, &self.candidates);
         let mut comparer = Comparer::new(self.cx, &revision.family);
-        (shown.groups, shown.effects) = comparer.groups(revision, candidates)?;
+        comparer.compare(revision, candidates, shown)?;
         shown.restart_risks = comparer.restart_risks(revision, candidates)?.into_api();
         Ok(())
     }

@@ -33,6 +33,8 @@ pub struct Import {
     /// The interval of `spec.telemetry`, if the agent's family has it on.
     pub telemetry_interval_ms: Option<u64>,
     pub telemetry_errors: bool,
+    /// Whether the role gets `localConfig: replace`.
+    pub replaces_local: bool,
 }
 
 /// What one agent reports.

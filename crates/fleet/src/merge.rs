@@ -14,6 +14,9 @@
 use crate::value::{Map, Value};
 use std::collections::BTreeMap;
 
+/// The file of `localConfig: replace`. It sorts first, and so clears only what the host's own files have.
+pub const CLEARING_FILE: &str = "!muster-replace-local.yaml";
+
 /// Keys are not split below this depth, because functions over values recurse.
 const EXPANDED_DEPTH_MAX: usize = 64;
 
@@ -38,6 +41,7 @@ pub fn merge(bodies: &BTreeMap<String, Value>) -> Result<Value, Error> {
     let mut merged = Map::new();
     for name in order(bodies.keys().map(String::as_str)) {
         match &bodies[name] {
+            _ if name == CLEARING_FILE => {}
             Value::Null => {}
             Value::Map(body) => merged = over(merged, &expand(body)),
             other => {

@@ -4,6 +4,7 @@ mod file;
 
 use std::collections::BTreeMap;
 
+use fleet::host;
 pub use fleet::import::Import;
 use fleet::import::{Source, import};
 use fleet::model::PIPELINES;
@@ -117,12 +118,46 @@ pub fn imported(
     if import.telemetry_interval_ms.is_none() {
         turn_telemetry_on(&mut import, peers.iter().chain([&agent]));
     }
+    replace_local_files(&mut import, peers.iter().map(|it| (it, &delivered)));
     let config = &import.config;
     (import.variables).retain(|it| config.get(&it.path).is_some());
     match import.config.at(&PIPELINES) {
         Some(_) => Ok(import),
         None => Err("it runs no pipeline; choose an agent that has a config"),
     }
+}
+
+/// An imported config stays on its hosts as a local file, which would bring back whatever the family deletes later. Each agent
+/// comes with the config that it was sent.
+fn replace_local_files<'a>(
+    import: &mut Import,
+    agents: impl Iterator<Item = (&'a Source<'a>, &'a Value)>,
+) {
+    const NAMED_MAX: usize = 10;
+    let mut local = BTreeMap::new();
+    for (agent, delivered) in agents {
+        for id in host::other_pipelines(&agent.effective, &[&import.config, delivered]) {
+            local.entry(id).or_insert(agent.name);
+        }
+    }
+    let named = Vec::from_iter(
+        local
+            .iter()
+            .take(NAMED_MAX)
+            .map(|(id, agent)| format!("{id} on {agent}")),
+    );
+    let why = if !named.is_empty() {
+        format!(
+            "agents run local pipelines that this config lacks ({})",
+            named.join(", ")
+        )
+    } else if !host::is_complete(&import.config) {
+        "this config needs components from another file".to_owned()
+    } else {
+        import.replaces_local = true;
+        return;
+    };
+    import.warnings.push(format!("localConfig stays `merge`, because {why}: what you delete from the family can keep running from the local files"));
 }
 
 /// Without own metrics, no gate could see that the imported config loses data.
@@ -238,6 +273,11 @@ pub fn manifest(
         )
     });
     let telemetry = telemetry.unwrap_or_default();
+    let local = if import.replaces_local {
+        "\n      localConfig: replace"
+    } else {
+        ""
+    };
     lines.push(format!(
         "apiVersion: muster/v1
 kind: Family
@@ -247,7 +287,7 @@ spec:
   precedence: {precedence}{telemetry}
   roles:
     - name: agent
-      selector: {}",
+      selector: {}{local}",
         Value::from(name),
         Value::from(selector)
     ));

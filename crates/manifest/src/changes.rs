@@ -152,6 +152,7 @@ fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
         if let Some(collector) = &role.collector {
             fields.insert("collector".to_owned(), without_signatures(collector));
         }
+        let role = &super::local_config::authored(role);
         let config = collector::unmarked(role);
         for (key, config) in [("config", &config), ("baseline", &role.baseline)] {
             if let Some(body) = fields.get_mut(key) {

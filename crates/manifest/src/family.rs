@@ -12,7 +12,9 @@ use fleet::{components, drift, versions};
 
 use super::reader::{Reader, join};
 use super::scalar::{integer, selector};
-use super::{ConfigPaths, FamilySpec, collector, durability, rules, telemetry, variables};
+use super::{
+    ConfigPaths, FamilySpec, collector, durability, local_config, rules, telemetry, variables,
+};
 use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
@@ -288,6 +290,7 @@ fn role(
         "baselineFile",
         "collector",
         "featureGates",
+        local_config::KEY,
     ];
     reader.known(map, at, &keys);
     let name = reader.text(map, at, "name");
@@ -315,6 +318,7 @@ fn role(
         baseline: baseline.unwrap_or_default(),
         collector,
     };
+    local_config::read(map, at, &mut role, reader);
     collector::add_marker(&mut role, at, reader);
     Some(role)
 }

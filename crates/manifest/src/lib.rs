@@ -10,6 +10,7 @@ mod family;
 mod hash;
 mod inline;
 mod leak_tests;
+mod local_config;
 pub mod locate;
 mod overlay;
 mod plan;

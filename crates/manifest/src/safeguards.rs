@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use fleet::desired_state::OwnerChange;
+use fleet::host::LocalConfig;
 use fleet::redact::redact_text;
 use fleet::rollout::PlanSpec;
 use fleet::{components, drift, versions};
@@ -98,6 +99,11 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         let Some(old) = roles.iter().find(|old| old.name == *name) else {
             continue;
         };
+        if [old, new].map(|it| LocalConfig::of(&it.config))
+            == [LocalConfig::Replace, LocalConfig::Merge]
+        {
+            found.push(format!("localConfig of role {name} becomes `merge`: pipelines in the hosts' local files run again, without overlays"));
+        }
         if !old.baseline.is_empty() && new.baseline.is_empty() {
             found.push(format!(
                 "the baseline of role {name} is removed: a rollback gives the default baseline to agents that have no earlier revision"

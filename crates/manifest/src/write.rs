@@ -10,6 +10,7 @@ use fleet::components;
 use fleet::desired_state::OwnerChange;
 use fleet::drift;
 use fleet::family::{ConfigMap, Role};
+use fleet::host::LocalConfig;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
 use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
@@ -17,7 +18,7 @@ use fleet::waves::Size;
 
 use super::family::CONFIG_NAME;
 use super::plan::size_text;
-use super::{FamilySpec, Manifest, duration_text};
+use super::{FamilySpec, Manifest, duration_text, local_config};
 use state::control::{BUDGET_KEY, Settings};
 
 /// How long the search for a small patch of one object may take.
@@ -185,6 +186,7 @@ fn settings_fields(settings: &Settings) -> Map {
 }
 
 fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
+    let (mode, role) = (LocalConfig::of(&role.config), &local_config::authored(role));
     let Role {
         name,
         selector,
@@ -204,6 +206,9 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         fields.insert("after".to_owned(), Value::List(after));
     }
     fields.extend(texts("featureGates", feature_gates));
+    if mode == LocalConfig::Replace {
+        fields.insert(local_config::KEY.to_owned(), text(mode.name()));
+    }
     if let Some(collector) = collector {
         fields.insert("collector".to_owned(), super::collector::write(collector));
     }

@@ -9,6 +9,7 @@ use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, history, typed};
 use fleet::family::delivery_hash;
+use fleet::host::LocalConfig;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::{Size, WHOLE};
@@ -98,6 +99,7 @@ impl Api {
                 matched,
                 collector: r.collector.as_ref().map(control::packages::view),
                 feature_gates: r.feature_gates.clone(),
+                replaces_local_config: LocalConfig::of(&config) == LocalConfig::Replace,
             }
         });
         let policies = stored.policies.iter().filter_map(policy);

@@ -248,6 +248,9 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
     if let Some(collector) = &role.collector {
         text += &indent(&super::upgrade::collector(collector), 4);
     }
+    if role.replaces_local_config {
+        text += "    replaces the hosts' local config\n";
+    }
     if !role.feature_gates.is_empty() {
         text += &format!(
             "    feature gates: {}\n",

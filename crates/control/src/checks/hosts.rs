@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use fleet::digest::Digest;
 use fleet::family::Role;
-use fleet::host::Local;
+use fleet::host::{Local, LocalConfig};
 use fleet::selector::Selector;
 use fleet::validate::{self, Severity, validate};
 use fleet::value::Value;
@@ -50,7 +50,9 @@ pub fn incomplete(cx: &Context, roles: &[Role], variables: Option<&Variables>) -
                 }
                 let known = judged.entry(gaps);
                 known
-                    .or_insert_with(|| judge(found, on_hosts(cx, role, &config)))
+                    .or_insert_with(|| {
+                        judge(found, on_hosts(cx, role, (&config, LocalConfig::of(files))))
+                    })
                     .clone()
             });
             findings.extend(told(role, found));
@@ -76,7 +78,7 @@ fn judge(mut found: Vec<validate::Finding>, local: Local) -> Vec<validate::Findi
     }
 }
 
-fn on_hosts(cx: &Context, role: &Role, config: &Value) -> Local {
+fn on_hosts(cx: &Context, role: &Role, config: (&Value, LocalConfig)) -> Local {
     let mut distinct = BTreeMap::new();
     let replies = cx.gather_each(&DistinctConfigs(role.selector.clone()));
     for (at, reply) in replies.into_iter().enumerate() {
@@ -143,7 +145,12 @@ fn is_evidence(row: &Row) -> bool {
 }
 
 /// `None`: one of the configs cannot be read.
-fn on_host(cx: &Context, row: &Row, config: &Value, effective: Option<Value>) -> Option<Local> {
+fn on_host(
+    cx: &Context,
+    row: &Row,
+    config: (&Value, LocalConfig),
+    effective: Option<Value>,
+) -> Option<Local> {
     Some(fleet::host::check(
         config,
         &delivered(cx, row)?,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::digest::Digest;
 use fleet::family::Role;
-use fleet::host::PORTS_ATTRIBUTE;
+use fleet::host::{LocalConfig, PORTS_ATTRIBUTE};
 use fleet::selector::{Facts, Selector};
 use fleet::validate;
 use fleet::value::{Path, Value};
@@ -40,9 +40,9 @@ pub fn closed_ports(cx: &Context, roles: &[Role], variables: Option<&Variables>)
         let hosts = Some(hosts(cx, role)).filter(|it| !it.is_empty())?;
         let merged = Merged::of(&role.config)?;
         let found = by_row(&role.config, variables, |values| {
-            let config = merged.with(values);
+            let config = (&merged.with(values), LocalConfig::of(&role.config));
             let closed = |it: &Host| {
-                fleet::host::closed_ports(&it.ports, &config, &it.delivered, &it.effective)
+                fleet::host::closed_ports(&it.ports, config, &it.delivered, &it.effective)
             };
             let ports: BTreeSet<u16> = hosts.iter().flat_map(closed).collect();
             ports.into_iter().map(error).collect()

@@ -355,6 +355,7 @@ mod tests {
             applied: false,
             drifted: false,
             extended: false,
+            overlap: Default::default(),
             effective: Arc::default(),
             build: None,
             owned: true,

@@ -8,8 +8,9 @@ use std::sync::Arc;
 
 use fleet::diff::{Change, Kind, diff, masked_effects};
 use fleet::digest::Digest;
-use fleet::drift::{Difference, Sort, content};
+use fleet::drift::{Difference, Origin, Sort, content};
 use fleet::family::ConfigMap;
+use fleet::host::{self, LocalConfig, Overlap, Removal};
 use fleet::redact::redact_changes;
 use fleet::value::{Map, Value};
 use fleet::variables::{Mask, Values};
@@ -18,12 +19,14 @@ use proto::api;
 use proto::uid::Uid;
 
 use super::EXAMPLES;
+use super::local_files::LocalFiles;
 use crate::typed::{self, Effects};
 
 /// A role's config or baseline as its revision has it.
 pub(super) struct Written {
     /// Such as `web/agent r3`.
     pub name: String,
+    files: ConfigMap,
     merged: Merged,
     rendered: Option<Arc<Rendered>>,
 }
@@ -48,6 +51,11 @@ pub(super) struct Cohort {
     pub changed: u64,
     /// Whether the first of them is sent nothing.
     pub unchanged: bool,
+    pub overlap: Overlap,
+    /// Their hosts add components or pipelines.
+    pub extended: bool,
+    /// They were never sent a config.
+    pub is_new: bool,
     /// Each with its position among the role's members.
     pub examples: Vec<(usize, Uid)>,
 }
@@ -61,6 +69,10 @@ pub(super) struct RoleChanges<'a> {
     /// By the name of the old config and the variables whose values change.
     compared: BTreeMap<(String, Vec<String>), Digest>,
     groups: BTreeMap<Digest, Group>,
+    mode: LocalConfig,
+    /// By the name of the old config.
+    removals: BTreeMap<String, Vec<Removal>>,
+    pub local_files: LocalFiles,
 }
 
 struct Group {
@@ -82,9 +94,14 @@ impl Written {
         let merged = Merged::of(config)?;
         Some(Written {
             name,
+            files: config.clone(),
             merged,
             rendered,
         })
+    }
+
+    pub fn local_config(&self) -> LocalConfig {
+        LocalConfig::of(&self.files)
     }
 
     fn values(&self, hash: Option<Digest>, key: Option<&str>) -> Option<&Values> {
@@ -126,6 +143,11 @@ impl<'a> RoleChanges<'a> {
         RoleChanges {
             role,
             mask,
+            mode: to
+                .as_ref()
+                .map_or(LocalConfig::Merge, Written::local_config),
+            removals: BTreeMap::new(),
+            local_files: LocalFiles::default(),
             template: to.as_ref().map_or_else(nothing, |it| it.document(None)),
             to,
             compared: BTreeMap::new(),
@@ -149,18 +171,13 @@ impl<'a> RoleChanges<'a> {
             .map_or_else(nothing, |it| it.merged.with(values));
         let old = match before {
             Before::Written(written, hash) => written.merged.with(written.values(*hash, key)),
-            Before::Reported(running) => {
-                all.note_reported(self.role);
-                Value::clone(running)
-            }
+            Before::Reported(running) => Value::clone(running),
             Before::Unknown { .. } => nothing(),
         };
         if cohort.changed > 0 {
-            all.add(
-                self.role,
-                &masked_effects(&old, &new, self.mask),
-                cohort.changed,
-            );
+            let effects = masked_effects(&old, &new, self.mask);
+            all.add(self.role, &effects, cohort.changed);
+            self.check_local_files(&cohort, before, all);
         }
         let reported = matches!(
             before,
@@ -195,6 +212,39 @@ impl<'a> RoleChanges<'a> {
         }
     }
 
+    fn check_local_files(&mut self, cohort: &Cohort, before: &Before, all: &mut Effects) {
+        let (may_stay, is_beneath) = match (before, &self.to) {
+            (Before::Written(old, _), Some(new)) if cohort.overlap != Overlap::Nothing => {
+                let removals = self
+                    .removals
+                    .entry(old.name.clone())
+                    .or_insert_with(|| state::partition::removals(&old.files, &new.files));
+                (
+                    self.local_files
+                        .add(removals, cohort.overlap, cohort.changed),
+                    cohort.overlap == Overlap::Pipelines && !cohort.extended,
+                )
+            }
+            // A report does not show which of its parts are local, unless the agent was never sent a config.
+            (Before::Reported(running), _) => (
+                true,
+                cohort.is_new
+                    && Overlap::of(running, &self.template) == Overlap::Pipelines
+                    && host::other_pipelines(running, &[&self.template]).is_empty(),
+            ),
+            _ => return,
+        };
+        if self.mode == LocalConfig::Replace {
+            return;
+        }
+        if may_stay {
+            all.note_local_files(self.role);
+        }
+        if is_beneath && host::is_complete(&self.template) {
+            self.local_files.replaceable += cohort.changed;
+        }
+    }
+
     /// `changed` are the variables of the old config that get another value.
     fn as_written(&self, before: &Before, changed: &[String], new: &Value) -> (Vec<Change>, Value) {
         let old = match before {
@@ -208,7 +258,7 @@ impl<'a> RoleChanges<'a> {
             }
             Before::Unknown { .. } => nothing(),
             Before::Reported(running) => {
-                let mut changes = from_running(running, new);
+                let mut changes = from_running(running, new, self.mode);
                 let has_rows = self.to.as_ref().is_some_and(|it| it.rendered.is_some());
                 for change in changes
                     .iter_mut()
@@ -232,12 +282,13 @@ impl<'a> RoleChanges<'a> {
             mask,
             template,
             groups,
+            mode,
             ..
         } = self;
         groups.into_iter().map(move |(digest, mut group)| {
             let mut changes = match &group.exact {
                 Some((old, new)) if group.reported && *old != nothing() => {
-                    redact_changes(&from_running(old, new), old, new)
+                    redact_changes(&from_running(old, new, mode), old, new)
                 }
                 Some((old, new)) => redact_changes(diff(old, new).changes(), old, new),
                 None => redact_changes(&group.written.0, &group.written.1, &template),
@@ -293,7 +344,7 @@ fn text(changes: &[Change], reported: bool) -> String {
 
 /// The changes for an agent with this effective config. Keys that its Supervisor or its components add are left out,
 /// because they stay or are defaults.
-fn from_running(running: &Value, to: &Value) -> Vec<Change> {
+fn from_running(running: &Value, to: &Value, mode: LocalConfig) -> Vec<Change> {
     let content = content(to, running, &[]);
     let change = |d: &Difference| Change {
         path: d.path.clone(),
@@ -307,7 +358,10 @@ fn from_running(running: &Value, to: &Value) -> Vec<Change> {
         before: d.effective.clone(),
         after: d.delivered.clone(),
     };
-    let named = |d: &&Difference| d.is_drift() || d.sort == Sort::NotComparable;
+    let mut kept = running.clone();
+    mode.apply(&mut kept, to);
+    let is_cleared = |d: &Difference| d.origin == Origin::Unknown && kept.get(&d.path).is_none();
+    let named = |d: &&Difference| d.is_drift() || d.sort == Sort::NotComparable || is_cleared(d);
     content.all().iter().filter(named).map(change).collect()
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use fleet::consistency::{Consistency, compare};
 use fleet::digest::Digest;
+use fleet::host::LocalConfig;
 use fleet::value::Value;
 use fleet::variables::Mask;
 use partition::control::files;
@@ -191,27 +192,38 @@ impl<'a> Comparer<'a> {
         Ok(())
     }
 
-    /// Identical diffs count as one.
-    pub(super) fn groups(
+    /// Adds the diffs, their effects and the warnings about local files. Identical diffs count as one.
+    pub(super) fn compare(
         &mut self,
         revision: &store::Revision,
         candidates: &[Vec<Candidate>],
-    ) -> Result<(Vec<api::DiffGroup>, Vec<api::Effect>), Error> {
+        shown: &mut api::PreviewResponse,
+    ) -> Result<(), Error> {
         self.prefetch(candidates)?;
         let mask = self.mask(revision, candidates);
         let (mut groups, mut effects) = (Vec::new(), Effects::default());
         for (index, stored) in revision.roles.iter().enumerate() {
             let rendered = variables::rendered(revision, stored);
             let to = Written::new(String::new(), &config_map(&stored.config), rendered);
+            let clears = to
+                .as_ref()
+                .is_some_and(|it| it.local_config() == LocalConfig::Replace);
             let mut changes = RoleChanges::new(&stored.name, to, &mask);
-            for (base, cohort) in self.cohorts(index, candidates)? {
+            for (base, cohort) in self.cohorts(index, candidates, clears)? {
                 let (before, against) = self.before(&base)?;
                 changes.add(cohort, &before, against, &mut effects);
+            }
+            // A baseline is meant to uncover the local files.
+            if revision.baseline_of == 0 {
+                shown
+                    .findings
+                    .extend(changes.local_files.finding(&stored.name));
             }
             groups.extend(changes.finish());
         }
         groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
-        Ok((groups, effects.finish()))
+        (shown.groups, shown.effects) = (groups, effects.finish());
+        Ok(())
     }
 
     /// The secret variable values of the new revision and of what the members may run now.
@@ -239,20 +251,38 @@ impl<'a> Comparer<'a> {
         mask
     }
 
-    /// In the order of their first members.
+    /// In the order of their first members. `clears` says that the new config replaces the hosts' local files.
     fn cohorts(
         &mut self,
         role: usize,
         candidates: &[Vec<Candidate>],
+        clears: bool,
     ) -> Result<Vec<(Base, Cohort)>, Error> {
-        let mut cohorts: BTreeMap<(Option<u32>, Base), Cohort> = BTreeMap::new();
+        let mut cohorts: BTreeMap<_, Cohort> = BTreeMap::new();
         // A pinned agent gets nothing.
         let members = located(candidates, role).filter(|(_, c)| c.unchanged || !c.pinned);
         for (position, (partition, member)) in members.enumerate() {
-            let key = (member.row, self.base(partition, member)?);
+            let mut base = self.base(partition, member)?;
+            // Only its report shows the local pipelines that would stop.
+            if clears
+                && member.extended
+                && let Base::Delivered((_, origin)) = &base
+                && self
+                    .written(origin)
+                    .is_some_and(|it| it.local_config() == LocalConfig::Merge)
+            {
+                base = Base::Reported {
+                    bodies: (partition, member.effective.clone()),
+                    why: Some("its local files are replaced".to_owned()),
+                };
+            }
+            let key = ((member.row, member.overlap, member.extended), base);
             let cohort = cohorts.entry(key).or_insert_with(|| Cohort {
                 row: member.row,
                 unchanged: member.unchanged,
+                overlap: member.overlap,
+                extended: member.extended,
+                is_new: member.delivery.is_none(),
                 ..Cohort::default()
             });
             cohort.agents += 1;

@@ -20,8 +20,8 @@ type Key = (EffectKind, String, String, BTreeSet<String>);
 #[derive(Default)]
 pub struct Effects {
     all: BTreeMap<Key, (String, u64)>,
-    /// Roles that were compared with a reported config. It does not show which parts are local, and so will stay.
-    reported: BTreeSet<String>,
+    /// Roles whose config is merged over local files that may have the same pipelines and receivers.
+    over_local_files: BTreeSet<String>,
 }
 
 impl Effects {
@@ -42,23 +42,27 @@ impl Effects {
         }
     }
 
-    pub fn note_reported(&mut self, role: &str) {
-        self.reported.insert(role.to_owned());
+    pub fn note_local_files(&mut self, role: &str) {
+        self.over_local_files.insert(role.to_owned());
     }
 
     /// Most important first, and at most 100.
     pub fn finish(self) -> Vec<api::Effect> {
         let mut all: Vec<_> = self.all.into_iter().collect();
         all.sort_by_key(|((kind, ..), (_, agents))| (*kind, Reverse(*agents)));
-        let mut all: Vec<api::Effect> = all.into_iter().map(convert).collect();
-        for effect in all.iter_mut().filter(|it| self.reported.contains(&it.role)) {
-            if matches!(
-                effect.kind(),
-                api::EffectKind::PipelineRemoved | api::EffectKind::ListenerRemoved
-            ) {
+        let all = Vec::from_iter(all.into_iter().map(|(key, counted)| {
+            let is_removal = matches!(
+                key.0,
+                EffectKind::PipelineRemoved
+                    | EffectKind::ListenerRemoved
+                    | EffectKind::SignalRemoved
+            );
+            let mut effect = convert((key, counted));
+            if is_removal && self.over_local_files.contains(&effect.role) {
                 effect.message += ", unless a local config file keeps it in use";
             }
-        }
+            effect
+        }));
         if all.len() <= EFFECTS_MAX {
             return all;
         }

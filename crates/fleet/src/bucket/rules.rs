@@ -13,6 +13,9 @@ pub const UNHEALTHY_AFTER_MS: u64 = 30_000;
 /// An agent may report its effective config later than APPLIED, so a mismatch counts only this long after the offer.
 pub const DRIFTED_AFTER_MS: u64 = 300_000;
 
+/// Some agents report APPLIED just before they restart, so what the old config had counts as left over only after this time.
+const LEFTOVER_AFTER_MS: u64 = 5_000;
+
 /// What the rules know about a member.
 #[derive(Clone, Copy, Debug)]
 pub struct Member<'a> {
@@ -75,6 +78,8 @@ pub struct LastOffer<'a> {
     pub effective: Consistency,
     /// When the collector last exited unexpectedly after applying it.
     pub crashed: Option<Epoch>,
+    /// Since when, and for how many milliseconds, the agent has applied it and still runs something that it removes.
+    pub leftover: Option<(Epoch, u64)>,
 }
 
 /// What a member last reported.
@@ -110,6 +115,8 @@ pub fn bucket(member: &Member<'_>) -> Bucket {
         .or_else(|| member.refused())
         // A crash with the target is a failure, even if the collector has recovered.
         .or_else(|| member.crashed())
+        // A member that still runs what the target removes has not taken the change.
+        .or_else(|| member.leftover())
         // Any other member is judged by its progress towards the target.
         .unwrap_or_else(|| member.progress(member.goal_offer().filter(|_| member.has_target())))
 }
@@ -176,6 +183,17 @@ impl<'a> Member<'a> {
     fn crashed(&self) -> Option<Bucket> {
         let crashed = self.offer.filter(|_| self.has_target())?.crashed?;
         (crashed >= self.failures_since).then_some(Bucket::Failed(Failure::Crashed))
+    }
+
+    fn leftover(&self) -> Option<Bucket> {
+        let offer = self
+            .offer
+            .filter(|it| self.has_target() && it.state == State::Applied)?;
+        let (found, age_ms) = offer.leftover?;
+        (found >= self.failures_since).then_some(match age_ms < LEFTOVER_AFTER_MS {
+            true => Bucket::Soaking,
+            false => Bucket::Failed(Failure::Rejected),
+        })
     }
 
     /// `offer` is `None` if the config that the member is due to get has not been offered yet.

@@ -34,6 +34,7 @@ fn converged() -> Member<'static> {
             was_healthy: true,
             effective: Consistency::Agrees,
             crashed: None,
+            leftover: None,
         }),
         report: Report {
             has_statuses: true,
@@ -259,4 +260,12 @@ fn bad_health_that_may_be_a_clean_stop_fails_only_after_a_later_check_in() {
         "it is about to be lost"
     );
     assert_eq!(seen(80_000, true), Bucket::Failed(Failure::Unhealthy));
+}
+
+#[test]
+fn a_leftover_fails_a_member_once_it_has_lasted_and_until_an_operator_accepts_it() {
+    let leftover = |epoch, age_ms| status(|_, o| o.leftover = Some((Epoch(epoch), age_ms)));
+    assert_eq!(leftover(10, 4_999), Bucket::Soaking);
+    assert_eq!(leftover(10, 5_000), Bucket::Failed(Failure::Rejected));
+    assert_eq!(leftover(9, 5_000), Bucket::Converged);
 }

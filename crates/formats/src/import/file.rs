@@ -9,7 +9,7 @@ use fleet::value::Value;
 use fleet::wording::plural;
 use proto::api;
 
-use super::{source, turn_telemetry_on};
+use super::{replace_local_files, source, turn_telemetry_on};
 use crate::config_file::{ConfigFile, Form};
 
 const FILES_MAX: usize = 9;
@@ -51,8 +51,17 @@ pub fn from_files(
     import.warnings.extend(secrets.map(|path| {
         format!("{path} looks like a literal secret: use a reference such as ${{env:NAME}}")
     }));
-    let agents = Vec::from_iter(agents.iter().filter_map(|it| Some(source(it)?.0)));
+    let (agents, delivered): (Vec<_>, Vec<_>) = agents
+        .iter()
+        .filter_map(|it| {
+            Some((
+                source(it)?.0,
+                super::merged(&it.delivered).unwrap_or_default(),
+            ))
+        })
+        .unzip();
     compare(&mut import, &merged(&deployed)?, &agents, selected);
+    replace_local_files(&mut import, agents.iter().zip(&delivered));
     turn_telemetry_on(&mut import, agents.iter());
     Ok(import)
 }

@@ -66,13 +66,9 @@ impl Query for GetBody {
 
 /// An effective config with its files merged. `None` if a file cannot be read.
 pub fn merged_effective(partition: &Partition, config: &store::EffectiveConfig) -> Option<Value> {
-    let mut files = BTreeMap::new();
-    for file in fleet::merge::in_effect(&config.files, |file| &file.name) {
-        let bytes = GetBody(file.body.clone()).run(partition).ok()??;
-        let text = body::restore(String::from_utf8(bytes).ok()?, &file.substitutions);
-        files.insert(file.name.clone(), proto::yaml::parse(&text).ok()?);
-    }
-    fleet::merge::merge(&files).ok()
+    body::merged(config, |address| {
+        GetBody(address.to_vec()).run(partition).ok()?
+    })
 }
 
 /// The effective config as searches and policies see it: the same for all agents that share it, and without secrets. A

@@ -6,6 +6,7 @@ use fleet::collector::Need;
 use fleet::desired_state::{Deliveries, Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
 use fleet::digest::Digest;
 use fleet::governance::pin;
+use fleet::host::Overlap;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
 use fleet::waves;
@@ -60,6 +61,8 @@ pub struct Candidate {
     /// Its effective config has all of that offer, and components or pipelines from a local file.
     #[serde(default)]
     pub extended: bool,
+    #[serde(default)]
+    pub overlap: Overlap,
     /// As in [`Row::effective`].
     #[serde(with = "state::wire")]
     pub effective: Arc<str>,
@@ -301,6 +304,7 @@ impl Candidate {
             applied: delivery.is_some_and(|d| d.state == State::Applied),
             drifted: delivery.is_some_and(|d| d.effective == store::Match::No),
             extended: delivery.is_some_and(|d| d.effective == store::Match::More),
+            overlap: delivery.map_or(Overlap::Unknown, |d| d.overlap),
             effective: row.effective.clone(),
             build: row.build.clone(),
             owned,

@@ -294,6 +294,7 @@ fn error_of(row: Option<&Row>, bucket: Bucket) -> String {
             let error = row.and_then(|row| Some(&*row.delivery.as_deref()?.error));
             match error {
                 Some("") if failure == Failure::Crashed => Some(CRASHED.to_owned()),
+                Some("") => row.and_then(Row::leftover).map(|it| it.text.clone()),
                 error => error.map(str::to_owned),
             }
         }

@@ -5,6 +5,7 @@ use fleet::desired_state::{
 };
 use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
+use fleet::host::Overlap;
 use fleet::offer::{Reported, State};
 use fleet::restored::LastFullReport;
 use fleet::selector::Facts;
@@ -226,6 +227,26 @@ pub fn previous_owner<'a>(stored: Option<(&'a str, &'a str)>) -> PreviousOwner<'
         None => PreviousOwner::Unknown,
         Some(("", _)) => PreviousOwner::None,
         Some(owner) => PreviousOwner::Some(owner),
+    }
+}
+
+pub fn overlap(delivery: &store::Delivery) -> Overlap {
+    match delivery.overlap() {
+        store::Overlap::Unknown => Overlap::Unknown,
+        store::Overlap::Nothing => Overlap::Nothing,
+        store::Overlap::Extensions => Overlap::Extensions,
+        store::Overlap::Components => Overlap::Components,
+        store::Overlap::Pipelines => Overlap::Pipelines,
+    }
+}
+
+pub fn stored_overlap(overlap: Overlap) -> store::Overlap {
+    match overlap {
+        Overlap::Unknown => store::Overlap::Unknown,
+        Overlap::Nothing => store::Overlap::Nothing,
+        Overlap::Extensions => store::Overlap::Extensions,
+        Overlap::Components => store::Overlap::Components,
+        Overlap::Pipelines => store::Overlap::Pipelines,
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use fleet::bridge::{self, Managed};
 use fleet::desired_state::{Epoch, Ownership, PreviousOwner};
 use fleet::digest::Digest;
+use fleet::host::Overlap;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
@@ -21,7 +22,8 @@ use super::build::Build;
 use super::facts::{self, Fact, Merged};
 use super::queue_loss::Accounting;
 use super::record::{
-    is_healthy, last_full_report, old_key, previous_owner, reported, resolved, reverted, state,
+    is_healthy, last_full_report, old_key, overlap, previous_owner, reported, resolved, reverted,
+    state,
 };
 use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
@@ -77,6 +79,9 @@ pub struct Delivery {
     pub dropped: u32,
     #[serde(default)]
     pub accounting: Accounting,
+    /// What the host's local files shared with its first config.
+    #[serde(default)]
+    pub overlap: Overlap,
 }
 
 /// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
@@ -188,6 +193,17 @@ pub(super) struct Exceptions {
     crashed: Option<Epoch>,
     #[serde(default)]
     pub(super) draining: Option<(String, u64)>,
+    #[serde(default)]
+    leftover: Option<Box<Leftover>>,
+}
+
+/// Something that the agent's applied delivery removes, and that a local file keeps.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+pub struct Leftover {
+    /// With the remedy.
+    pub text: String,
+    pub found: Epoch,
+    pub found_ms: u64,
 }
 
 // === impl Row ===
@@ -259,6 +275,7 @@ impl Row {
                 .filter(|epoch| epoch.0 != 0),
             draining: (agent.drain.as_ref().filter(|it| it.until_ms != 0))
                 .map(|it| (it.rollout.clone(), it.until_ms)),
+            leftover: leftover(agent),
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -304,6 +321,10 @@ impl Row {
     /// See [`fleet::bucket::LastOffer::crashed`].
     pub fn crashed(&self) -> Option<Epoch> {
         self.exceptions.as_ref()?.crashed
+    }
+
+    pub fn leftover(&self) -> Option<&Leftover> {
+        self.exceptions.as_ref()?.leftover.as_deref()
     }
 
     /// The rollout whose offer waits for its backlog, and until when.
@@ -611,6 +632,18 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         error: interner.get(short(&d.error)),
         dropped: (d.loss.as_ref()).map_or(0, |it| u32::try_from(it.records).unwrap_or(u32::MAX)),
         accounting: Accounting::of(d),
+        overlap: overlap(d),
+    })
+}
+
+fn leftover(agent: &store::Agent) -> Option<Box<Leftover>> {
+    let check = agent.delivery.as_ref()?.removal_check.as_ref()?;
+    (!check.leftover.is_empty()).then(|| {
+        Box::new(Leftover {
+            text: check.leftover.clone(),
+            found: Epoch(check.found_epoch),
+            found_ms: check.found_ms,
+        })
     })
 }
 

@@ -192,6 +192,21 @@ pub fn restore(mut shared: String, substitutions: &[String]) -> String {
     shared
 }
 
+/// A stored effective config as one document. `read` returns the body with an address.
+pub fn merged(
+    config: &proto::store::EffectiveConfig,
+    read: impl Fn(&[u8]) -> Option<Vec<u8>>,
+) -> Option<fleet::value::Value> {
+    let files = fleet::merge::in_effect(&config.files, |file| &file.name).map(|file| {
+        let text = restore(
+            String::from_utf8(read(&file.body)?).ok()?,
+            &file.substitutions,
+        );
+        Some((file.name.clone(), proto::yaml::parse(&text).ok()?))
+    });
+    fleet::merge::merge(&files.collect::<Option<_>>()?).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

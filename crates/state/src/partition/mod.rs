@@ -33,7 +33,7 @@ use std::time::Duration;
 
 pub use affected::is_affected;
 pub use assignment::{assignment_of, assignments_of};
-pub use config::{delivered_config, desired_config, merged_config, unstable_keys};
+pub use config::{delivered_config, desired_config, merged_config, removals, unstable_keys};
 pub use due::{
     StateContext, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims,
     state_of,

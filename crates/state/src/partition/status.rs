@@ -142,6 +142,11 @@ impl<'a> StatusScan<'a> {
                 Match::Unknown => Consistency::Unknown,
             },
             crashed: row.crashed().filter(|_| !self.is_completed()),
+            // Going back is always possible, and the baseline is meant to uncover local files.
+            leftover: row
+                .leftover()
+                .filter(|_| !self.is_completed() && !self.rollout.back)
+                .map(|it| (it.found, self.now_ms.abs_diff(it.found_ms))),
         })
     }
 }

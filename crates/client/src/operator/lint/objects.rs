@@ -2,6 +2,7 @@
 
 use fleet::census::Census;
 use fleet::family::check_precedence;
+use fleet::host::LocalConfig;
 use fleet::overlay::Overlay;
 use fleet::policy::FleetPolicy;
 use manifest::locate::{Document, Place};
@@ -185,12 +186,20 @@ impl Rules<'_> {
         let mut findings = checks::by_itself(family);
         // The server lets these pass if the connected agents have the missing parts in local files.
         let incomplete = checks::configs_where(family, |it| it.incomplete);
-        findings.extend(incomplete.into_iter().map(|it| match self.local_configs {
-            true => Finding {
-                path: it.path,
-                ..checks::warning(FindingKind::Config, &it.role, it.message)
-            },
-            false => it,
+        let merges = |role: &str| {
+            family
+                .roles
+                .iter()
+                .any(|it| it.name == role && LocalConfig::of(&it.config) == LocalConfig::Merge)
+        };
+        findings.extend(incomplete.into_iter().map(|it| {
+            match self.local_configs && merges(&it.role) {
+                true => Finding {
+                    path: it.path,
+                    ..checks::warning(FindingKind::Config, &it.role, it.message)
+                },
+                false => it,
+            }
         }));
         findings.extend(checks::paste_warnings(family));
         findings.extend(checks::restart_risks(family));

@@ -107,11 +107,17 @@ impl Comparer<'_> {
             let all: Hosts = restarts.values().flat_map(Hosts::clone).collect();
             let read = self.read_hosts(&all, place, &mut risks)?;
             for ((delivered, next), hosts) in restarts {
-                let old = delivered
-                    .and_then(|(hash, origin)| Some(self.written(&origin)?.document(hash)));
+                let written =
+                    delivered.and_then(|(hash, origin)| Some((self.written(&origin)?, hash)));
+                let old = written.as_ref().map(|(it, hash)| it.document(*hash));
                 let (old, new) = (old.unwrap_or_default(), target.document(Some(next)));
+                let old_mode = written.map(|(it, _)| it.local_config());
                 for effective in effective_configs(&hosts, &read) {
-                    risks.add(place, &on_host(&old, &new, effective), &mask);
+                    let mut configs = on_host(&old, &new, effective);
+                    if old_mode != Some(target.local_config()) {
+                        target.local_config().apply(&mut configs[1], &new);
+                    }
+                    risks.add(place, &configs, &mask);
                 }
             }
         }

@@ -261,7 +261,7 @@ impl Evaluator<'_> {
         }
         let carried = self.carry_over(before.as_ref(), &family, hash);
         let now_ms = self.ctx.now_ms;
-        let delivery = store::Delivery {
+        let mut delivery = store::Delivery {
             hash: hash.as_bytes().to_vec(),
             state: stored_state(state).into(),
             family,
@@ -280,6 +280,7 @@ impl Evaluator<'_> {
             previous_owner,
             ..carried
         };
+        self.watch_local_files(&mut delivery, before.as_ref(), desired);
         self.note_delivery(&delivery, hash);
         self.agent.delivery = Some(delivery);
         self.add_package(before.as_ref());

@@ -49,7 +49,7 @@ fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
 }
 
 /// The merged document, unredacted.
-fn document(map: &AgentConfigMap) -> Option<Value> {
+pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
     let entries = fleet::merge::in_effect(&map.config_map, |entry| entry.0);
     let parsed = entries.filter_map(|(name, object)| {
         let text = std::str::from_utf8(&object.body).ok()?;

@@ -21,6 +21,7 @@ mod decide;
 mod delivery;
 mod effective;
 mod finish;
+mod local_files;
 mod package;
 mod queues;
 mod restart;
@@ -349,6 +350,7 @@ impl<'a> Evaluator<'a> {
         self.note_start(message);
         self.advance_package(message);
         self.advance_delivery();
+        self.check_removals();
     }
 
     fn record_check_in(&mut self, message: &AgentToServer) {

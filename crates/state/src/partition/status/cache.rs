@@ -327,7 +327,7 @@ impl Entry {
         };
         Entry {
             restart_loop,
-            changes_with_time: restart_loop || may_fail || may_drift,
+            changes_with_time: restart_loop || may_fail || may_drift || row.leftover().is_some(),
             buckets,
             counted: member.is_counted(Some(row)),
             catching_up: is_new && member.succession.as_ref().is_some_and(|s| s.proven),

@@ -1,0 +1,207 @@
+//! Notices the local files beneath an agent's config, and checks that they do not undo what a rollout removes.
+//!
+//! Agents with the same configs share each result, so a wave parses a config once and not once for each member.
+
+use std::sync::Arc;
+
+use fleet::desired_state::{Desired, Reason, RevisionNumber};
+use fleet::digest::Digest;
+use fleet::host::{Overlap, Removal};
+use fleet::memo::Memo;
+use fleet::value::Value;
+use proto::opamp::AgentCapabilities;
+use proto::store::{self, DeliveryState, RemovalCheck};
+
+use super::Evaluator;
+use crate::inventory::{effective_key, is_healthy, overlap, stored_overlap};
+use crate::partition::body;
+use crate::partition::config::{merged_config, removals};
+use crate::partition::merge::cut;
+
+/// Entries of each cache. It is enough for two revisions with the most rows of variables.
+const CACHED_MAX: usize = 4_096;
+
+/// Of the names in a leftover's sentence.
+const NAMES_BYTES_MAX: usize = 300;
+
+impl Evaluator<'_> {
+    /// Completes a new delivery.
+    pub(super) fn watch_local_files(
+        &self,
+        delivery: &mut store::Delivery,
+        before: Option<&store::Delivery>,
+        desired: &Desired,
+    ) {
+        let Some(before) = before else {
+            return delivery.set_overlap(stored_overlap(self.first_overlap(delivery)));
+        };
+        delivery.overlap = before.overlap;
+        delivery.removal_check = match desired.reason {
+            _ if before.hash == delivery.hash => before.removal_check.clone(),
+            Reason::Wave { .. } => Some(self.check_against(before))
+                .filter(|it| !self.removals(it, delivery).is_empty()),
+            _ => None,
+        };
+    }
+
+    /// Looks for leftovers once the delivery is applied, and again whenever the effective config changes.
+    pub(super) fn check_removals(&mut self) {
+        let has_news = self.merged.status || self.merged.effective.is_some();
+        let delivery = self
+            .agent
+            .delivery
+            .as_ref()
+            .filter(|it| has_news && it.state() == DeliveryState::Applied);
+        let Some(leftover) = delivery.and_then(|it| self.leftover(it)) else {
+            return;
+        };
+        if let Some(check) = self
+            .agent
+            .delivery
+            .as_mut()
+            .and_then(|it| it.removal_check.as_mut())
+            && check.leftover != leftover
+        {
+            check.leftover = leftover;
+            (check.found_epoch, check.found_ms) = (self.ctx.snapshot.epoch.0, self.ctx.now_ms);
+        }
+    }
+
+    /// Before its first remote config, a host runs its local files alone.
+    fn first_overlap(&self, delivery: &store::Delivery) -> Overlap {
+        static FOUND: Memo<Overlap> = Memo::new(CACHED_MAX);
+        let has_remote_config = self
+            .agent
+            .status
+            .as_ref()
+            .is_some_and(|it| !it.hash.is_empty());
+        let reports =
+            self.agent.capabilities & AgentCapabilities::ReportsEffectiveConfig as u64 != 0;
+        let mut files = self.agent.effective.iter().flat_map(|it| &it.files);
+        if has_remote_config || !reports {
+            return Overlap::Unknown;
+        }
+        // A Supervisor that has nothing to run starts no collector, and reports no config.
+        if files.all(|it| it.size == 0) {
+            return if is_healthy(&self.agent) {
+                Overlap::Nothing
+            } else {
+                Overlap::Unknown
+            };
+        }
+        let found = self.shared(&FOUND, &[&delivery.hash], |effective| {
+            Some(Overlap::of(
+                effective,
+                &merged_config(&(self.ctx.config)(delivery)?)?,
+            ))
+        });
+        found.unwrap_or_default()
+    }
+
+    /// A removal that a superseded rollout did not achieve is still checked.
+    fn check_against(&self, before: &store::Delivery) -> RemovalCheck {
+        let stable = self
+            .ctx
+            .snapshot
+            .family(&before.family)
+            .and_then(|it| it.stable);
+        let is_open = |it: &&RemovalCheck| {
+            before.state() != DeliveryState::Applied
+                || !it.leftover.is_empty() && stable != RevisionNumber::stored(before.revision)
+        };
+        match before.removal_check.as_ref().filter(is_open) {
+            Some(open) => RemovalCheck {
+                leftover: String::new(),
+                ..open.clone()
+            },
+            None => RemovalCheck {
+                hash: before.hash.clone(),
+                family: before.family.clone(),
+                role: before.role.clone(),
+                revision: before.revision,
+                ..RemovalCheck::default()
+            },
+        }
+    }
+
+    fn removals(&self, check: &RemovalCheck, delivery: &store::Delivery) -> Arc<[Removal]> {
+        static FOUND: Memo<Arc<[Removal]>> = Memo::new(64 << 20);
+        let key = Digest::of("muster.removals.v1", &[&check.hash, &delivery.hash]);
+        let compute = || {
+            let RemovalCheck {
+                hash,
+                family,
+                role,
+                revision,
+                ..
+            } = check.clone();
+            let old = (self.ctx.config)(&store::Delivery {
+                hash,
+                family,
+                role,
+                revision,
+                ..store::Delivery::default()
+            })?;
+            let found = Arc::<[_]>::from(removals(&old, &(self.ctx.config)(delivery)?));
+            // Removals hold parts of the old config.
+            let bytes: usize = old
+                .values()
+                .filter(|_| !found.is_empty())
+                .map(|it| it.body.len())
+                .sum();
+            Some(FOUND.get_or(key, bytes.max(4 << 10), || found))
+        };
+        FOUND.get(&key).or_else(compute).unwrap_or_default()
+    }
+
+    /// Empty if the removals have taken effect. `None` if there is nothing to check, or no config to check it in.
+    fn leftover(&self, delivery: &store::Delivery) -> Option<String> {
+        static FOUND: Memo<String> = Memo::new(CACHED_MAX);
+        let (check, overlap) = (delivery.removal_check.as_ref()?, overlap(delivery));
+        self.shared(
+            &FOUND,
+            &[&check.hash, &delivery.hash, &[overlap as u8]],
+            |effective| {
+                let all = Some(self.removals(check, delivery)).filter(|it| !it.is_empty())?;
+                let remaining = all
+                    .iter()
+                    .filter(|it| it.is_checked(overlap) && it.remains_in(effective));
+                Some(
+                    Removal::describe(remaining).map_or(String::new(), |(names, remedy)| {
+                        format!(
+                            "a local config file keeps {}, which this change removes: {remedy}",
+                            cut(&names, NAMES_BYTES_MAX)
+                        )
+                    }),
+                )
+            },
+        )
+    }
+
+    /// Judges the effective config, unless the cache has the result for the same config and `inputs`.
+    fn shared<T: Clone>(
+        &self,
+        cache: &Memo<T>,
+        inputs: &[&[u8]],
+        judge: impl FnOnce(&Value) -> Option<T>,
+    ) -> Option<T> {
+        let effective = Some(effective_key(&self.agent)).filter(|it| !it.is_empty())?;
+        let key = Digest::of(
+            "muster.local.v1",
+            &[inputs, &[effective.as_bytes()]].concat(),
+        );
+        cache.get(&key).or_else(|| {
+            let result = judge(&self.effective_config()?)?;
+            Some(cache.get_or(key, 1, || result))
+        })
+    }
+
+    /// A Supervisor reports none if the merged config has not changed, as when a local file undoes the whole change.
+    fn effective_config(&self) -> Option<Value> {
+        let message = self.report.message.as_deref();
+        match message.and_then(|it| it.effective_config.as_ref()?.config_map.as_ref()) {
+            Some(reported) => super::effective::document(reported),
+            None => body::merged(self.agent.effective.as_ref()?, self.ctx.body),
+        }
+    }
+}
