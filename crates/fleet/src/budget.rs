@@ -10,7 +10,8 @@
 use std::collections::BTreeMap;
 
 use crate::desired_state::Reason;
-use crate::waves::{Size, WHOLE};
+use crate::share::WHOLE;
+use crate::waves::Size;
 
 /// Of how many agents of a domain may be in work or broken at once.
 #[derive(Clone, Debug, PartialEq, Eq)]

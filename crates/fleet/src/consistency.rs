@@ -1,6 +1,11 @@
-//! Does what runs agree with what was sent, as far as redaction lets one tell?
+//! Whether an effective config agrees with the delivered one, as far as redaction lets one tell.
 
-use crate::drift::content;
+mod content;
+mod unstable;
+
+pub use content::{Content, Difference, Layer, Origin, Sort, content};
+pub use unstable::unstable_keys;
+
 use crate::value::Value;
 
 /// The answer for one pair of configs.

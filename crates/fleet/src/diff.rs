@@ -10,7 +10,7 @@
 //! length changed; other lists are compared item by item.
 
 use crate::digest::Digest;
-use crate::redact;
+use crate::redact::{self, redact, redact_at, redact_path};
 use crate::value::{Map, Path, Segment, Value};
 use std::fmt;
 
@@ -57,6 +57,26 @@ pub fn diff(before: &Value, after: &Value) -> Diff {
     compare(before, after, Path::root(), &mut changes);
     changes.sort();
     Diff { changes }
+}
+
+/// Redacts the values in the changes from `before` to `after`. A changed secret still shows as a change.
+pub fn redact_changes(changes: &[Change], before: &Value, after: &Value) -> Vec<Change> {
+    let (before, after) = (redact(before), redact(after));
+    let redact_one = |change: &Change| {
+        // The document is preferred because siblings matter, as in `{name: API_KEY, value: x}`.
+        let side = |value: &Option<Value>, document: &Value| {
+            let value = value.as_ref()?;
+            let in_document = document.get(&change.path).cloned();
+            Some(in_document.unwrap_or_else(|| redact_at(&change.path, value)))
+        };
+        Change {
+            path: redact_path(&change.path),
+            kind: change.kind,
+            before: side(&change.before, &before),
+            after: side(&change.after, &after),
+        }
+    };
+    changes.iter().map(redact_one).collect()
 }
 
 // === impl Diff ===

@@ -8,6 +8,7 @@ pub mod digest;
 pub mod duration;
 pub mod sdk;
 pub mod selector;
+pub mod share;
 pub mod wording;
 
 pub mod bridge;

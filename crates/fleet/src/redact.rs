@@ -41,8 +41,8 @@ mod shapes;
 mod statement;
 mod text;
 
-pub(crate) use authored::{expects_secret, redact_path};
-pub use authored::{literal_secrets, redact_changes};
+pub use authored::literal_secrets;
+pub(crate) use authored::{expects_secret, redact_at, redact_path};
 pub use scalar::ScalarRule;
 pub use text::redact_text;
 

@@ -2,6 +2,7 @@
 
 mod allowlist;
 pub(crate) mod destinations;
+mod routes;
 #[cfg(test)]
 mod tests;
 mod topology;
@@ -12,6 +13,7 @@ use crate::sensitive::masks;
 
 pub use allowlist::{Allowlist, Stray};
 pub use destinations::AGENT_SPECIFIC;
+pub use routes::{Peer, Route, Routes};
 pub use topology::Topology;
 
 /// Of all kinds together. Each term is evaluated for every distinct config.

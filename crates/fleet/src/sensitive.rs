@@ -14,7 +14,6 @@ mod statements;
 pub mod status;
 #[cfg(test)]
 mod tests;
-pub mod watch;
 
 pub use allowed::allowed_names;
 pub use finder::{Finder, compile_re2};

@@ -184,7 +184,7 @@ impl Telemetry {
     pub fn may_drop(&self, role: &str) -> f64 {
         let share = self.may_drop.get(role).or(self.may_drop.get(""));
         share.map_or(0.0, |share| {
-            f64::from(*share) / f64::from(crate::waves::WHOLE)
+            f64::from(*share) / f64::from(crate::share::WHOLE)
         })
     }
 

@@ -7,6 +7,7 @@ pub mod exits;
 pub mod loss;
 pub mod outliers;
 pub mod series;
+pub mod watch;
 
 /// What one collector process did during one interval. Times are on the server's clock.
 ///

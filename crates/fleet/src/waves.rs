@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use crate::digest::Digest;
 use crate::rollout::WaveSpec;
 use crate::selector::Facts;
+use crate::share::WHOLE;
 use groups::Dealer;
 
 pub use groups::{Group, Groups, group_of, is_key};
@@ -24,9 +25,6 @@ pub enum Size {
     /// Thousandths of a percent: 10 % is 10 000. Rounds up, at least one member.
     Percent(u32),
 }
-
-/// All of it, in [`Size::Percent`].
-pub const WHOLE: u32 = 100_000;
 
 /// A member before waves are assigned.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,9 @@
 //! `kind: Budget`.
 
 use fleet::budget::Budget;
+use fleet::share::WHOLE;
 use fleet::value::Map;
-use fleet::waves::{Size, WHOLE};
+use fleet::waves::Size;
 
 use super::plan::size_text;
 use super::reader::{Reader, join};

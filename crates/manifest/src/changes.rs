@@ -6,10 +6,9 @@
 use std::collections::BTreeSet;
 
 use fleet::collector::Collector;
-use fleet::diff::{Change, Kind};
+use fleet::diff::{Change, Kind, redact_changes};
 use fleet::digest::Digest;
 use fleet::family::delivery_hash;
-use fleet::redact::redact_changes;
 use fleet::value::{Map, Path, Segment, Value};
 
 use super::write::document;

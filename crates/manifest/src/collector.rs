@@ -6,10 +6,10 @@ use fleet::collector::{Collector, FILE, Package, platform_name};
 use fleet::family::{ConfigMap, Role};
 use fleet::value::{Map, Value};
 
-use super::family::version;
+use super::fields::{map, text};
 use super::reader::{Reader, join};
+use super::scalar::version;
 use super::telemetry::is_endpoint;
-use super::write::{map, text};
 
 const PACKAGES_MAX: usize = 16;
 const URL_BYTES_MAX: usize = 1024;

@@ -6,9 +6,9 @@ use fleet::value::{Map, Value};
 use state::partition::merged_config;
 
 use super::FamilySpec;
-use super::family::CONTENT_TYPE;
+use super::config_files::CONTENT_TYPE;
+use super::fields::{map, text};
 use super::reader::Reader;
-use super::write::{map, text};
 
 const AT: &str = "spec.durability";
 const DIRECTORY_BYTES_MAX: usize = 1024;

@@ -5,8 +5,8 @@ use fleet::family::check_name;
 use fleet::selector::Selector;
 use fleet::value::{Map, Value};
 
+use super::fields::{map, text};
 use super::reader::Reader;
-use super::write::{map, text};
 
 /// Each is tried on every agent that breaks the rule.
 const EXCEPTIONS_MAX: usize = 200;

@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
-use fleet::family::{self, ConfigFile, ConfigMap, Role};
-use fleet::selector::Version;
+use fleet::family::{self, Role};
 use fleet::validate::Policy;
 use fleet::value::{Map, Value};
 use fleet::{components, drift, versions};
 
-use super::reader::{Reader, join};
-use super::scalar::{integer, selector};
+use super::config_files::body;
+use super::reader::Reader;
+use super::scalar::{integer, selector, version};
 use super::{
     ConfigPaths, FamilySpec, collector, durability, local_config, rules, telemetry, variables,
 };
@@ -19,11 +19,6 @@ use state::control::Settings;
 
 /// Most approvals that a family may ask for: more people than that do not look.
 const APPROVALS_MAX: u32 = 10;
-
-/// Name of a config in the map that a supervisor gets when the author names none.
-pub(super) const CONFIG_NAME: &str = "collector.yaml";
-
-pub(super) const CONTENT_TYPE: &str = "text/yaml";
 
 const SPEC_KEYS: [&str; 13] = [
     "precedence",
@@ -254,25 +249,6 @@ fn versions(family: &str, spec: &Map, reader: &mut Reader) -> Option<versions::P
     Some(policy)
 }
 
-pub(super) fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
-    if let Some(Value::Float(_)) = map.get(key) {
-        reader.mistake(
-            join(at, key),
-            "is a number, so 0.150 and 0.15 are the same: write the version in quotes",
-        );
-        return None;
-    }
-    let text = reader.optional(map, at, key)?;
-    let version = Version::parse(&text);
-    if version.is_none() {
-        reader.mistake(
-            join(at, key),
-            format!("is `{text}`, which is not a valid version: use one like 0.150.0"),
-        );
-    }
-    version
-}
-
 fn role(
     value: &Value,
     at: &str,
@@ -330,75 +306,4 @@ fn feature_gates(role: &Map, at: &str, reader: &mut Reader) -> Vec<String> {
         reader.mistake(format!("{at}.featureGates"), format!("must list up to {GATES_MAX} IDs, such as service.profilesSupport, each with `-` in front to turn it off"));
     }
     gates
-}
-
-/// `config: |` text, `config: {name: text}`, or `configFile: path`.
-pub(super) fn body(
-    map: &Map,
-    at: &str,
-    key: &str,
-    files: &BTreeMap<String, String>,
-    reader: &mut Reader,
-) -> Option<ConfigMap> {
-    let file_key = format!("{key}File");
-    let file = |body: &str| ConfigFile {
-        body: body.to_owned(),
-        content_type: CONTENT_TYPE.to_owned(),
-    };
-    match (map.get(key), reader.optional(map, at, &file_key)) {
-        (Some(_), Some(_)) => {
-            reader.mistake(at, format!("has both {key} and {file_key}: use one"));
-            None
-        }
-        (None, None) => None,
-        (None, Some(path)) => match files.get(&path) {
-            Some(body) => Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file(body))])),
-            None => {
-                reader.mistake_in(
-                    &join(at, &file_key),
-                    format!(
-                        "{file_key} `{path}` was not found: it is read relative to the manifest"
-                    ),
-                );
-                None
-            }
-        },
-        (Some(Value::String(text)), None) => {
-            Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file(text))]))
-        }
-        (Some(Value::Map(named)), None) => {
-            let mut config = ConfigMap::new();
-            for (name, value) in named {
-                match value.as_str() {
-                    _ if name == fleet::overlay::FILE => reader.mistake(
-                        join(at, key),
-                        format!(
-                            "has the file `{name}`, which Muster generates from overlays: remove it"
-                        ),
-                    ),
-                    Some(text) => {
-                        config.insert(name.clone(), file(text));
-                    }
-                    None => reader.mistake(
-                        format!("{}.{name}", join(at, key)),
-                        format!(
-                            "is {}: expected the config as a string (use `|`)",
-                            value.kind()
-                        ),
-                    ),
-                }
-            }
-            Some(config)
-        }
-        (Some(other), None) => {
-            reader.mistake(
-                join(at, key),
-                format!(
-                    "is {}: expected the config as a string (use `|`)",
-                    other.kind()
-                ),
-            );
-            None
-        }
-    }
 }

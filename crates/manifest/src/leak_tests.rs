@@ -3,8 +3,8 @@
 use fleet::leak_test::LeakTest;
 use fleet::value::{Map, Value};
 
+use super::fields::{map, text, texts};
 use super::reader::Reader;
-use super::write::{map, text, texts};
 
 /// Each test runs for every role that it applies to.
 const TESTS_MAX: usize = 16;

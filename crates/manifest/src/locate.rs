@@ -163,7 +163,7 @@ impl Document<'_> {
         let mut configs: Vec<Config<'s>> = match field(key) {
             None => vec![],
             Some(node) if node.children.is_empty() => {
-                vec![inline(crate::family::CONFIG_NAME, node)]
+                vec![inline(crate::config_files::CONFIG_NAME, node)]
             }
             Some(map) => map.children.iter().map(|it| inline(&it.key, it)).collect(),
         };

@@ -12,9 +12,10 @@ use fleet::value::{Map, Value};
 use fleet::variables::references;
 use state::control::Documents;
 
-use super::family::{CONFIG_NAME, approvals, body};
+use super::config_files::{CONFIG_NAME, body};
+use super::family::approvals;
+use super::fields::{map, text, texts};
 use super::reader::Reader;
-use super::write::{map, text, texts};
 use super::{Manifest, exceptions, leak_tests, sensitive};
 
 pub use compose::{ComposeError, compose, exempt_roles, trial_config};

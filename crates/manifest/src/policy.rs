@@ -5,8 +5,9 @@ use fleet::policy::FleetPolicy;
 use fleet::search::Search;
 use fleet::value::{Map, Value};
 
+use super::fields::{map, text, texts};
 use super::reader::Reader;
-use super::write::{self, map, text, texts};
+use super::write;
 use super::{exceptions, leak_tests, rules};
 
 /// Of rules, and of destinations. Each is evaluated for every distinct config.

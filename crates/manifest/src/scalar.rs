@@ -1,6 +1,7 @@
 //! Sizes, durations and flags as people write them.
 
 use fleet::selector::Selector;
+use fleet::selector::Version;
 use fleet::value::{Map, Value};
 use fleet::waves::Size;
 
@@ -83,4 +84,23 @@ pub(super) fn selector(map: &Map, at: &str, key: &str, reader: &mut Reader) -> O
     parsed
         .map_err(|why| reader.mistake(join(at, key), format!(": {why}")))
         .ok()
+}
+
+pub(super) fn version(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<Version> {
+    if let Some(Value::Float(_)) = map.get(key) {
+        reader.mistake(
+            join(at, key),
+            "is a number, so 0.150 and 0.15 are the same: write the version in quotes",
+        );
+        return None;
+    }
+    let text = reader.optional(map, at, key)?;
+    let version = Version::parse(&text);
+    if version.is_none() {
+        reader.mistake(
+            join(at, key),
+            format!("is `{text}`, which is not a valid version: use one like 0.150.0"),
+        );
+    }
+    version
 }

@@ -10,9 +10,9 @@ use fleet::sensitive::{self, DEFAULT_RELEASE, FIRST_RELEASE, PATTERNS_MAX, Patte
 use fleet::value::{Map, Value};
 
 use super::Manifest;
+use super::fields::{map, text, texts};
 use super::overlay::min_version;
 use super::reader::Reader;
-use super::write::{map, text, texts};
 
 const AT: &str = "spec.sensitive";
 

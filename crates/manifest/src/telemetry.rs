@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 
 use fleet::family::{ConfigFile, Role};
+use fleet::share::WHOLE;
 use fleet::telemetry::{FILE, INTERVALS_MS, Telemetry};
 use fleet::value::{Map, Value};
-use fleet::waves::{Size, WHOLE};
+use fleet::waves::Size;
 
-use super::family::CONTENT_TYPE;
+use super::config_files::CONTENT_TYPE;
 use super::reader::{Reader, join};
 use super::{duration_text, size_text};
 use state::partition::merged_config;

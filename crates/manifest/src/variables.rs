@@ -25,8 +25,8 @@ pub use secrets::{hide_in_revision, hide_in_spec, secret_warning, secrets};
 pub use upload::read_upload;
 
 use super::Mistake;
+use super::fields::{map, text};
 use super::reader::Reader;
-use super::write::{map, text};
 
 const AT: &str = "spec.variables";
 const KEY_BYTES_MAX: usize = 255;

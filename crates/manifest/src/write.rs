@@ -16,7 +16,8 @@ use fleet::validate::{Policy, Rule};
 use fleet::value::{Map, Value};
 use fleet::waves::Size;
 
-use super::family::CONFIG_NAME;
+use super::config_files::CONFIG_NAME;
+use super::fields::{map, text, texts};
 use super::plan::size_text;
 use super::{FamilySpec, Manifest, duration_text, local_config};
 use state::control::{BUDGET_KEY, Settings};
@@ -388,20 +389,6 @@ fn size_value(size: Size) -> Value {
 
 fn count(number: u64) -> Value {
     Value::Int(i64::try_from(number).unwrap_or(i64::MAX))
-}
-
-/// A list under its key, unless it is empty.
-pub(super) fn texts(key: &str, items: &[String]) -> Option<(String, Value)> {
-    let list = Value::List(items.iter().map(|it| text(it)).collect());
-    (!items.is_empty()).then(|| (key.to_owned(), list))
-}
-
-pub(super) fn text(text: &str) -> Value {
-    Value::String(text.to_owned())
-}
-
-pub(super) fn map<const N: usize>(fields: [(&str, Value); N]) -> Map {
-    Map::from(fields.map(|(key, value)| (key.to_owned(), value)))
 }
 
 /// Only the fields that are there.

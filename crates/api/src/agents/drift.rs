@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use control::drift::{Norms, Seen};
+use fleet::consistency::{Content, Difference, Layer, content};
 use fleet::desired_state::{Desired, RevisionNumber};
 use fleet::digest::Digest;
-use fleet::drift::{Content, Difference, Drift, Layer, Subject, content, drift};
+use fleet::drift::{Drift, Subject, drift};
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::offer::State;
 use fleet::reasons::AgentCondition;

@@ -2,8 +2,9 @@
 
 mod queries;
 
-use fleet::flows::{self, Cohort, Edge, Gateways, Node, Peer, Place, Traffic};
+use fleet::flows::{self, Cohort, Edge, Gateways, Node, Place, Traffic};
 use fleet::model::SIGNALS;
+use fleet::search::Peer;
 use fleet::wording::thousands;
 use foldhash::HashMap;
 use proto::api::{self, FlowNodeKind};

@@ -12,7 +12,8 @@ use fleet::family::delivery_hash;
 use fleet::host::LocalConfig;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
-use fleet::waves::{Size, WHOLE};
+use fleet::share::WHOLE;
+use fleet::waves::Size;
 use manifest::{
     drift_name, duration_text, missing_name, owner_change_name, policy_text, settings_text,
     size_text, versions_text,

@@ -6,12 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::diff::{Change, Kind, diff, masked_effects};
+use fleet::consistency::{Difference, Origin, Sort, content};
+use fleet::diff::{Change, Kind, diff, masked_effects, redact_changes};
 use fleet::digest::Digest;
-use fleet::drift::{Difference, Origin, Sort, content};
 use fleet::family::ConfigMap;
 use fleet::host::{self, LocalConfig, Overlap, Removal};
-use fleet::redact::redact_changes;
 use fleet::value::{Map, Value};
 use fleet::variables::{Mask, Values};
 use partition::control::variables::{Merged, Rendered};

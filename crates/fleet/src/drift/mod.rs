@@ -1,17 +1,12 @@
 //! Drift: what an agent runs is not what it should run, in one of five ways. Reported, never healed silently.
 
-mod content;
-mod unstable;
-
 use std::fmt;
 
+use crate::consistency::{Content, Difference};
 use crate::desired_state::RevisionNumber;
 use crate::digest::Digest;
 use crate::offer::{Reported, State};
 use crate::versions::Violation;
-
-pub use content::{Content, Difference, Layer, Origin, Sort, content};
-pub use unstable::unstable_keys;
 
 /// One way in which an agent is not what it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]

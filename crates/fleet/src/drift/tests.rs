@@ -1,6 +1,7 @@
 //! Drift, kind by kind.
 
 use super::*;
+use crate::consistency::{Layer, content};
 use crate::selector::Version;
 use crate::value::testing::flow;
 

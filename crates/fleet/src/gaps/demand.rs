@@ -258,7 +258,7 @@ fn by_settings<'a>(
             )])))
         };
         if let Some((wanted, found)) = alone(components).zip(alone(config))
-            && crate::drift::content(&wanted, &found, &[]).is_drift()
+            && crate::consistency::content(&wanted, &found, &[]).is_drift()
         {
             return Verdict::Altered(format!(
                 "{kind} {id} has other settings than the overlay gives it"

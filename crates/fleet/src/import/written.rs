@@ -1,7 +1,7 @@
 //! A config as its author wrote it: how an agent differs from it, and which parts only serve to report to Muster.
 
 use super::Source;
-use crate::drift::{Difference, Sort, content};
+use crate::consistency::{Difference, Sort, content};
 use crate::host::remove_placeholder;
 use crate::model::{Config, Kind, NOP, write};
 use crate::redact::redact;
@@ -25,7 +25,7 @@ pub fn differences(written: &Value, agent: &Source<'_>) -> Option<Vec<String>> {
     let settings = compared
         .all()
         .iter()
-        .filter(|it| agent.is_raw && it.origin == crate::drift::Origin::Default);
+        .filter(|it| agent.is_raw && it.origin == crate::consistency::Origin::Default);
     let sentence = |it: &Difference| match (it.sort, &it.delivered, &it.effective) {
         (Sort::Changed, Some(file), Some(runs)) => format!(
             "{} is {runs}, and the family would change it to {file}",

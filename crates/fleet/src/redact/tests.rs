@@ -1,4 +1,5 @@
 use super::*;
+use crate::diff::redact_changes;
 use crate::value::testing::{any_value, flow};
 use proptest::prelude::*;
 

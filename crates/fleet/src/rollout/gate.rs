@@ -7,7 +7,8 @@ use crate::bucket::{self, Bucket, Counts};
 use crate::churn::{self, Refill};
 use crate::offer::Failure;
 use crate::reasons::{Cause, Waiting};
-use crate::waves::{Size, WHOLE};
+use crate::share::WHOLE;
+use crate::waves::Size;
 
 /// When a wave passes and when it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -6,7 +6,8 @@ use crate::desired_state::Scope;
 use crate::offer::Failure;
 use crate::reasons::Cause;
 use crate::selector::Selector;
-use crate::waves::{self, Size, WHOLE};
+use crate::share::WHOLE;
+use crate::waves::{self, Size};
 
 /// Keeps a plan short enough for an operator to follow.
 pub const WAVES_MAX: usize = 32;

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use super::destinations::{self, Destination, Purpose};
+use super::routes::{Peer, Routes, Use};
 use super::{Allowlist, Component, Stray};
-use crate::flows::{Peer, Routes, Use};
 use crate::model::{self, Config, Graph, Kind, Output, Trait, type_of};
 use crate::selector::Pattern;
 use crate::sensitive::masks;

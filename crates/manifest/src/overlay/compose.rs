@@ -14,9 +14,9 @@ use fleet::value::{Map, Value};
 use state::control::files;
 use state::partition::merged_config;
 
+use crate::config_files::{CONFIG_NAME, CONTENT_TYPE};
 use crate::durability;
-use crate::family::{CONFIG_NAME, CONTENT_TYPE};
-use crate::write::{map, text};
+use crate::fields::{map, text};
 
 use super::components;
 

@@ -3,7 +3,7 @@ use fleet::overlay::FILE;
 use state::partition::merged_config;
 
 use super::*;
-use crate::family::CONTENT_TYPE;
+use crate::config_files::CONTENT_TYPE;
 use crate::{inline, parse};
 
 const MASK: &str = "processors: {redaction/mask: {allow_all_keys: true}}";

@@ -4,9 +4,9 @@ use fleet::sensitive::{Rules, Sensitive};
 use fleet::value::{Map, Value};
 
 use super::{AT, pattern};
+use crate::fields::{text, texts};
 use crate::overlay::check_family_globs;
 use crate::reader::Reader;
-use crate::write::{text, texts};
 
 /// Of each list but `native`. The stock engine's config repeats them for each kind of record.
 const ENTRIES_MAX: usize = 32;

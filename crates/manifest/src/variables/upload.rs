@@ -8,7 +8,7 @@ use proto::api;
 
 use super::header::Wanted;
 use super::{check_size, csv, names};
-use crate::family::body;
+use crate::config_files::body;
 use crate::reader::Reader;
 
 /// The rows that the file would give the manifest's family. The rest of the manifest may be unfinished.

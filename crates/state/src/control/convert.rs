@@ -14,9 +14,10 @@ use fleet::rollout::{
     Role as RoleProgress, Rollout, State, WaveSpec, default_plan, rollback_plan, urgent_plan,
 };
 use fleet::selector::{Selector, Version};
+use fleet::share::WHOLE;
 use fleet::telemetry::Telemetry;
 use fleet::validate::{Policy, Rule};
-use fleet::waves::{Size, WHOLE};
+use fleet::waves::Size;
 use fleet::{components, drift, versions};
 use proto::store::{self, RolloutState};
 use std::collections::BTreeMap;

@@ -75,7 +75,7 @@ pub fn removals(old: &ConfigMap, new: &ConfigMap) -> Vec<Removal> {
 
 /// The keys of the config map that the config loader drops at random.
 pub fn unstable_keys(config: &ConfigMap) -> BTreeSet<Path> {
-    fleet::drift::unstable_keys(&parsed(config).unwrap_or_default())
+    fleet::consistency::unstable_keys(&parsed(config).unwrap_or_default())
 }
 
 fn parsed(config: &ConfigMap) -> Option<BTreeMap<String, Value>> {

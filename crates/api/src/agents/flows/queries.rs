@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use control::drift::Norms;
 use fleet::diff::listens_on;
-use fleet::flows::{Cohort, Gateways, Routes};
+use fleet::flows::{Cohort, Gateways};
+use fleet::search::Routes;
 use foldhash::{HashMap, HashSet};
 use partition::Partition;
 use partition::client::{Query, configs};

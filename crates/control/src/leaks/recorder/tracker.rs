@@ -10,7 +10,7 @@ use fleet::digest::Digest;
 use fleet::gaps::{Demand, Verdict};
 use fleet::offer::Reported;
 use fleet::sensitive::gap::Gap;
-use fleet::sensitive::watch::{Setup, Stretch, Watch};
+use fleet::usage::watch::{Setup, Stretch, Watch};
 use partition::Partition;
 use partition::client::configs;
 use proto::store::{LeakRecording, LeakRow, LeakRowKind, Link};

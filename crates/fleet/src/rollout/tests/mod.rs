@@ -13,7 +13,8 @@ use crate::bucket::Bucket;
 use crate::desired_state::{Rollback, Scope};
 use crate::offer::Failure;
 use crate::reasons::Located;
-use crate::waves::{Size, WHOLE};
+use crate::share::WHOLE;
+use crate::waves::Size;
 use proptest::prelude::*;
 
 fn counts(of: &[(Bucket, u64)]) -> Counts {

@@ -1,7 +1,7 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::drift::content;
+use fleet::consistency::content;
 use fleet::search::{AGENT_SPECIFIC, Topology};
 use prost::Message;
 use proto::yaml::parse;

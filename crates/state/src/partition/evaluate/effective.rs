@@ -1,7 +1,6 @@
 //! Compares a reported effective config with the last delivery, once for all agents that report the same.
 
-use fleet::consistency::Consistency;
-use fleet::drift::content;
+use fleet::consistency::{Consistency, content};
 use fleet::family::{ConfigMap, delivery_hash};
 use fleet::value::Value;
 use memchr::memmem;

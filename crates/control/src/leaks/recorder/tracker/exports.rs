@@ -1,7 +1,7 @@
 //! Turns one export into rows, and into a match that is stored with its agent.
 
-use fleet::sensitive::watch::{Setup, Shown};
 use fleet::usage::counts::{Interval, Queued, Step, Subject};
+use fleet::usage::watch::{Setup, Shown};
 use partition::Partition;
 use partition::ledger::{Fatal, table};
 use proto::store::{self, LeakCount, LeakRow, LeakRowKind, MatchSpan};

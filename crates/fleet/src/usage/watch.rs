@@ -2,7 +2,7 @@
 //!
 //! Time is watched only once an export covers it. Whatever no export explains becomes a gap.
 
-use super::gap::Gap;
+use crate::sensitive::gap::Gap;
 use crate::usage::counts::{Interval, Queued};
 
 /// After a clean stop, a collector that starts within this time is taken to be the next one.

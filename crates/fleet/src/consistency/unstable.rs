@@ -77,7 +77,7 @@ fn conflicts(own: &Value, other: &Value, path: Path, found: &mut BTreeSet<Path>)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::drift::content;
+    use crate::consistency::content;
     use crate::merge::merge;
     use crate::value::testing::flow;
 

@@ -1,0 +1,84 @@
+//! A config in a manifest: inline, as several named files, or by its path.
+
+use std::collections::BTreeMap;
+
+use fleet::family::{ConfigFile, ConfigMap};
+use fleet::value::{Map, Value};
+
+use super::reader::{Reader, join};
+
+/// Name of a config in the map that a supervisor gets when the author names none.
+pub(super) const CONFIG_NAME: &str = "collector.yaml";
+
+pub(super) const CONTENT_TYPE: &str = "text/yaml";
+
+/// `config: |` text, `config: {name: text}`, or `configFile: path`.
+pub(super) fn body(
+    map: &Map,
+    at: &str,
+    key: &str,
+    files: &BTreeMap<String, String>,
+    reader: &mut Reader,
+) -> Option<ConfigMap> {
+    let file_key = format!("{key}File");
+    let file = |body: &str| ConfigFile {
+        body: body.to_owned(),
+        content_type: CONTENT_TYPE.to_owned(),
+    };
+    match (map.get(key), reader.optional(map, at, &file_key)) {
+        (Some(_), Some(_)) => {
+            reader.mistake(at, format!("has both {key} and {file_key}: use one"));
+            None
+        }
+        (None, None) => None,
+        (None, Some(path)) => match files.get(&path) {
+            Some(body) => Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file(body))])),
+            None => {
+                reader.mistake_in(
+                    &join(at, &file_key),
+                    format!(
+                        "{file_key} `{path}` was not found: it is read relative to the manifest"
+                    ),
+                );
+                None
+            }
+        },
+        (Some(Value::String(text)), None) => {
+            Some(ConfigMap::from([(CONFIG_NAME.to_owned(), file(text))]))
+        }
+        (Some(Value::Map(named)), None) => {
+            let mut config = ConfigMap::new();
+            for (name, value) in named {
+                match value.as_str() {
+                    _ if name == fleet::overlay::FILE => reader.mistake(
+                        join(at, key),
+                        format!(
+                            "has the file `{name}`, which Muster generates from overlays: remove it"
+                        ),
+                    ),
+                    Some(text) => {
+                        config.insert(name.clone(), file(text));
+                    }
+                    None => reader.mistake(
+                        format!("{}.{name}", join(at, key)),
+                        format!(
+                            "is {}: expected the config as a string (use `|`)",
+                            value.kind()
+                        ),
+                    ),
+                }
+            }
+            Some(config)
+        }
+        (Some(other), None) => {
+            reader.mistake(
+                join(at, key),
+                format!(
+                    "is {}: expected the config as a string (use `|`)",
+                    other.kind()
+                ),
+            );
+            None
+        }
+    }
+}
