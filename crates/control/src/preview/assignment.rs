@@ -386,8 +386,8 @@ mod tests {
         };
         let wave = |(at, zone): (usize, &Option<&str>)| WaveSpec {
             size: match at + 1 == zones.len() {
-                true => Size::Percent(waves::WHOLE),
-                false => Size::Percent(waves::WHOLE / 2),
+                true => Size::Percent(fleet::share::WHOLE),
+                false => Size::Percent(fleet::share::WHOLE / 2),
             },
             zone: zone.map(str::to_owned),
             ..WaveSpec::default()

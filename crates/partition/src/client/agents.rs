@@ -1,6 +1,5 @@
 //! Queries about agents that several callers share.
 
-use std::collections::BTreeMap;
 
 use fleet::selector::Selector;
 use fleet::value::Value;

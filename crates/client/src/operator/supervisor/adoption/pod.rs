@@ -128,7 +128,7 @@ fn check_local_file(config: &Value) -> Result<(), Failure> {
         )
         .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
     }
-    if !formats::render::generated_masking(config).is_empty() {
+    if !fleet::sensitive::masks::generated(config).is_empty() {
         return Err(Failure::usage(
             "the config has rendered overlays, which would conflict with a family's",
         )
