@@ -1,5 +1,6 @@
 //! Simulations, in one binary so that they are linked once.
 
+mod answers;
 mod evidence;
 mod faults;
 mod governance;

@@ -23,9 +23,9 @@ use sim::runtime::SimRuntime;
 pub use agent::{Agent, Id, host};
 pub use bug::Bug;
 pub use script::Script;
+pub use server::Server;
 
 use agent::Reaction;
-use server::Server;
 
 pub struct World {
     pub server: Server,

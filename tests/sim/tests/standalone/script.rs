@@ -222,7 +222,7 @@ impl Script {
     }
 
     /// The newest rollout of a family, or of all.
-    fn rollout(&self, family: &str) -> store::Rollout {
+    pub fn rollout(&self, family: &str) -> store::Rollout {
         let documents = self.world.server.documents();
         let mut newest_first = self
             .rollouts
@@ -307,7 +307,7 @@ impl Script {
         }
     }
 
-    async fn apply(&self, yaml: String) -> ops::Result<()> {
+    pub async fn apply(&self, yaml: String) -> ops::Result<()> {
         let request = api::ApplyRequest {
             manifests: vec![api::Manifest {
                 yaml,

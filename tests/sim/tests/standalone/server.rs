@@ -87,7 +87,7 @@ impl Server {
         self.cx.control.read().clone()
     }
 
-    fn partition(&self, id: Id) -> &Partition {
+    pub fn partition(&self, id: Id) -> &Partition {
         &self.partitions[self.locate(id).0]
     }
 
