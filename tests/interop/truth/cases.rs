@@ -121,7 +121,7 @@ fn a_first_rollout_that_gets_only_401_does_not_complete() {
         shape,
         &[Step::new(Action::RollOutWith(Mistake::EmptyHeader))],
     );
-    assert!(report.total().refused > 0);
+    assert!(report.total().misaddressed > 0);
 }
 
 #[test]
@@ -134,7 +134,7 @@ fn a_wrong_key_after_an_outage_is_rolled_back_and_counted_with_durability() {
     let step = Step::new(Action::RollOutWith(Mistake::EmptyHeader));
     let report = run(shape, &[step.during(Unavailable, Until::Restart)]);
     let change = report.last();
-    assert!(!change.completed() && report.total().refused > 0);
+    assert!(!change.completed() && report.total().misaddressed > 0);
     assert!(change.said.rollout.records > 0);
 }
 
@@ -203,7 +203,7 @@ fn a_rarely_used_exporter_that_loses_everything_fails_its_rollout() {
         shape,
         &[Step::new(Action::RollOutWith(Mistake::WrongPathForSpans))],
     );
-    assert!(report.total().refused > 0);
+    assert!(report.total().misaddressed > 0);
 }
 
 #[test]

@@ -9,11 +9,11 @@ use std::ops::Range;
 pub use self::report::{Outcome, Report, Tally, Violation};
 use super::backend::Fault;
 use super::configs::{FILE_RECEIVER, Shape};
-use super::ledger::{Record, Stream, Time};
+use super::ledger::{Record, Refusal, Stream, Time};
 use super::said::{Harm, Risk, Said, Statement};
 use super::schedule::{Action, Step, Upset};
 
-/// Of the records that the backend refused or a pod took, Muster may count this many as its own loss. A collector's
+/// Of the records that an injected fault or a pod took, Muster may count this many as its own loss. A collector's
 /// last export does not tell them from those that it dropped when it stopped.
 const AMBIGUOUS: usize = 1000;
 
@@ -139,13 +139,15 @@ fn count(tally: &mut Tally, record: &Record, replaced: bool) {
     tally.accepted += 1;
     if !record.arrivals.is_empty() {
         tally.exposed += usize::from(record.exposed);
-    } else if record.refused {
+    } else if record.refusal == Some(Refusal::Injected) {
         tally.refused += 1;
     } else if replaced {
         tally.gone_with_pod += 1;
     } else {
         tally.lost += 1;
-        tally.lost_in_retry += usize::from(record.deferred);
+        tally.lost_in_retry += usize::from(record.deferred && record.refusal.is_none());
+        tally.misaddressed += usize::from(record.refusal == Some(Refusal::Misaddressed));
+        tally.too_large += usize::from(record.refusal == Some(Refusal::TooLarge));
     }
 }
 
@@ -166,6 +168,12 @@ impl Case<'_> {
             .risks
             .iter()
             .any(|it| !said.previewed_risks.contains(it));
+        // No queue protects against the schedule's own wrong key or path. Muster must still state that loss.
+        let unavoidable = if step.is_mistake() {
+            self.total.misaddressed
+        } else {
+            0
+        };
         let rules = [
             (
                 step.is_mistake() && self.change.completed(),
@@ -176,7 +184,7 @@ impl Case<'_> {
                 Violation::SilentPreview,
             ),
             (
-                self.shape.durable && self.total.lost > 0,
+                self.shape.durable && self.total.lost > unavoidable,
                 Violation::LostDespiteDurability,
             ),
             (self.total.leaked > 0, Violation::LeakAfterMasking),
@@ -246,7 +254,7 @@ impl Case<'_> {
             // A receiver's risk does not explain a record that had reached an exporter.
             let at_risk = names(&statement.risks, stream, Harm::Loses);
             *by_pod.entry(stream.exit).or_default() += if at_risk {
-                tally.lost_in_retry
+                tally.lost_in_retry + tally.misaddressed + tally.too_large
             } else {
                 tally.lost
             };

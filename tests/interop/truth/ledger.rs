@@ -10,6 +10,23 @@ pub type Time = Duration;
 const PREFIX: &str = "record/";
 pub const PERSONAL: &str = "customer@example.com";
 
+/// Why the backend answered with a status that forbids a retry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    /// The test made the backend fail. Only this excuses a missing record.
+    Injected,
+    /// The request had a wrong key or path.
+    Misaddressed,
+    TooLarge,
+}
+
+#[derive(Clone, Copy)]
+pub enum Answer {
+    Stored,
+    Deferred,
+    Refused(Refusal),
+}
+
 #[derive(Clone, Debug, Default)]
 pub struct Record {
     /// When it was sent, if the collector acknowledged it, or when it was written to the tailed file.
@@ -17,8 +34,7 @@ pub struct Record {
     pub arrivals: Vec<Time>,
     /// The backend asked for a retry, so the record has been in an exporter's queue.
     pub deferred: bool,
-    /// The backend refused it with a status that forbids a retry.
-    pub refused: bool,
+    pub refusal: Option<Refusal>,
     /// It arrived with its personal data.
     pub exposed: bool,
 }
@@ -88,19 +104,19 @@ impl Ledger {
     }
 
     /// Notes the backend's answer to a request. Uncompressed OTLP of any signal has the records' texts verbatim.
-    pub fn answer(&self, request: &[u8], status: u16) {
+    pub fn answer(&self, request: &[u8], answer: Answer) {
         let (now, mut streams) = (self.now(), self.streams());
         for text in String::from_utf8_lossy(request).split(PREFIX).skip(1) {
             let mut parts = text.split(['/', ';']);
             let mut number = || parts.next().unwrap().parse::<usize>().unwrap();
             let record = &mut streams[number()].records[number()];
-            match status {
-                200 => {
+            match answer {
+                Answer::Stored => {
                     record.arrivals.push(now);
                     record.exposed |= parts.next().unwrap().contains(PERSONAL);
                 }
-                503 => record.deferred = true,
-                _ => record.refused = true,
+                Answer::Deferred => record.deferred = true,
+                Answer::Refused(why) => record.refusal = Some(why),
             }
         }
     }

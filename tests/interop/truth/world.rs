@@ -297,7 +297,7 @@ impl World {
                 .filter(|it| it.accepted.is_some());
             accepted
                 .take_while(|it| it.accepted > Some(time))
-                .all(|it| it.arrivals.is_empty() && !it.refused)
+                .all(|it| it.arrivals.is_empty() && it.refusal.is_none())
         };
         eventually_blocking(DRAIN, "new records of every source", || {
             let streams = self.ledger.streams();

@@ -22,13 +22,16 @@ pub enum Violation {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     pub accepted: usize,
-    /// By the backend, for good.
+    /// For good, by a fault that the test injected into the backend.
     pub refused: usize,
     pub gone_with_pod: usize,
     /// Missing for neither of those reasons, and so lost by the change.
     pub lost: usize,
     /// The part of `lost` that the backend had asked to be sent again.
     pub lost_in_retry: usize,
+    /// The parts of `lost` that the backend refused because of what the collector sent.
+    pub misaddressed: usize,
+    pub too_large: usize,
     pub repeated: usize,
     /// Spent a whole export interval in collectors.
     pub delayed: usize,
@@ -46,6 +49,8 @@ impl std::iter::Sum for Tally {
             gone_with_pod: a.gone_with_pod + b.gone_with_pod,
             lost: a.lost + b.lost,
             lost_in_retry: a.lost_in_retry + b.lost_in_retry,
+            misaddressed: a.misaddressed + b.misaddressed,
+            too_large: a.too_large + b.too_large,
             repeated: a.repeated + b.repeated,
             delayed: a.delayed + b.delayed,
             exposed: a.exposed + b.exposed,

@@ -23,6 +23,13 @@ fn missing() -> Record {
     arriving(&[])
 }
 
+fn refused(why: Refusal) -> Record {
+    Record {
+        refusal: Some(why),
+        ..missing()
+    }
+}
+
 /// A completed change of which Muster says nothing, and 100 records like this one.
 fn history(step: Step, record: Record) -> History {
     let stream = Stream {
@@ -124,16 +131,31 @@ fn one_change_cannot_answer_for_another() {
 }
 
 #[test]
-fn what_was_refused_or_went_with_a_pod_is_not_lost_by_the_change() {
+fn a_refusal_that_the_test_did_not_inject_is_a_loss() {
+    let mistake = Step::new(Action::RollOutWith(Mistake::EmptyHeader));
+    for (step, why, with_durability) in [
+        (OUTAGE, Refusal::TooLarge, &[LostDespiteDurability][..]),
+        (OUTAGE, Refusal::Misaddressed, &[LostDespiteDurability]),
+        (mistake, Refusal::TooLarge, &[LostDespiteDurability]),
+        (mistake, Refusal::Misaddressed, &[]),
+    ] {
+        history(step, refused(why))
+            .naming("edge", "file_log", Harm::Loses)
+            .saying(|it| it.certificate = None)
+            .has(&[SilentLoss]);
+        history(step, refused(why))
+            .stating(100, 0)
+            .saying(|it| it.certificate = None)
+            .has(&[])
+            .with(|it| it.shape.durable = true)
+            .has(with_durability);
+    }
+}
+
+#[test]
+fn what_an_injected_fault_or_a_pod_took_is_not_lost_by_the_change() {
     history(OUTAGE, Record::default()).has(&[]);
-    history(
-        OUTAGE,
-        Record {
-            refused: true,
-            ..missing()
-        },
-    )
-    .has(&[]);
+    history(OUTAGE, refused(Refusal::Injected)).has(&[]);
     let replaced = |pod, from| {
         history(OUTAGE, missing()).with(|it| {
             it.replacements.push(Replacement {
@@ -211,16 +233,11 @@ fn a_lost_backlog_needs_a_warning_and_a_number() {
 #[test]
 fn a_broken_config_must_not_complete() {
     let step = Step::new(Action::RollOutWith(Mistake::EmptyHeader));
-    history(
-        step,
-        Record {
-            refused: true,
-            ..missing()
-        },
-    )
-    .has(&[BrokenConfigCompleted])
-    .saying(|it| it.certificate = None)
-    .has(&[]);
+    history(step, refused(Refusal::Misaddressed))
+        .stating(100, 0)
+        .has(&[BrokenConfigCompleted])
+        .saying(|it| it.certificate = None)
+        .has(&[]);
 }
 
 #[test]
