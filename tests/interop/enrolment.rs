@@ -8,7 +8,7 @@ use system_tests::server::Server;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ARRIVAL, arrives};
-use crate::peers::{Home, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor, programs};
 
 /// A self-signed certificate, which is its own authority, and its key.
 fn certificate(home: &Home, name: &str) -> [String; 2] {
@@ -68,6 +68,7 @@ fn an_enrolled_supervisor_connects_until_its_credential_is_revoked() {
     let setup = Setup {
         name: "enrolled",
         role: "agent",
+        programs: programs(),
         endpoint: &format!("wss://{}/v1/opamp", server.opamp),
         token: Some(token.trim()),
         authority: Some(Path::new(&authority)),

@@ -11,7 +11,7 @@ use system_tests::server::{Server, free_address};
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::logs::{self, Sink, Stream};
-use crate::peers::{Home, QUICK, Setup, Supervisor, source};
+use crate::peers::{Home, QUICK, Setup, Supervisor, programs, source};
 
 /// Supervisors bootstrap their collector before they connect, several at once on a small machine.
 pub const ARRIVAL: Duration = Duration::from_secs(60);
@@ -96,6 +96,7 @@ impl Fleet {
                 Setup {
                     name,
                     role,
+                    programs: programs(),
                     endpoint: &endpoint,
                     token,
                     authority: None,

@@ -15,7 +15,7 @@ use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use crate::fleet::{self, Ended, FAMILY, ROLLOUT, STARTING, arrives};
 use crate::logs::Stream;
-use crate::peers::{Home, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor, programs};
 
 /// Covers the old collector's last export, of up to 3 s, and the start of the new one on a busy machine.
 const APPLY_TIMEOUT: &str = "--apply-timeout=10s";
@@ -75,6 +75,7 @@ impl Site {
             let setup = Setup {
                 name: &format!("agent-{n}"),
                 role: "agent",
+                programs: programs(),
                 endpoint: &endpoint,
                 token: Some(&token),
                 authority: options.secure.then_some(certificate.as_path()),

@@ -31,8 +31,8 @@ pub fn source() -> &'static Path {
 }
 
 /// The collector's version, unless `build --newest` made the programs.
-pub fn supervisor_version() -> String {
-    let named = std::fs::read_to_string(programs().join("supervisor-version"));
+pub fn supervisor_version(programs: &Path) -> String {
+    let named = std::fs::read_to_string(programs.join("supervisor-version"));
     named.map_or_else(|_| COLLECTOR.to_owned(), |text| text.trim().to_owned())
 }
 
@@ -40,25 +40,34 @@ pub fn supervisor_version() -> String {
 pub fn programs() -> &'static Path {
     static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
     DIRECTORY.get_or_init(|| {
-        if let Some(directory) = std::env::var_os("MUSTER_INTEROP_DIR") {
-            return directory.into();
-        }
-        let build = Command::new(source().join("build"))
-            .stderr(Stdio::inherit())
-            .output()
-            .unwrap();
-        assert!(
-            build.status.success(),
-            "tests/interop/build failed: {}",
-            build.status
-        );
-        String::from_utf8(build.stdout)
-            .unwrap()
-            .lines()
-            .last()
-            .unwrap()
-            .into()
+        std::env::var_os("MUSTER_INTEROP_DIR").map_or_else(|| built(&[]), PathBuf::from)
     })
+}
+
+/// As [`programs`], with the newest pinned Supervisor.
+pub fn newest_programs() -> &'static Path {
+    static DIRECTORY: OnceLock<PathBuf> = OnceLock::new();
+    DIRECTORY.get_or_init(|| built(&["--newest"]))
+}
+
+/// Runs `build`, and returns the folder that it prints.
+pub fn built(options: &[&str]) -> PathBuf {
+    let build = Command::new(source().join("build"))
+        .args(options)
+        .stderr(Stdio::inherit())
+        .output()
+        .unwrap();
+    assert!(
+        build.status.success(),
+        "tests/interop/build failed: {}",
+        build.status
+    );
+    String::from_utf8(build.stdout)
+        .unwrap()
+        .lines()
+        .last()
+        .unwrap()
+        .into()
 }
 
 /// A directory that stays when the test fails.
@@ -158,6 +167,8 @@ pub struct Setup<'a> {
     /// Reported as host.name, so that `muster agents get` finds it by this.
     pub name: &'a str,
     pub role: &'a str,
+    /// The folder with the Supervisor.
+    pub programs: &'a Path,
     pub endpoint: &'a str,
     pub token: Option<&'a str>,
     pub authority: Option<&'a Path>,
@@ -172,6 +183,7 @@ pub struct Supervisor {
     pub name: String,
     /// Where the collector takes OTLP.
     pub otlp: SocketAddr,
+    executable: PathBuf,
     directory: PathBuf,
     env: Vec<(&'static str, String)>,
     process: Option<Group>,
@@ -220,7 +232,7 @@ impl Supervisor {
             .args([
                 enroll_at.map_or("supervisor-config", |_| "enroll"),
                 "--version",
-                &supervisor_version(),
+                &supervisor_version(setup.programs),
                 "--endpoint",
                 setup.endpoint,
             ])
@@ -267,6 +279,7 @@ impl Supervisor {
         let mut supervisor = Supervisor {
             name: setup.name.to_owned(),
             otlp,
+            executable: setup.programs.join("opampsupervisor"),
             directory,
             env,
             process: None,
@@ -287,7 +300,7 @@ impl Supervisor {
         let mut command = Command::new("env");
         command
             .arg("--default-signal=INT")
-            .arg(programs().join("opampsupervisor"))
+            .arg(&self.executable)
             .arg("--config")
             .arg(self.directory.join("supervisor.yaml"))
             .envs(self.env.clone())

@@ -8,6 +8,7 @@ use crate::peers::{programs, supervisor_version};
 #[test]
 fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
     // Before entering the namespace, where they could not be downloaded.
+    let version = supervisor_version(programs());
     let programs = [
         ("opampsupervisor", programs().join("opampsupervisor")),
         ("otelcol-contrib", programs().join("otelcol-test")),
@@ -16,7 +17,7 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
         let output = follow(
             "quickstart.md",
             &programs,
-            &[("SUPERVISOR_VERSION", &supervisor_version())],
+            &[("SUPERVISOR_VERSION", &version)],
         );
         let logged: Vec<_> = output
             .lines()

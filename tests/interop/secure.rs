@@ -6,7 +6,7 @@ use system_tests::server::Server;
 
 use crate::fleet::{self, arrives, manifest};
 use crate::logs::{self, PERSONAL, Sink};
-use crate::peers::{Home, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor, programs};
 
 #[test]
 fn supervisor_enrols_and_is_configured_over_https() {
@@ -45,6 +45,7 @@ fn is_configured(scheme: &str, transport: &str) {
         Setup {
             name: "gateway-0",
             role: "gateway",
+            programs: programs(),
             endpoint: &format!("{scheme}://{}/v1/opamp", server.opamp),
             token: None,
             authority: Some(&certificate),

@@ -8,7 +8,7 @@ use system_tests::server::Server;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ROLLOUT, arrives};
-use crate::peers::{Home, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor, programs};
 
 const CONFIG: &str =
     "receivers: {otlp: {protocols: {http: {endpoint: '${env:AGENT_OTLP_ENDPOINT}'}}}}
@@ -28,6 +28,7 @@ async fn sigterm_during_a_soak_does_not_halt_the_rollout() {
     let setup = Setup {
         name: "canary",
         role: "agent",
+        programs: programs(),
         endpoint: &server.http_url(),
         token: None,
         authority: None,

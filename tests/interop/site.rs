@@ -7,7 +7,7 @@ use system_tests::server::Server;
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ROLLOUT, arrives, watch};
-use crate::peers::{Home, Setup, Supervisor};
+use crate::peers::{Home, Setup, Supervisor, programs};
 
 /// A working config that tests merge their changes over.
 pub const BASE: &str = r#"
@@ -73,12 +73,13 @@ impl Site {
         name: &str,
         options: &[&str],
         env: Vec<(&'static str, String)>,
-        start: fn(Setup<'_>, &Home) -> Supervisor,
+        start: impl FnOnce(Setup<'_>, &Home) -> Supervisor,
     ) -> Supervisor {
         let zone = format!("--attribute=zone={name}");
         let setup = Setup {
             name,
             role: "agent",
+            programs: programs(),
             endpoint: &self.server.ws_url(),
             token: None,
             authority: None,

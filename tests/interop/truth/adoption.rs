@@ -1,6 +1,6 @@
 //! Ten configs deliver the same data at every step of adoption. Each test has its own network, so collectors keep their default ports.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -12,19 +12,11 @@ use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ARRIVAL, ROLLOUT, watch};
 use crate::logs::{export, listens, send_records};
-use crate::peers::{Plain, QUICK, programs, source};
+use crate::peers::{Plain, QUICK, built, newest_programs, programs};
 use crate::site::Site;
 
 const OTLP: &str = "127.0.0.1:4318";
 const SELECTOR: &str = "--selector=role = web";
-
-fn built(option: &str) -> PathBuf {
-    let output = Command::new(source().join("build"))
-        .arg(option)
-        .output()
-        .unwrap();
-    String::from_utf8(output.stdout).unwrap().trim().into()
-}
 
 fn without_times(value: &mut Value) {
     match value {
@@ -170,7 +162,10 @@ async fn adopt(name: &str, collector: &str, supervisors: &Path, version: &str) {
             .success()
     );
     let (config, shows) = case(name);
-    let (host, collector) = (Host::new(shows).await, built("--adopted").join(collector));
+    let (host, collector) = (
+        Host::new(shows).await,
+        built(&["--adopted"]).join(collector),
+    );
     let (site, supervisor) = (&host.site, supervisors.join("opampsupervisor"));
     let (file, url, storage) = (
         site.file("config.yaml", &config),
@@ -242,7 +237,7 @@ macro_rules! cases {
 
             #[test]
             fn newest() {
-                in_own_network(async { adopt(stringify!($name), "newest", &built("--newest"), "0.164").await });
+                in_own_network(async { adopt(stringify!($name), "newest", newest_programs(), "0.164").await });
             }
         }
     )*};

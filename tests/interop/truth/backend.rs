@@ -1,21 +1,19 @@
 //! An OTLP/HTTP backend that notes every record in the ledger, and fails on demand.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
 use super::ledger::Answer::{Deferred, Refused, Stored};
-use super::ledger::Ledger;
 use super::ledger::Refusal::{Injected, Misaddressed, TooLarge};
-
-/// A request without a value in this header gets 401.
-pub const TENANT: &str = "x-tenant";
+use super::ledger::{Ledger, Time};
 
 /// A larger request gets 413.
 const REQUEST_BYTES_MAX: usize = 2 << 20;
@@ -34,16 +32,29 @@ pub enum Fault {
 }
 
 pub struct Backend {
+    pub name: &'static str,
+    /// A request gets 401 unless its header `x-NAME-key` has one of these.
+    pub keys: Vec<String>,
+    /// When each value was last seen, in any header.
+    header_values: Mutex<HashMap<HeaderValue, Time>>,
     pub address: SocketAddr,
     fault: Mutex<Option<Fault>>,
     ledger: Arc<Ledger>,
 }
 
 impl Backend {
-    pub fn start(runtime: &Runtime, ledger: Arc<Ledger>) -> Arc<Self> {
+    pub fn start(
+        name: &'static str,
+        keys: Vec<String>,
+        runtime: &Runtime,
+        ledger: Arc<Ledger>,
+    ) -> Arc<Self> {
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
         let backend = Arc::new(Backend {
+            name,
+            keys,
+            header_values: Mutex::default(),
             address,
             fault: Mutex::default(),
             ledger,
@@ -54,6 +65,23 @@ impl Backend {
             .with_state(backend.clone());
         runtime.spawn(async { axum::serve(listener, router).await });
         backend
+    }
+
+    /// When a request to this backend last had a key of `other`.
+    pub fn last_saw_key_of(&self, other: &Backend) -> Option<Time> {
+        let seen = self.header_values.lock().unwrap();
+        let times = other
+            .keys
+            .iter()
+            .filter_map(|key| seen.get(&HeaderValue::from_str(key).unwrap()));
+        times.max().copied()
+    }
+
+    fn authenticate(&self, headers: &HeaderMap) -> bool {
+        let values = headers.values().map(|it| (it.clone(), self.ledger.now()));
+        self.header_values.lock().unwrap().extend(values);
+        let sent = headers.get(format!("x-{}-key", self.name));
+        sent.is_some_and(|sent| self.keys.iter().any(|key| key == sent))
     }
 
     pub fn set(&self, fault: Option<Fault>) {
@@ -69,18 +97,16 @@ async fn export(
 ) -> StatusCode {
     let fault = *backend.fault.lock().unwrap();
     let (status, answer) = match (fault, uri.path()) {
-        _ if headers.get(TENANT).is_none_or(|it| it.is_empty()) => {
-            (StatusCode::UNAUTHORIZED, Refused(Misaddressed))
-        }
+        _ if !backend.authenticate(&headers) => (StatusCode::UNAUTHORIZED, Refused(Misaddressed)),
         (Some(Fault::Unavailable), _) => (StatusCode::SERVICE_UNAVAILABLE, Deferred),
         _ if body.len() > REQUEST_BYTES_MAX => (StatusCode::PAYLOAD_TOO_LARGE, Refused(TooLarge)),
         (Some(Fault::Unauthorized), _) => (StatusCode::UNAUTHORIZED, Refused(Injected)),
         (Some(Fault::SpansRefused), "/v1/traces") => (StatusCode::BAD_REQUEST, Refused(Injected)),
-        (_, "/v1/logs" | "/v1/traces") => (StatusCode::OK, Stored),
+        (_, "/v1/logs" | "/v1/metrics" | "/v1/traces") => (StatusCode::OK, Stored),
         _ => (StatusCode::NOT_FOUND, Refused(Misaddressed)),
     };
     // Like a real backend, it keeps the records even if the collector does not wait for the answer.
-    backend.ledger.answer(&body, answer);
+    backend.ledger.answer(backend.name, &body, answer);
     tokio::time::sleep(if fault == Some(Fault::Slow) {
         SLOW
     } else {

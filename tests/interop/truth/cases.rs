@@ -21,6 +21,7 @@ const RARE: Traffic = Traffic {
     pause: Duration::from_secs(5),
     requests: 1,
     records: 5,
+    padding: 0,
 };
 
 #[test]

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use serde_json::{Value, json};
 use system_tests::server::free_address;
 
-use super::backend::TENANT;
 use super::ledger::PERSONAL;
 use super::sources::Traffic;
 
@@ -147,7 +146,7 @@ pub struct Addresses {
     pub gateway: SocketAddr,
 }
 
-fn manifest(kind: &str, name: &str, spec: Value) -> Value {
+pub fn manifest(kind: &str, name: &str, spec: Value) -> Value {
     json!({"apiVersion": "muster/v1", "kind": kind, "metadata": {"name": name}, "spec": spec})
 }
 
@@ -218,7 +217,7 @@ fn to_backend(to: Addresses, mistake: Option<Mistake>) -> Value {
     };
     json!({
         "endpoint": format!("http://{address}"),
-        "headers": {TENANT: if mistake == Some(Mistake::EmptyHeader) { "" } else { FAMILY }},
+        "headers": {"x-vendor-key": if mistake == Some(Mistake::EmptyHeader) { "" } else { FAMILY }},
         "compression": "none",
         "retry_on_failure": retries(),
         "sending_queue": {"num_consumers": 2},

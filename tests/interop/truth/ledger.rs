@@ -31,7 +31,11 @@ pub enum Answer {
 pub struct Record {
     /// When it was sent, if the collector acknowledged it, or when it was written to the tailed file.
     pub accepted: Option<Time>,
+    /// In bytes.
+    pub padding: usize,
     pub arrivals: Vec<Time>,
+    /// The name of the backend, for each arrival.
+    pub backends: Vec<&'static str>,
     /// The backend asked for a retry, so the record has been in an exporter's queue.
     pub deferred: bool,
     pub refusal: Option<Refusal>,
@@ -43,6 +47,7 @@ pub struct Record {
 #[derive(Clone, Debug, Default)]
 pub struct Stream {
     pub name: String,
+    pub signal: &'static str,
     /// The role of the collector that accepts them, and the ID of its receiver.
     pub role: &'static str,
     pub receiver: &'static str,
@@ -81,20 +86,24 @@ impl Ledger {
         streams.len() - 1
     }
 
-    /// Makes new records, and returns their numbers and texts. Every tenth has personal data.
-    pub fn issue(&self, stream: usize, count: usize) -> (Range<usize>, Vec<String>) {
+    /// Makes a record for each padding, in bytes. Returns their numbers and texts. Every tenth has personal data.
+    pub fn issue(&self, stream: usize, paddings: &[usize]) -> (Range<usize>, Vec<String>) {
         let records = &mut self.streams()[stream].records;
-        let numbers = records.len()..records.len() + count;
-        records.resize(numbers.end, Record::default());
-        let text = |number: usize| {
+        let numbers = records.len()..records.len() + paddings.len();
+        records.extend(paddings.iter().map(|&padding| Record {
+            padding,
+            ..Record::default()
+        }));
+        let text = |(number, padding): (usize, &usize)| {
+            let padding = "and more. ".repeat(padding / 10);
             let buyer = if number.is_multiple_of(10) {
                 PERSONAL
             } else {
                 "a guest"
             };
-            format!("{PREFIX}{stream}/{number}/ bought by {buyer} ;")
+            format!("{PREFIX}{stream}/{number}/ bought by {buyer} ;{padding}")
         };
-        (numbers.clone(), numbers.map(text).collect())
+        (numbers.clone(), numbers.zip(paddings).map(text).collect())
     }
 
     pub fn accept(&self, stream: usize, numbers: Range<usize>, at: Time) {
@@ -104,7 +113,7 @@ impl Ledger {
     }
 
     /// Notes the backend's answer to a request. Uncompressed OTLP of any signal has the records' texts verbatim.
-    pub fn answer(&self, request: &[u8], answer: Answer) {
+    pub fn answer(&self, backend: &'static str, request: &[u8], answer: Answer) {
         let (now, mut streams) = (self.now(), self.streams());
         for text in String::from_utf8_lossy(request).split(PREFIX).skip(1) {
             let mut parts = text.split(['/', ';']);
@@ -113,6 +122,7 @@ impl Ledger {
             match answer {
                 Answer::Stored => {
                     record.arrivals.push(now);
+                    record.backends.push(backend);
                     record.exposed |= parts.next().unwrap().contains(PERSONAL);
                 }
                 Answer::Deferred => record.deferred = true,

@@ -6,11 +6,23 @@ use std::path::{Path, PathBuf};
 use system_tests::server::free_address;
 use system_tests::wait::{eventually_blocking, holds};
 
-use super::configs::{Addresses, Shape};
 use super::ledger::Time;
 use crate::fleet::{ARRIVAL, arrives};
-use crate::peers::Supervisor;
+use crate::peers::{Setup, Supervisor};
 use crate::site::Site;
+
+/// What the pods of one test have in common.
+pub struct Launch {
+    /// In seconds.
+    pub apply_timeout: u64,
+    /// Where the pod named `gateway` listens.
+    pub gateway: SocketAddr,
+    /// The path of a local config.
+    pub local: Option<String>,
+    pub env: Vec<(&'static str, String)>,
+    /// The folder with the Supervisor.
+    pub programs: &'static Path,
+}
 
 pub struct Pod {
     pub name: &'static str,
@@ -29,16 +41,10 @@ pub struct Pod {
 }
 
 impl Pod {
-    pub fn start(
-        site: &Site,
-        name: &'static str,
-        shape: &Shape,
-        addresses: Addresses,
-        local: Option<&str>,
-    ) -> Self {
+    pub fn start(site: &Site, name: &'static str, launch: &Launch) -> Self {
         let directory = site.home.directory(name);
         let log_file = directory.join("application.log");
-        let env = vec![
+        let mut env = vec![
             ("LOG_FILE", log_file.display().to_string()),
             (
                 "VOLUME",
@@ -49,14 +55,19 @@ impl Pod {
             ),
             ("METRICS_PORT", free_address().port().to_string()),
         ];
-        let timeout = format!("--apply-timeout={}s", shape.apply_timeout);
-        let local = local.map(|file| format!("--config-file={file}"));
+        env.extend(launch.env.clone());
+        let timeout = format!("--apply-timeout={}s", launch.apply_timeout);
+        let local = launch
+            .local
+            .as_ref()
+            .map(|file| format!("--config-file={file}"));
         let options: Vec<_> = [timeout.as_str()]
             .into_iter()
             .chain(local.as_deref())
             .collect();
         let supervisor = site.spawn_with(name, &options, env, |setup, home| {
-            Supervisor::start_for_own_metrics(setup, home, false)
+            let programs = launch.programs;
+            Supervisor::start_for_own_metrics(Setup { programs, ..setup }, home, false)
         });
         arrives(&site.cli, name);
         supervisor.allow_own_metrics();
@@ -64,7 +75,7 @@ impl Pod {
             name,
             cut_short: false,
             listener: if name == "gateway" {
-                addresses.gateway
+                launch.gateway
             } else {
                 supervisor.otlp
             },
@@ -101,15 +112,24 @@ impl Pod {
         std::mem::replace(&mut self.kills, kills) < kills
     }
 
+    /// The merged config that the Supervisor has given to its collector.
+    pub fn config(&self) -> String {
+        std::fs::read_to_string(self.storage.join("effective.yaml")).unwrap_or_default()
+    }
+
     /// Starts a stopped pod with a new uid and no config. Its name, ports and volume stay.
     pub fn start_successor(&mut self) {
         std::fs::remove_dir_all(&self.storage).unwrap();
+        self.resume();
+    }
+
+    /// Starts a stopped pod.
+    pub fn resume(&mut self) {
         // Without its config, own metrics would take port 8888.
         self.supervisor.allow_own_metrics_once_configured();
         self.supervisor.again();
-        eventually_blocking(ARRIVAL, "the successor's config", || {
-            let config =
-                std::fs::read_to_string(self.storage.join("effective.yaml")).unwrap_or_default();
+        eventually_blocking(ARRIVAL, "the pod's config", || {
+            let config = self.config();
             holds(config.contains("METRICS_PORT"), config)
         });
     }

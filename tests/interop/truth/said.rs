@@ -57,7 +57,7 @@ impl Said {
 }
 
 impl Statement {
-    fn in_rollout(rollout: &Value) -> Self {
+    pub fn in_rollout(rollout: &Value) -> Self {
         Statement {
             records: count(&rollout["queueLoss"]["records"]),
             unknown_agents: count(&rollout["queueLoss"]["unknownAgents"]),

@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use prost::Message;
 use serde_json::{Value, json};
+use system_tests::wait::{eventually_blocking, holds};
 use tokio::runtime::Handle;
 use tonic::transport::Endpoint;
 
 use super::ledger::{Ledger, Stream};
+use crate::fleet::ARRIVAL;
 use crate::logs;
 
 /// How soon a source tries a closed listener again, and so the precision of a measured gap.
@@ -23,6 +25,7 @@ const RETRY: Duration = Duration::from_millis(50);
 pub enum Input {
     HttpLogs(SocketAddr),
     HttpSpans(SocketAddr),
+    HttpPoints(SocketAddr),
     GrpcLogs(SocketAddr),
     File(PathBuf),
 }
@@ -33,6 +36,8 @@ pub struct Traffic {
     pub pause: Duration,
     pub requests: usize,
     pub records: usize,
+    /// Bytes that are added to each record.
+    pub padding: usize,
 }
 
 impl Traffic {
@@ -41,14 +46,37 @@ impl Traffic {
             pause: Duration::from_millis(200),
             requests: 1,
             records: per_second / 5,
+            padding: 0,
         }
     }
 }
 
 /// Runs until it is dropped.
 pub struct Source {
+    feed: Arc<Feed>,
     stop: Sender<()>,
     thread: Option<JoinHandle<()>>,
+}
+
+/// One stream of the ledger, and where its records go.
+struct Feed {
+    input: Input,
+    stream: usize,
+    ledger: Arc<Ledger>,
+    runtime: Handle,
+}
+
+impl Feed {
+    /// Sends one request of new records. Returns whether they were accepted.
+    fn send(&self, paddings: &[usize]) -> bool {
+        let (numbers, texts) = self.ledger.issue(self.stream, paddings);
+        let now = self.ledger.now();
+        let accepted = self.input.send(&texts, &self.runtime);
+        if accepted {
+            self.ledger.accept(self.stream, numbers, now);
+        }
+        accepted
+    }
 }
 
 impl Source {
@@ -59,20 +87,26 @@ impl Source {
         ledger: Arc<Ledger>,
         runtime: Handle,
     ) -> Self {
-        let stream = ledger.add(stream);
+        let signal = input.signal();
+        let stream = ledger.add(Stream { signal, ..stream });
+        let feed = Arc::new(Feed {
+            input,
+            stream,
+            ledger: ledger.clone(),
+            runtime,
+        });
+        let steady = feed.clone();
         let (stop, stopped) = channel();
         let thread = std::thread::spawn(move || {
             let mut closed_since = None;
             let mut pause = Duration::ZERO;
             while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
                 for _ in 0..traffic.requests {
-                    let (numbers, texts) = ledger.issue(stream, traffic.records);
                     let now = ledger.now();
-                    if !input.send(&texts, &runtime) {
+                    if !steady.send(&vec![traffic.padding; traffic.records]) {
                         closed_since.get_or_insert(now);
                         break;
                     }
-                    ledger.accept(stream, numbers, now);
                     ledger.streams()[stream]
                         .gaps
                         .extend(closed_since.take().map(|since| now - since));
@@ -81,9 +115,17 @@ impl Source {
             }
         });
         Source {
+            feed,
             stop,
             thread: Some(thread),
         }
+    }
+
+    /// Sends an extra request, with a record for each padding, until one is accepted.
+    pub fn send(&self, paddings: &[usize]) {
+        eventually_blocking(ARRIVAL, "the collector to accept a request", || {
+            holds(self.feed.send(paddings), "refused")
+        });
     }
 }
 
@@ -96,10 +138,18 @@ impl Drop for Source {
 }
 
 impl Input {
+    fn signal(&self) -> &'static str {
+        match self {
+            Input::HttpLogs(_) | Input::GrpcLogs(_) | Input::File(_) => "logs",
+            Input::HttpSpans(_) => "traces",
+            Input::HttpPoints(_) => "metrics",
+        }
+    }
+
     /// Returns whether the records were accepted.
     fn send(&self, texts: &[String], runtime: &Handle) -> bool {
-        let post = |to, signal, request: Value| {
-            matches!(logs::post(to, signal, &request.to_string()), Ok(200))
+        let post = |to, request: Value| {
+            matches!(logs::post(to, self.signal(), &request.to_string()), Ok(200))
         };
         match self {
             Input::HttpLogs(to) => {
@@ -109,7 +159,6 @@ impl Input {
                     .collect();
                 post(
                     *to,
-                    "logs",
                     json!({"resourceLogs": [{"scopeLogs": [{"logRecords": records}]}]}),
                 )
             }
@@ -117,8 +166,17 @@ impl Input {
                 let spans: Value = texts.iter().map(|it| json!({"name": it})).collect();
                 post(
                     *to,
-                    "traces",
                     json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}),
+                )
+            }
+            Input::HttpPoints(to) => {
+                let attribute = |text| json!({"key": "order", "value": {"stringValue": text}});
+                let point = |text| json!({"asInt": "1", "attributes": [attribute(text)]});
+                let points: Value = texts.iter().map(point).collect();
+                let metric = json!({"name": "orders", "gauge": {"dataPoints": points}});
+                post(
+                    *to,
+                    json!({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]}),
                 )
             }
             Input::GrpcLogs(to) => runtime.block_on(export_over_grpc(*to, texts)).is_ok(),

@@ -13,11 +13,12 @@ use super::checker::{self, Change, History, Replacement, Report};
 use super::configs::{self, Addresses, FAMILY, FILE_RECEIVER, OVERLAY, Shape};
 use super::ledger::{Ledger, Stream, Time};
 use super::operator;
-use super::pod::Pod;
+use super::pod::{Launch, Pod};
 use super::said::Said;
 use super::schedule::{Action, Step, Until, Upset};
 use super::sources::{Input, Source, Traffic};
 use crate::fleet::{ARRIVAL, STARTING};
+use crate::peers::programs;
 use crate::site::Site;
 
 const POLL: Duration = Duration::from_millis(400);
@@ -67,7 +68,7 @@ impl World {
             .build()
             .unwrap();
         let (site, ledger) = (Site::start(), Arc::new(Ledger::new()));
-        let backend = Backend::start(&runtime, ledger.clone());
+        let backend = Backend::start("vendor", vec![FAMILY.into()], &runtime, ledger.clone());
         let addresses = Addresses {
             backend: backend.address,
             gateway: free_address(),
@@ -78,6 +79,13 @@ impl World {
                 &configs::direct(addresses, 0, None).to_string(),
             )
         });
+        let launch = Launch {
+            apply_timeout: shape.apply_timeout,
+            gateway: addresses.gateway,
+            local,
+            env: Vec::new(),
+            programs: programs(),
+        };
         let chain = shape.chain.iter().flat_map(|_| &["gateway", "edge"]);
         let pods = {
             let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -85,7 +93,7 @@ impl World {
                 .direct
                 .iter()
                 .chain(chain)
-                .map(|name| Pod::start(&site, name, &shape, addresses, local.as_deref()))
+                .map(|name| Pod::start(&site, name, &launch))
                 .collect()
         };
         operator::apply(&site, &shape.plan());
