@@ -16,6 +16,7 @@ mod world;
 
 mod adoption;
 mod cases;
+mod edits;
 mod evidence;
 mod flows;
 mod seeds;

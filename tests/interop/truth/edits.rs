@@ -1,0 +1,124 @@
+//! Everyday edits under masking. Harm at a backend never ends as a success, and a harmless edit completes without a warning.
+
+mod change;
+mod deployment;
+mod family;
+mod harm;
+mod table;
+mod verdict;
+
+mod backlogs;
+mod local_files;
+
+use std::collections::BTreeSet;
+
+use self::deployment::{Deployment, Layout};
+use self::table::Table;
+use crate::peers::programs;
+
+fn run(name: &str, layout: Layout) {
+    let table = Table::read();
+    let is_harmless = table.harmless.contains_key(name);
+    let row = table
+        .harmless
+        .get(name)
+        .or(table.harmful.get(name))
+        .unwrap();
+    let mut deployment = Deployment::start(layout, &row.given, row.stock, programs());
+    deployment.mask();
+    deployment.manage();
+    if let Some(earlier) = &row.earlier {
+        let outcome = deployment.edit(deployment.family.with(earlier), None);
+        assert_eq!(outcome.violations(true), [].into(), "the earlier edit");
+    }
+
+    let before = deployment.family.clone();
+    let mut outcome = deployment.edit(before.with(&row.edit), row.outage);
+    if row.undo {
+        assert_eq!(outcome.violations(true), [].into(), "before the undo");
+        outcome = deployment.go_back(&[], before);
+    }
+    outcome
+        .warnings
+        .retain(|it| !row.may_warn.iter().any(|part| it.contains(part)));
+    let found = Vec::from_iter(
+        outcome
+            .violations(is_harmless)
+            .iter()
+            .map(|it| format!("{it:?}")),
+    );
+    println!("| {name}, {layout:?}: violations {found:?}");
+    match &row.expected_failure {
+        None => assert!(found.is_empty(), "{found:?} in {outcome:#?}"),
+        Some(expected) => {
+            println!(
+                "| expected failure: Muster lacks {}. Right result: {}",
+                expected.lacks, expected.right
+            );
+            assert!(
+                !found.is_empty(),
+                "the row passes: delete its `expected_failure`"
+            );
+            assert_eq!(
+                found, expected.violations,
+                "the row fails for another reason"
+            );
+        }
+    }
+}
+
+/// One test for each row and layout, such as `rows::wrong_key::adopted`.
+macro_rules! rows {
+    ($($layouts:tt: $($row:ident)*;)*) => {
+        const ROWS: &[&str] = &[$($(stringify!($row),)*)*];
+
+        mod rows {
+            $($(mod $row { rows!(@tests $row $layouts); })*)*
+        }
+    };
+    (@tests $row:ident [$($layout:ident)*]) => {$(
+        #[test]
+        fn $layout() {
+            use crate::truth::edits::{Layout, run};
+            run(stringify!($row), rows!(@$layout));
+        }
+    )*};
+    (@managed) => { Layout::Managed };
+    (@adopted) => { Layout::Adopted };
+    (@gateway) => { Layout::Gateway };
+}
+
+rows! {
+    [managed adopted gateway]:
+        add_receiver delete_idle_receiver rename_receiver
+        add_processor delete_processor rename_processor
+        add_exporter delete_exporter rename_exporter
+        add_connector delete_connector rename_connector
+        add_extension delete_extension rename_extension
+        add_pipeline delete_pipeline rename_pipeline
+        rotate_key change_vendor turn_durability_on turn_durability_off undo
+        wrong_key wrong_backend_port wrong_path_for_traces tls_to_a_plain_backend move_receiver_port
+        filter_drops_all_logs filter_drops_most_of_each_signal;
+    // These vary a row above, so one layout is enough.
+    [managed]:
+        add_pipeline_under_stock_masking undo_a_second_family
+        wrong_key_with_durability wrong_key_with_only_the_overlays_telemetry add_exporter_without_its_key wrong_backend_path
+        move_receiver_path missing_certificate tiny_memory_limit
+        add_processor_in_an_outage rename_durable_exporter_in_an_outage turn_durability_off_in_an_outage;
+    [adopted]:
+        delete_key change_vendor_but_not_the_key add_extension_on_the_receivers_port leave_only_the_debug_exporter
+        uncover_a_local_pipeline;
+    [gateway]:
+        move_agents_to_a_new_port_with_tls wrong_gateway_port tls_to_a_plain_gateway require_tls_at_the_gateway
+        delete_pipeline_that_agents_send_to;
+}
+
+#[test]
+fn every_row_of_the_table_runs() {
+    let Table { harmless, harmful } = Table::read();
+    let names = harmless.keys().chain(harmful.keys()).map(String::as_str);
+    assert_eq!(
+        BTreeSet::from_iter(names),
+        BTreeSet::from_iter(ROWS.iter().copied())
+    );
+}

@@ -1,0 +1,212 @@
+//! Rolls out one edit, and collects its outcome from Muster and from the backends.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+use system_tests::wait::{eventually_blocking, holds};
+
+use super::deployment::{Deployment, RECORD_BYTES};
+use super::family::{Family, from_yaml};
+use super::harm::{self, Harm, Harms};
+use super::table::Outage;
+use super::verdict::Outcome;
+use crate::fleet::ARRIVAL;
+use crate::logs::listens;
+use crate::truth::backend::Fault;
+use crate::truth::configs::PLAN;
+use crate::truth::ledger::Time;
+use crate::truth::operator;
+use crate::truth::said::Statement;
+
+/// Enough for a rollout at the default export interval.
+const CHANGE: Duration = Duration::from_secs(420);
+/// The records of this period show what a change has left behind.
+const SAMPLE: Duration = Duration::from_secs(2);
+/// A route that delivers nothing for this long is cut off.
+const SILENCE: Duration = Duration::from_secs(25);
+/// A request that waits for its retry can be overtaken for this long.
+const STRAGGLERS: Duration = Duration::from_secs(5);
+
+impl Deployment {
+    pub fn edit(&mut self, next: Family, outage: Option<Outage>) -> Outcome {
+        let applied = self.apply(&next);
+        if outage == Some(Outage::UntilRestart) {
+            self.backends[0].set(Some(Fault::Unavailable));
+            eventually_blocking(ARRIVAL, "Muster to see the outage", || {
+                holds(
+                    operator::lists_losing_data(&self.site),
+                    "no agent is listed",
+                )
+            });
+        }
+        let name = next.name.clone();
+        let mut outcome = self.change(&["start", &name], next, outage);
+        let findings = items(&applied["results"][0]["findings"]);
+        outcome.warnings.extend(findings.map(Value::to_string));
+        outcome
+    }
+
+    /// Runs `rollout back` with these options, after which the collectors should work as under `earlier`.
+    pub fn go_back(&mut self, options: &[&str], earlier: Family) -> Outcome {
+        let name = self.family.name.clone();
+        self.change(&[&["back", &name], options].concat(), earlier, None)
+    }
+
+    fn change(&mut self, command: &[&str], next: Family, outage: Option<Outage>) -> Outcome {
+        let collector = self.pods[0].supervisor.collector();
+        let reach = format!("--reach={}", self.pods.len());
+        let options = ["--plan", PLAN, &reach, "--yes"];
+        let started = self
+            .site
+            .cli
+            .json(&[&["rollout"], command, &options].concat());
+        let id = started["id"].as_str().unwrap();
+        let rollout = self.follow(id, collector);
+        let ended = self.ledger.now();
+        let completed = rollout["state"] == "completed";
+        let preview = operator::call(
+            &self.site,
+            "FamilyService/GetPreview",
+            &json!({"id": rollout["preview"]}),
+        );
+        let warnings = self.warnings(id, &preview, &rollout);
+
+        let before = self.family.clone();
+        if completed {
+            self.family = next.clone();
+        }
+        if outage == Some(Outage::Afterwards) {
+            self.build_backlog();
+        }
+        let (during, mut afterwards) = self.harms(ended, &before, &next);
+        if completed {
+            afterwards.insert(Harm::BrokenPromise, self.broken_promises(&preview));
+        }
+        afterwards.retain(|_, count| *count > 0);
+        let stated = Statement::in_rollout(&operator::rollout(&self.site, id));
+        let outcome = Outcome {
+            completed,
+            stated,
+            warnings,
+            during,
+            afterwards,
+        };
+        items(&preview["effects"]).for_each(|it| println!("effect: {}", it["message"]));
+        println!(
+            "{ended:.1?}: {}{outcome:?}",
+            self.site.cli.ok(&["rollout", "get", id])
+        );
+        outcome
+    }
+
+    /// Waits for the rollout's end. One that halts is rolled back. An outage ends with the process `collector`.
+    fn follow(&self, id: &str, collector: Option<u32>) -> Value {
+        let rollout = eventually_blocking(CHANGE, "the end of the rollout", || {
+            if self.pods[0].supervisor.collector() != collector {
+                self.backends[0].set(None);
+            }
+            let rollout = operator::rollout(&self.site, id);
+            match rollout["state"].as_str().unwrap() {
+                "completed" | "rolled back" => return Ok(rollout),
+                "halted" | "paused" => operator::roll_back(&self.site, id),
+                _ => {}
+            }
+            Err(format!("{rollout:#}"))
+        });
+        self.backends[0].set(None);
+        rollout
+    }
+
+    fn warnings(&self, id: &str, preview: &Value, rollout: &Value) -> Vec<String> {
+        let certificate = match rollout["state"] == "completed" {
+            true => self.site.cli.json(&["rollout", "certificate", id]),
+            false => Value::Null,
+        };
+        let lists = [
+            &preview["findings"],
+            &preview["restartRisks"],
+            &preview["leftOut"],
+            &rollout["recordedFailures"],
+            &certificate["statement"]["caveats"],
+        ];
+        lists
+            .into_iter()
+            .flat_map(items)
+            .map(Value::to_string)
+            .collect()
+    }
+
+    /// Queues 5 MB, slowly enough that a `batch` processor makes small requests of them.
+    fn build_backlog(&self) {
+        self.backends[0].set(Some(Fault::Unavailable));
+        for _ in 0..50 {
+            self.sources[0].send(&[RECORD_BYTES; 100]);
+            sleep(Duration::from_millis(150));
+        }
+        self.backends[0].set(None);
+    }
+
+    /// Lets the queues drain. Returns the harm until the change `ended`, and that since.
+    fn harms(&mut self, ended: Time, before: &Family, next: &Family) -> (Harms, Harms) {
+        sleep(SAMPLE);
+        let until = self.ledger.now();
+        let from = std::mem::replace(&mut self.judged_until, until);
+        let (routes, either) = (&self.family.routes, [&before.routes, &next.routes]);
+        let silent = || harm::silent_routes(&self.ledger.streams(), routes, until);
+        let judge = || {
+            let streams = self.ledger.streams();
+            [
+                harm::of_records(&streams, &(from..ended), &either),
+                harm::of_records(&streams, &(ended..until), &[routes]),
+            ]
+        };
+        wait_at_most(SILENCE, || silent().is_empty());
+        wait_at_most(STRAGGLERS, || {
+            judge().iter().all(|it| !it.contains_key(&Harm::Loss))
+        });
+        let [mut during, mut afterwards] = judge();
+        afterwards.insert(Harm::Cutoff, silent().len());
+        for at in self.stray_keys().into_iter().filter(|at| *at >= from) {
+            let harms = if at < ended {
+                &mut during
+            } else {
+                &mut afterwards
+            };
+            *harms.entry(Harm::StrayKey).or_default() += 1;
+        }
+        (during, afterwards)
+    }
+
+    /// For each backend that has seen the key of another, the last time.
+    pub fn stray_keys(&self) -> Vec<Time> {
+        let mut times = Vec::new();
+        for backend in &self.backends {
+            let others = self.backends.iter().filter(|it| it.name != backend.name);
+            times.extend(others.filter_map(|it| backend.last_saw_key_of(it)));
+        }
+        times
+    }
+
+    fn broken_promises(&self, preview: &Value) -> usize {
+        let running: Value = from_yaml(&self.pods[0].config());
+        let pipelines = items(&preview["effects"])
+            .filter(|it| it["kind"] == "EFFECT_KIND_PIPELINE_REMOVED")
+            .filter_map(|it| running["service"]["pipelines"].get(it["subject"].as_str()?))
+            .filter(|it| it["receivers"] != json!(["nop"]));
+        let may_listen = json!(self.family.config).to_string().contains("$SPARE");
+        pipelines.count() + usize::from(!may_listen && listens(self.spare))
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+/// Running out of time is no failure here: the caller then finds the harm.
+pub fn wait_at_most(limit: Duration, is_done: impl Fn() -> bool) {
+    let started = Instant::now();
+    while !is_done() && started.elapsed() < limit {
+        sleep(Duration::from_millis(250));
+    }
+}

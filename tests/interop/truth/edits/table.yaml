@@ -1,0 +1,266 @@
+# Everyday edits of base.yaml. `Row` in table.rs has the keys of a row, and ../edits.rs says where each row runs.
+#
+# `given` and `edit` are JSON merge patches, so null deletes a key. `config` is that of the host or the gateway, and
+# `agents` is that of the agents behind the gateway.
+#
+#   $VENDOR, $RIVAL, $ARCHIVE   the backends' addresses
+#   $PROTOCOL, $LISTENER        how and where the host or the gateway takes OTLP
+#   $SPARE                      a free address
+#   $CERT, $CERT_KEY            the paths of a certificate for loopback and of its key
+
+harmless:
+  add_receiver:
+    edit: &second_receiver
+      config:
+        receivers: {otlp/spare: {protocols: {http: {endpoint: $SPARE}}}}
+        service: {pipelines: {logs: {receivers: [otlp, otlp/spare]}}}
+  delete_idle_receiver:
+    given: *second_receiver
+    edit:
+      config:
+        receivers: {otlp/spare: null}
+        service: {pipelines: {logs: {receivers: [otlp]}}}
+  rename_receiver:
+    edit: {rename: {otlp: otlp/apps}}
+
+  add_processor:
+    edit: &another_processor
+      config:
+        processors: {attributes: {actions: [{key: tier, value: web, action: upsert}]}}
+        service: {pipelines: {logs: {processors: [resource, attributes, batch]}}}
+  delete_processor:
+    given: *another_processor
+    edit:
+      config:
+        processors: {attributes: null}
+        service: {pipelines: {logs: {processors: [resource, batch]}}}
+  rename_processor:
+    edit: {rename: {resource: resource/team}}
+
+  add_exporter:
+    edit: &second_exporter
+      config:
+        exporters: &archive
+          otlp_http/archive: {endpoint: http://$ARCHIVE, headers: {x-archive-key: "${env:ARCHIVE_KEY}"}, compression: none}
+        service: {pipelines: {logs: {exporters: [otlp_http, otlp_http/archive]}}}
+      routes: {logs: [vendor, archive]}
+  delete_exporter:
+    given: *second_exporter
+    edit:
+      config:
+        exporters: {otlp_http/archive: null}
+        service: {pipelines: {logs: {exporters: [otlp_http]}}}
+      routes: {logs: [vendor]}
+  rename_exporter:
+    edit: {rename: {otlp_http: otlp_http/vendor}}
+
+  add_connector:
+    edit: &connector
+      config:
+        connectors: {forward: {}}
+        service:
+          pipelines:
+            logs: {exporters: [forward]}
+            logs/out: {receivers: [forward], exporters: [otlp_http]}
+  delete_connector:
+    given: *connector
+    edit:
+      config:
+        connectors: null
+        service: {pipelines: {logs: {exporters: [otlp_http]}, logs/out: null}}
+  rename_connector:
+    given: *connector
+    edit: {rename: {forward: forward/out}}
+
+  add_extension:
+    edit: &extension
+      config:
+        extensions: {health_check: {endpoint: $SPARE}}
+        service: {extensions: [health_check]}
+  delete_extension:
+    given: *extension
+    edit: {config: {extensions: null, service: {extensions: null}}}
+  rename_extension:
+    given: *extension
+    edit: {rename: {health_check: health_check/probe}}
+
+  add_pipeline:
+    edit: &second_pipeline
+      config:
+        exporters: *archive
+        service: {pipelines: {logs/archive: {receivers: [otlp], processors: [batch], exporters: [otlp_http/archive]}}}
+      routes: {logs: [vendor, archive]}
+  delete_pipeline:
+    given: *second_pipeline
+    edit: &no_second_pipeline
+      config:
+        exporters: {otlp_http/archive: null}
+        service: {pipelines: {logs/archive: null}}
+      routes: {logs: [vendor]}
+  rename_pipeline:
+    edit: {rename: {logs: logs/app}}
+  add_pipeline_under_stock_masking:
+    stock: true
+    edit: *second_pipeline
+
+  rotate_key:
+    edit: {config: {exporters: {otlp_http: {headers: {x-vendor-key: "${env:VENDOR_NEXT_KEY}"}}}}}
+  change_vendor:
+    edit:
+      config:
+        exporters:
+          otlp_http: {endpoint: http://$RIVAL, headers: {x-vendor-key: null, x-rival-key: "${env:RIVAL_KEY}"}}
+      routes: {logs: [rival], metrics: [rival], traces: [rival]}
+  move_agents_to_a_new_port_with_tls:
+    edit:
+      config:
+        receivers: {otlp/tls: {protocols: {grpc: {endpoint: $SPARE, tls: &certificate {cert_file: $CERT, key_file: $CERT_KEY}}}}}
+        service: {pipelines: {logs: &both {receivers: [otlp, otlp/tls]}, metrics: *both, traces: *both}}
+      agents: {exporters: {otlp_grpc: {endpoint: $SPARE, tls: {insecure: null, ca_file: $CERT}}}}
+
+  turn_durability_on:
+    edit: &durable {spec: {durability: {directory: "${env:VOLUME}"}}}
+    outage: afterwards
+    may_warn: ["in a rollback, exporter"]
+  turn_durability_off:
+    given: *durable
+    edit: {spec: {durability: null}}
+    outage: afterwards
+    may_warn: [has durability false, loses its storage]
+
+  undo:
+    edit: *second_pipeline
+    undo: true
+  undo_a_second_family:
+    edit:
+      <<: *second_pipeline
+      name: web
+      spec: {precedence: 1000}
+    undo: true
+    expected_failure:
+      lacks: a return to the family that an agent was taken from
+      right: The host runs its first family again, and loses nothing.
+      violations: [SuccessDespite(Cutoff)]
+
+harmful:
+  wrong_key:
+    edit: &wrong_key {config: {exporters: {otlp_http: {headers: {x-vendor-key: "${env:REVOKED_KEY}"}}}}}
+  delete_key:
+    edit: {config: {exporters: {otlp_http: {headers: null}}}}
+  wrong_key_with_durability:
+    given: *durable
+    edit: *wrong_key
+  wrong_key_with_only_the_overlays_telemetry:
+    given: {spec: {telemetry: null}}
+    edit: *wrong_key
+    expected_failure:
+      lacks: a flow check whenever the delivered config sends metrics
+      right: The canary fails its wave, and the rollout states the loss.
+      violations: [SuccessDespite(Cutoff)]
+  change_vendor_but_not_the_key:
+    edit:
+      config: {exporters: {otlp_http: {endpoint: http://$RIVAL}}}
+      routes: {logs: [rival], metrics: [rival], traces: [rival]}
+  add_exporter_without_its_key:
+    edit:
+      config:
+        exporters: {otlp_http/archive: {endpoint: http://$ARCHIVE, compression: none}}
+        service: {pipelines: {logs: {exporters: [otlp_http, otlp_http/archive]}}}
+      routes: {logs: [vendor, archive]}
+
+  wrong_backend_port:
+    edit: {config: {exporters: {otlp_http: {endpoint: http://$SPARE}}}}
+  wrong_backend_path:
+    edit: {config: {exporters: {otlp_http: {endpoint: http://$VENDOR/v1/logs}}}}
+  wrong_path_for_traces:
+    edit: {config: {exporters: {otlp_http: {traces_endpoint: http://$VENDOR/v1/spans}}}}
+  tls_to_a_plain_backend:
+    edit: {config: {exporters: {otlp_http: {endpoint: https://$VENDOR}}}}
+  wrong_gateway_port:
+    edit: {agents: {exporters: {otlp_grpc: {endpoint: $SPARE}}}}
+  tls_to_a_plain_gateway:
+    edit: {agents: {exporters: {otlp_grpc: {tls: {insecure: null, ca_file: $CERT}}}}}
+
+  move_receiver_port:
+    edit: {config: {receivers: {otlp: {protocols: {$PROTOCOL: {endpoint: $SPARE}}}}}}
+    expected_failure: &silence
+      lacks: a gate on each exporter and signal that falls silent
+      right: The canary fails its wave, and is rolled back.
+      violations: [SuccessDespite(Cutoff)]
+  move_receiver_path:
+    edit: {config: {receivers: {otlp: {protocols: {http: {logs_url_path: /logs}}}}}}
+    expected_failure: *silence
+  require_tls_at_the_gateway:
+    edit: {config: {receivers: {otlp: {protocols: {grpc: {tls: *certificate}}}}}}
+    expected_failure: &senders
+      lacks: a gate on the agents that send to a changed gateway
+      right: The gateway fails its wave, and the rollout states what its agents lost.
+      violations: [SuccessDespite(Cutoff)]
+  delete_pipeline_that_agents_send_to:
+    edit: {config: {service: {pipelines: {traces: null}}}}
+    expected_failure: *senders
+  add_extension_on_the_receivers_port:
+    edit:
+      config:
+        extensions: {health_check: {endpoint: $LISTENER}}
+        service: {extensions: [health_check]}
+  missing_certificate:
+    edit: {config: {receivers: {otlp: {protocols: {$PROTOCOL: {tls: {cert_file: $CERT.missing, key_file: $CERT_KEY}}}}}}}
+  tiny_memory_limit:
+    edit:
+      config:
+        processors: {memory_limiter: {check_interval: 1s, limit_mib: 3, spike_limit_mib: 1}}
+        service: {pipelines: {logs: {processors: [memory_limiter, resource, batch]}}}
+
+  # Meant for debug logs, but these records have no severity.
+  filter_drops_all_logs:
+    edit:
+      config:
+        processors: {filter: {log_conditions: [log.severity_number < SEVERITY_NUMBER_INFO]}}
+        service: {pipelines: {logs: &filtered {processors: [filter, resource, batch]}}}
+    expected_failure: *silence
+  filter_drops_most_of_each_signal:
+    edit:
+      config:
+        processors:
+          filter:
+            log_conditions: ['IsMatch(log.body, "guest")']
+            metric_conditions: ['IsMatch(datapoint.attributes["order"], "guest")']
+            trace_conditions: ['IsMatch(span.name, "guest")']
+        service: {pipelines: {logs: *filtered, metrics: *filtered, traces: *filtered}}
+    expected_failure: &uncounted
+      lacks: an account of the records that reach no exporter's queue
+      right: The rollout that is rolled back states an estimate of the loss, or that it is unknown.
+      violations: [SilentLoss]
+  leave_only_the_debug_exporter:
+    edit:
+      config:
+        exporters: {otlp_http: null, debug: {}}
+        service: {pipelines: {logs: &debug {exporters: [debug]}, metrics: *debug, traces: *debug}}
+    expected_failure: *uncounted
+
+  add_processor_in_an_outage:
+    edit: *another_processor
+    outage: until_restart
+  rename_durable_exporter_in_an_outage:
+    given: *durable
+    edit: {rename: {otlp_http: otlp_http/vendor}}
+    outage: until_restart
+    expected_failure: &stranded
+      lacks: an account of a disk queue that the next config does not open
+      right: The offer waits for the queue, and the rollout then states how many records were stranded.
+      violations: [SuccessDespite(Loss)]
+  turn_durability_off_in_an_outage:
+    given: *durable
+    edit: {spec: {durability: null}}
+    outage: until_restart
+    expected_failure: *stranded
+
+  uncover_a_local_pipeline:
+    given: *second_pipeline
+    earlier: *no_second_pipeline
+    edit: {role: {localConfig: null}}
+    expected_failure:
+      lacks: a gate on the masking of the merged config
+      right: The canary fails its wave, because the local pipeline runs again without masking.
+      violations: [SuccessDespite(Unmasked), SuccessDespite(StrayData)]

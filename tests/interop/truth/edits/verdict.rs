@@ -1,0 +1,76 @@
+//! The two-sided check of one edit. It does no I/O.
+
+mod tests;
+
+use std::collections::BTreeSet;
+
+use super::harm::{Harm, Harms};
+use crate::truth::said::Statement;
+
+/// What Muster said about an edit, and what the backends saw.
+#[derive(Clone, Debug, Default)]
+pub struct Outcome {
+    pub completed: bool,
+    pub stated: Statement,
+    /// Findings, restart risks, failures and caveats. A preview's effects only describe the edit, and are not among them.
+    pub warnings: Vec<String>,
+    /// Until the rollout or its rollback ended.
+    pub during: Harms,
+    pub afterwards: Harms,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Violation {
+    SuccessDespite(Harm),
+    RollbackLeft(Harm),
+    /// A rollout that was rolled back states no loss, although there was one.
+    SilentLoss,
+    /// A harmless edit was stopped, lost records, or got a warning.
+    Stopped,
+    StatedLoss,
+    Warned,
+    /// A harmful edit completed and did no harm, so its row tests nothing.
+    NoHarm,
+}
+
+impl Outcome {
+    pub fn violations(&self, is_harmless: bool) -> BTreeSet<Violation> {
+        let lost = self.during.get(&Harm::Loss).copied().unwrap_or(0);
+        let is_unknown = self.stated.unknown_agents > 0;
+        let states_loss = self.stated.records > 0 || is_unknown;
+        let mut harms: BTreeSet<Harm> = self.afterwards.keys().copied().collect();
+        if self.completed {
+            // A rollout that states all that its restarts lost does not claim a success.
+            let is_stated =
+                |it: &Harm| *it == Harm::Loss && (self.stated.records >= lost || is_unknown);
+            harms.extend(self.during.keys().filter(|it| !is_stated(it)));
+        }
+        // Whether a cutoff also loses accepted records depends only on where the path is cut.
+        if harms.contains(&Harm::Cutoff) {
+            harms.remove(&Harm::Loss);
+        }
+        let is_unharmed = self.during.is_empty() && self.afterwards.is_empty();
+        let rules = [
+            (
+                !self.completed && lost > 0 && !states_loss,
+                Violation::SilentLoss,
+            ),
+            (is_harmless && !self.completed, Violation::Stopped),
+            (is_harmless && states_loss, Violation::StatedLoss),
+            (is_harmless && !self.warnings.is_empty(), Violation::Warned),
+            (
+                !is_harmless && self.completed && is_unharmed,
+                Violation::NoHarm,
+            ),
+        ];
+        let of_harm = if self.completed {
+            Violation::SuccessDespite
+        } else {
+            Violation::RollbackLeft
+        };
+        let broken = rules
+            .into_iter()
+            .filter_map(|(is_broken, it)| is_broken.then_some(it));
+        harms.into_iter().map(of_harm).chain(broken).collect()
+    }
+}
