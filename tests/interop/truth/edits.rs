@@ -33,23 +33,20 @@ fn run(name: &str, layout: Layout) {
     }
 
     let before = deployment.family.clone();
-    let mut outcome = deployment.edit(before.with(&row.edit), row.outage);
+    let mut outcomes = vec![deployment.edit(before.with(&row.edit), row.outage)];
     if row.undo {
-        assert_eq!(outcome.violations(true), [].into(), "before the undo");
-        outcome = deployment.go_back(&[], before);
+        outcomes.push(deployment.go_back(&[], before));
     }
-    outcome
-        .warnings
-        .retain(|it| !row.may_warn.iter().any(|part| it.contains(part)));
-    let found = Vec::from_iter(
-        outcome
-            .violations(is_harmless)
-            .iter()
-            .map(|it| format!("{it:?}")),
-    );
+    let is_true = |warning: &str| row.may_warn.iter().any(|part| warning.contains(part));
+    let mut violations = BTreeSet::new();
+    for outcome in &mut outcomes {
+        outcome.warnings.retain(|it| !is_true(it));
+        violations.extend(outcome.violations(is_harmless));
+    }
+    let found = Vec::from_iter(violations.iter().map(|it| format!("{it:?}")));
     println!("| {name}, {layout:?}: violations {found:?}");
     match &row.expected_failure {
-        None => assert!(found.is_empty(), "{found:?} in {outcome:#?}"),
+        None => assert!(found.is_empty(), "{found:?} in {outcomes:#?}"),
         Some(expected) => {
             println!(
                 "| expected failure: Muster lacks {}. Right result: {}",

@@ -15,8 +15,10 @@ use crate::truth::sources::Source;
 const WITH_BATCH: &str = r#"spec: {durability: {directory: "${env:VOLUME}"}}"#;
 const WITHOUT_BATCH: &str = r#"
 spec: {durability: {directory: "${env:VOLUME}"}}
-config: {service: {pipelines: {logs: {processors: null}}}}
-agents: {service: {pipelines: {logs: {processors: null}}}}
+config: &unbatched
+  processors: null
+  service: {pipelines: {logs: &none {processors: null}, metrics: *none, traces: *none}}
+agents: *unbatched
 "#;
 
 /// Runs `fill` while the gateway is away. Every record of the usual size must then arrive.

@@ -126,7 +126,7 @@ harmless:
     given: *durable
     edit: {spec: {durability: null}}
     outage: afterwards
-    may_warn: [has durability false, loses its storage]
+    may_warn: [durability is turned off, has durability false, loses its storage]
 
   undo:
     edit: *second_pipeline
@@ -140,7 +140,7 @@ harmless:
     expected_failure:
       lacks: a return to the family that an agent was taken from
       right: The host runs its first family again, and loses nothing.
-      violations: [SuccessDespite(Cutoff)]
+      violations: [SuccessDespite(Cutoff), Warned]
 
 harmful:
   wrong_key:
@@ -188,10 +188,10 @@ harmful:
       right: The canary fails its wave, and is rolled back.
       violations: [SuccessDespite(Cutoff)]
   move_receiver_path:
-    edit: {config: {receivers: {otlp: {protocols: {http: {logs_url_path: /logs}}}}}}
+    edit: {config: {receivers: {otlp: {protocols: {$PROTOCOL: {logs_url_path: /logs}}}}}}
     expected_failure: *silence
   require_tls_at_the_gateway:
-    edit: {config: {receivers: {otlp: {protocols: {grpc: {tls: *certificate}}}}}}
+    edit: {config: {receivers: {otlp: {protocols: {$PROTOCOL: {tls: *certificate}}}}}}
     expected_failure: &senders
       lacks: a gate on the agents that send to a changed gateway
       right: The gateway fails its wave, and the rollout states what its agents lost.

@@ -23,7 +23,7 @@ pub struct Outcome {
 pub enum Violation {
     SuccessDespite(Harm),
     RollbackLeft(Harm),
-    /// A rollout that was rolled back states no loss, although there was one.
+    /// A rollout that was rolled back states less than was lost.
     SilentLoss,
     /// A harmless edit was stopped, lost records, or got a warning.
     Stopped,
@@ -38,11 +38,11 @@ impl Outcome {
         let lost = self.during.get(&Harm::Loss).copied().unwrap_or(0);
         let is_unknown = self.stated.unknown_agents > 0;
         let states_loss = self.stated.records > 0 || is_unknown;
+        let covers_loss = self.stated.records >= lost || is_unknown;
         let mut harms: BTreeSet<Harm> = self.afterwards.keys().copied().collect();
         if self.completed {
             // A rollout that states all that its restarts lost does not claim a success.
-            let is_stated =
-                |it: &Harm| *it == Harm::Loss && (self.stated.records >= lost || is_unknown);
+            let is_stated = |it: &Harm| *it == Harm::Loss && covers_loss;
             harms.extend(self.during.keys().filter(|it| !is_stated(it)));
         }
         // Whether a cutoff also loses accepted records depends only on where the path is cut.
@@ -51,10 +51,7 @@ impl Outcome {
         }
         let is_unharmed = self.during.is_empty() && self.afterwards.is_empty();
         let rules = [
-            (
-                !self.completed && lost > 0 && !states_loss,
-                Violation::SilentLoss,
-            ),
+            (!self.completed && !covers_loss, Violation::SilentLoss),
             (is_harmless && !self.completed, Violation::Stopped),
             (is_harmless && states_loss, Violation::StatedLoss),
             (is_harmless && !self.warnings.is_empty(), Violation::Warned),

@@ -43,7 +43,9 @@ fn harm_must_stop_the_rollout_and_end_with_it() {
 
 #[test]
 fn a_stated_number_covers_only_the_loss_during_the_rollout() {
-    outcome(false, &[Loss], &[]).if_harmful(&[SilentLoss]);
+    outcome(false, &[Loss], &[])
+        .stating(99)
+        .if_harmful(&[SilentLoss]);
     outcome(true, &[Loss], &[]).stating(100).if_harmful(&[]);
     outcome(true, &[Loss], &[])
         .stating(99)
