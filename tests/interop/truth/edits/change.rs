@@ -11,7 +11,7 @@ use super::family::{Family, from_yaml};
 use super::harm::{self, Harm, Harms};
 use super::table::Outage;
 use super::verdict::Outcome;
-use crate::fleet::ARRIVAL;
+use crate::fleet::{ARRIVAL, ROLLOUT};
 use crate::logs::listens;
 use crate::truth::backend::Fault;
 use crate::truth::configs::PLAN;
@@ -20,7 +20,7 @@ use crate::truth::operator;
 use crate::truth::said::Statement;
 
 /// Enough for a rollout at the default export interval.
-const CHANGE: Duration = Duration::from_secs(420);
+const SLOW_ROLLOUT: Duration = Duration::from_secs(420);
 /// The records of this period show what a change has left behind.
 const SAMPLE: Duration = Duration::from_secs(2);
 /// A route that delivers nothing for this long is cut off.
@@ -102,7 +102,9 @@ impl Deployment {
 
     /// Waits for the rollout's end. One that halts is rolled back. An outage ends with the process `collector`.
     fn follow(&self, id: &str, collector: Option<u32>) -> Value {
-        let rollout = eventually_blocking(CHANGE, "the end of the rollout", || {
+        let has_interval = self.family.spec.contains_key("telemetry");
+        let limit = if has_interval { ROLLOUT } else { SLOW_ROLLOUT };
+        let rollout = eventually_blocking(limit, "the end of the rollout", || {
             if self.pods[0].supervisor.collector() != collector {
                 self.backends[0].set(None);
             }
@@ -112,7 +114,7 @@ impl Deployment {
                 "halted" | "paused" => operator::roll_back(&self.site, id),
                 _ => {}
             }
-            Err(format!("{rollout:#}"))
+            Err(format!("{} {}", rollout["state"], rollout["waiting"]))
         });
         self.backends[0].set(None);
         rollout

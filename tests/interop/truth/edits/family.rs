@@ -22,6 +22,8 @@ pub struct Family {
     /// The role of the host or the gateway, without its config.
     pub role: Object,
     pub config: Object,
+    /// Lines above each config.
+    pub comment: String,
     /// The config of the agents behind the gateway.
     pub agents: Object,
     pub routes: Routes,
@@ -36,6 +38,7 @@ pub struct Patch {
     spec: Object,
     role: Object,
     config: Object,
+    comment: String,
     agents: Object,
     routes: Routes,
     /// Replaces IDs throughout `config`.
@@ -60,6 +63,7 @@ impl Family {
         merge(&mut next.role, &patch.role);
         merge(&mut next.config, &patch.config);
         merge(&mut next.agents, &patch.agents);
+        next.comment += &patch.comment;
         next.routes.extend(patch.routes.clone());
         for (old, new) in &patch.rename {
             let text = json!(next.config).to_string();
@@ -70,15 +74,17 @@ impl Family {
 
     /// Takes over the settings that `families import` printed. Its own settings win.
     pub fn adopt(&mut self, mut spec: Object) {
-        self.role = serde_json::from_value(spec.remove("roles").unwrap()[0].take()).unwrap();
-        self.role.remove("config");
+        let mut role: Object =
+            serde_json::from_value(spec.remove("roles").unwrap()[0].take()).unwrap();
+        role.remove("config");
+        merge(&mut role, &self.role);
         merge(&mut spec, &self.spec);
-        self.spec = spec;
+        (self.spec, self.role) = (spec, role);
     }
 
     pub fn manifest(&self, has_gateway: bool) -> Value {
         let role = |name: &str, config: &Object| {
-            let config = format!("{:#}", json!(config));
+            let config = format!("{}{:#}", self.comment, json!(config));
             json!({"name": name, "selector": format!("host.name = {name}*"), "config": config})
         };
         let exit = if has_gateway { "gateway" } else { "host" };

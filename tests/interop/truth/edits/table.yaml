@@ -103,6 +103,13 @@ harmless:
     stock: true
     edit: *second_pipeline
 
+  # These leave the merged config as it is, so the Supervisor does not restart the collector.
+  add_comment:
+    edit: {comment: "# Owned by the shop team.\n"}
+  replace_the_local_file:
+    given: {role: {localConfig: merge}}
+    edit: {role: {localConfig: replace}}
+
   rotate_key:
     edit: {config: {exporters: {otlp_http: {headers: {x-vendor-key: "${env:VENDOR_NEXT_KEY}"}}}}}
   change_vendor:
