@@ -120,11 +120,17 @@ impl Pod {
     /// Starts a stopped pod with a new uid and no config. Its name, ports and volume stay.
     pub fn start_successor(&mut self) {
         std::fs::remove_dir_all(&self.storage).unwrap();
-        self.resume();
+        self.start_again();
     }
 
     /// Starts a stopped pod.
     pub fn resume(&mut self) {
+        // The Supervisor writes this file again. The old one would turn own metrics on during the bootstrap.
+        std::fs::remove_file(self.storage.join("effective.yaml")).unwrap();
+        self.start_again();
+    }
+
+    fn start_again(&mut self) {
         // Without its config, own metrics would take port 8888.
         self.supervisor.allow_own_metrics_once_configured();
         self.supervisor.again();
