@@ -1,19 +1,22 @@
 //! An OTLP/HTTP backend that notes every record in the ledger, and fails on demand.
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Bytes;
-use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri};
+use axum::extract::{DefaultBodyLimit, State};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 
-use super::ledger::Ledger;
+use super::ledger::Answer::{Deferred, Refused, Stored};
+use super::ledger::Refusal::{Injected, Misaddressed, TooLarge};
+use super::ledger::{Ledger, Time};
 
-/// A request without a value in this header gets 401.
-pub const TENANT: &str = "x-tenant";
+/// A larger request gets 413.
+const REQUEST_BYTES_MAX: usize = 2 << 20;
 
 /// Long enough for samples of a healthy queue to catch requests in flight.
 const LATENCY: Duration = Duration::from_millis(30);
@@ -29,25 +32,56 @@ pub enum Fault {
 }
 
 pub struct Backend {
+    pub name: &'static str,
+    /// A request gets 401 unless its header `x-NAME-key` has one of these.
+    pub keys: Vec<String>,
+    /// When each value was last seen, in any header.
+    header_values: Mutex<HashMap<HeaderValue, Time>>,
     pub address: SocketAddr,
     fault: Mutex<Option<Fault>>,
     ledger: Arc<Ledger>,
 }
 
 impl Backend {
-    pub fn start(runtime: &Runtime, ledger: Arc<Ledger>) -> Arc<Self> {
+    pub fn start(
+        name: &'static str,
+        keys: Vec<String>,
+        runtime: &Runtime,
+        ledger: Arc<Ledger>,
+    ) -> Arc<Self> {
         let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let address = listener.local_addr().unwrap();
         let backend = Arc::new(Backend {
+            name,
+            keys,
+            header_values: Mutex::default(),
             address,
             fault: Mutex::default(),
             ledger,
         });
         let router = axum::Router::new()
             .fallback(export)
+            .layer(DefaultBodyLimit::disable())
             .with_state(backend.clone());
         runtime.spawn(async { axum::serve(listener, router).await });
         backend
+    }
+
+    /// When a request to this backend last had a key of `other`.
+    pub fn last_saw_key_of(&self, other: &Backend) -> Option<Time> {
+        let seen = self.header_values.lock().unwrap();
+        let times = other
+            .keys
+            .iter()
+            .filter_map(|key| seen.get(&HeaderValue::from_str(key).unwrap()));
+        times.max().copied()
+    }
+
+    fn authenticate(&self, headers: &HeaderMap) -> bool {
+        let values = headers.values().map(|it| (it.clone(), self.ledger.now()));
+        self.header_values.lock().unwrap().extend(values);
+        let sent = headers.get(format!("x-{}-key", self.name));
+        sent.is_some_and(|sent| self.keys.iter().any(|key| key == sent))
     }
 
     pub fn set(&self, fault: Option<Fault>) {
@@ -62,16 +96,17 @@ async fn export(
     body: Bytes,
 ) -> StatusCode {
     let fault = *backend.fault.lock().unwrap();
-    let status = match (fault, uri.path()) {
-        _ if headers.get(TENANT).is_none_or(|it| it.is_empty()) => StatusCode::UNAUTHORIZED,
-        (Some(Fault::Unavailable), _) => StatusCode::SERVICE_UNAVAILABLE,
-        (Some(Fault::Unauthorized), _) => StatusCode::UNAUTHORIZED,
-        (Some(Fault::SpansRefused), "/v1/traces") => StatusCode::BAD_REQUEST,
-        (_, "/v1/logs" | "/v1/traces") => StatusCode::OK,
-        _ => StatusCode::NOT_FOUND,
+    let (status, answer) = match (fault, uri.path()) {
+        _ if !backend.authenticate(&headers) => (StatusCode::UNAUTHORIZED, Refused(Misaddressed)),
+        (Some(Fault::Unavailable), _) => (StatusCode::SERVICE_UNAVAILABLE, Deferred),
+        _ if body.len() > REQUEST_BYTES_MAX => (StatusCode::PAYLOAD_TOO_LARGE, Refused(TooLarge)),
+        (Some(Fault::Unauthorized), _) => (StatusCode::UNAUTHORIZED, Refused(Injected)),
+        (Some(Fault::SpansRefused), "/v1/traces") => (StatusCode::BAD_REQUEST, Refused(Injected)),
+        (_, "/v1/logs" | "/v1/metrics" | "/v1/traces") => (StatusCode::OK, Stored),
+        _ => (StatusCode::NOT_FOUND, Refused(Misaddressed)),
     };
     // Like a real backend, it keeps the records even if the collector does not wait for the answer.
-    backend.ledger.answer(&body, status.as_u16());
+    backend.ledger.answer(backend.name, &body, answer);
     tokio::time::sleep(if fault == Some(Fault::Slow) {
         SLOW
     } else {
