@@ -5,11 +5,14 @@
 //! Scalars are read as the collector's own reader (Go's yaml.v3) reads them: `yes` and `on` are strings, `0755` is
 //! octal, `<<` merges. Keys that are no strings become their text. Integers beyond 64 bits signed stay exact as text.
 //!
+//! New input goes through a [`Budget`] first. [`parse`] is for text that has passed one, or is stored: its limits never shrink.
+//!
 //! Invariants: what is read is at most 64 deep and as large as a small multiple of 1 MiB, aliases included; a key comes
 //! once per map; no message quotes a value, which may be a secret; `parse(to_yaml(v)) == v` for every value
 //! whose floats are finite.
 
 mod blocks;
+mod budget;
 mod rows;
 
 use fleet::value::{Float, Map, Value};
@@ -19,6 +22,7 @@ use serde_saphyr::Options;
 use serde_saphyr::options::{DuplicateKeyPolicy, NonFiniteFloatPolicy};
 use std::fmt;
 
+pub use budget::{Budget, Size};
 pub use rows::{parse_manifests, parse_rows};
 
 /// Longest text, in bytes: no collector config that people maintain is longer, and stored bodies end here too.
@@ -33,6 +37,18 @@ const NODES_MAX: usize = 1024 * 1024;
 const REPLAYED_MAX: usize = 100_000;
 /// Documents of one text.
 const DOCUMENTS_MAX: usize = 1024;
+
+/// Where the parser stops.
+#[derive(Clone, Copy)]
+struct Limits {
+    nodes: usize,
+    replayed: usize,
+}
+
+const STORED: Limits = Limits {
+    nodes: NODES_MAX,
+    replayed: REPLAYED_MAX,
+};
 
 /// The text cannot be read. No message quotes a value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -51,48 +67,59 @@ pub enum Error {
     #[error("the text has {documents} YAML documents where one is expected: remove the others")]
     Documents { documents: usize },
     #[error(
-        "the text has more than {limit} keys and values, counting those that anchors and aliases repeat: split it"
+        "the text has more than {limit} keys and values, counting those that aliases and `::` keys add: split it"
     )]
     TooManyNodes { limit: usize },
+    #[error(
+        "anchors and aliases expand to too much data, over {REPLAYED_MAX} keys and values or {} MiB: split the file",
+        SCALAR_BYTES_MAX >> 20
+    )]
+    Aliases,
+    #[error("`::` keys nest maps more than {DEPTH_MAX} levels deep: flatten them")]
+    TooDeep,
+    #[error("the text has too many values, or very long keys or names: split it")]
+    TooHeavy,
+    #[error(
+        "aliases, `::` keys and deep nesting expand to too much data in all: use fewer of them"
+    )]
+    Excess,
 }
 
-/// Reads one document; an empty text is [`Value::Null`].
+/// Reads one document that is stored, or has passed a [`Budget`]; an empty text is [`Value::Null`].
 ///
 /// # Errors
 ///
 /// [`Error`], also for a text with more than one document, a repeated key, or beyond the limits.
 pub fn parse(text: &str) -> Result<Value, Error> {
-    blocks::parse(text).map_or_else(|| parse_whole(text), Ok)
+    single(documents(text, STORED)?)
 }
 
-fn parse_whole(text: &str) -> Result<Value, Error> {
-    let mut documents = parse_all(text)?;
+fn single(mut documents: Vec<Value>) -> Result<Value, Error> {
     match documents.len() {
         0 | 1 => Ok(documents.pop().unwrap_or_default()),
         documents => Err(Error::Documents { documents }),
     }
 }
 
-/// Reads all documents, in order. Empty ones are left out.
+/// Reads all documents of a new file, with a [`Budget`] of its own.
 ///
 /// # Errors
 ///
 /// [`Error`], also for a repeated key, or beyond the limits.
 pub fn parse_all(text: &str) -> Result<Vec<Value>, Error> {
-    parse_all_within(text, NODES_MAX)
+    Ok(Budget::default().read_all(text)?.0)
 }
 
-/// As [`parse_all`], but stops at `nodes_max` keys and values.
-///
-/// # Errors
-///
-/// As [`parse_all`].
-pub fn parse_all_within(text: &str, nodes_max: usize) -> Result<Vec<Value>, Error> {
+fn documents(text: &str, limits: Limits) -> Result<Vec<Value>, Error> {
+    blocks::parse(text, limits).map_or_else(|| parse_whole(text, limits), |it| Ok(vec![it]))
+}
+
+fn parse_whole(text: &str, limits: Limits) -> Result<Vec<Value>, Error> {
     if text.len() > TEXT_BYTES_MAX {
         return Err(Error::TooLarge { bytes: text.len() });
     }
-    let documents: Vec<Node> = serde_saphyr::from_multiple_with_options(text, options(nodes_max))
-        .map_err(|error| Error::of(&error, text, nodes_max))?;
+    let documents: Vec<Node> = serde_saphyr::from_multiple_with_options(text, options(limits))
+        .map_err(|error| Error::of(&error, text, limits.nodes))?;
     Ok(documents.into_iter().map(|Node(value)| value).collect())
 }
 
@@ -103,18 +130,21 @@ pub fn to_yaml(value: &Value) -> String {
     text
 }
 
-/// The limits of [`parse`], for a reader that deserialises into a type of its own.
+/// The parser's limits for new input, for a reader that deserialises into a type of its own.
 pub fn limits() -> Options {
-    limits_of(NODES_MAX)
+    limits_of(Limits {
+        nodes: budget::NODES_MAX,
+        ..STORED
+    })
 }
 
-fn limits_of(nodes_max: usize) -> Options {
+fn limits_of(limits: Limits) -> Options {
     serde_saphyr::options! {
         budget: serde_saphyr::budget! {
             max_depth: DEPTH_MAX,
             flow_nesting_limit: DEPTH_MAX,
-            max_nodes: nodes_max,
-            max_recorded_anchor_events: nodes_max,
+            max_nodes: limits.nodes,
+            max_recorded_anchor_events: limits.nodes,
             max_events: 3 * NODES_MAX,
             max_total_scalar_bytes: SCALAR_BYTES_MAX,
             max_recorded_anchor_bytes: SCALAR_BYTES_MAX,
@@ -126,14 +156,14 @@ fn limits_of(nodes_max: usize) -> Options {
             max_merge_keys: NODES_MAX,
         },
         alias_limits: serde_saphyr::alias_limits! {
-            max_total_replayed_events: REPLAYED_MAX,
+            max_total_replayed_events: limits.replayed,
         },
         non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
     }
 }
 
-fn options(nodes_max: usize) -> Options {
-    let mut options = limits_of(nodes_max);
+fn options(limits: Limits) -> Options {
+    let mut options = limits_of(limits);
     options.duplicate_keys = DuplicateKeyPolicy::Error;
     options.strict_booleans = true;
     options.legacy_octal_numbers = true;
@@ -143,6 +173,14 @@ fn options(nodes_max: usize) -> Options {
 }
 
 impl Error {
+    /// Whether the text expands too far. If not, [`parse`] refuses it in the same way.
+    pub fn is_over_budget(&self) -> bool {
+        !matches!(
+            self,
+            Self::TooLarge { .. } | Self::At { .. } | Self::Nowhere { .. } | Self::Documents { .. }
+        )
+    }
+
     fn of(error: &serde_saphyr::Error, text: &str, nodes_max: usize) -> Self {
         let message = error.without_snippet().to_string();
         if message.contains("breached: Nodes") || message.contains("breached: RecordedAnchorEvents")
@@ -150,6 +188,12 @@ impl Error {
             return Self::TooManyNodes { limit: nodes_max };
         }
         let message = reword(message);
+        let is_about_aliases = ["budget breached", "alias replay", "alias expansion"]
+            .iter()
+            .any(|mark| message.contains(mark));
+        if is_about_aliases && !message.starts_with("duplicate key") {
+            return Self::Aliases;
+        }
         let Some(place) = error.location().filter(|place| place.line() > 0) else {
             return Self::Nowhere { message };
         };
@@ -206,11 +250,6 @@ fn reword(message: String) -> String {
         format!("lists and maps are nested more than {DEPTH_MAX} levels deep: flatten them")
     } else if has(&["breached: Documents"]) {
         format!("the file has more than {DOCUMENTS_MAX} documents: split it")
-    } else if has(&["budget breached", "alias replay", "alias expansion"]) {
-        format!(
-            "anchors and aliases expand to too much data, over {REPLAYED_MAX} keys and values or {} MiB: split the file",
-            SCALAR_BYTES_MAX >> 20
-        )
     } else {
         message
     }

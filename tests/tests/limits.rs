@@ -289,6 +289,51 @@ fn manifests_are_bounded_before_they_expand() {
 }
 
 #[test]
+fn keys_and_columns_are_bounded_after_they_expand() {
+    let keys = |count| {
+        config("a")
+            + &String::from_iter((0..count).map(|n| format!("k{n}{}: 1\n", "::a".repeat(55))))
+    };
+    for (name, manifests, expected) in [
+        (
+            "joined keys",
+            vec![sharing(0, 1, keys(5_000))],
+            "too many values",
+        ),
+        (
+            "joined keys in many families",
+            (0..50).map(|n| sharing(n, 1, keys(100))).collect(),
+            "too much data in all",
+        ),
+    ] {
+        apply(name, APPLY, manifests.clone(), expected);
+        let diff = proto::api::DiffManifestsRequest {
+            manifests,
+            ..Default::default()
+        };
+        let call = (Form::Grpc, "AuthoringService/DiffManifests");
+        measure(
+            name,
+            "viewer",
+            call,
+            &framed(&diff.encode_to_vec()),
+            expected,
+        );
+    }
+    let header = String::from_iter((0..50_000).map(|n| format!("c{n},")));
+    let values =
+        json!({"yaml": "spec: {variables: {by: site}}", "content": STANDARD.encode(header)});
+    let call = (Form::Json, "AuthoringService/ParseValues");
+    measure(
+        "many columns",
+        "editor",
+        call,
+        values.to_string().as_bytes(),
+        "more than 16384 columns",
+    );
+}
+
+#[test]
 fn large_valid_configs_are_not_copied_without_bound() {
     for (families, expected) in [
         (4, "created"),

@@ -5,6 +5,7 @@ mod tests;
 
 use fleet::components::Kind;
 use fleet::value::{Path, Value};
+use proto::yaml::Budget;
 
 use crate::yaml_file::YamlFile;
 
@@ -50,9 +51,10 @@ impl ConfigFile {
     pub fn read(text: &str, select: &str) -> Result<Self, String> {
         let file = YamlFile::parse(text)?;
         let documents = file.documents().iter().enumerate();
+        let mut budget = Budget::default();
         let location = choose(
             documents
-                .flat_map(|(at, it)| locate(it, at, &Path::root()))
+                .flat_map(|(at, it)| locate(it, at, &Path::root(), &mut budget))
                 .collect(),
             select,
         )?;
@@ -173,7 +175,7 @@ fn choose(mut found: Vec<Location>, select: &str) -> Result<Location, String> {
     }
 }
 
-fn locate(object: &Value, document: usize, at: &Path) -> Vec<Location> {
+fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Vec<Location> {
     let text = |keys: &[&str]| object.at(keys).and_then(Value::as_str).unwrap_or_default();
     let location = |form, keys: &[&str], last: &str| {
         let parts = [
@@ -199,7 +201,7 @@ fn locate(object: &Value, document: usize, at: &Path) -> Vec<Location> {
                 .unwrap_or_default();
             let items = items.iter().enumerate();
             items
-                .flat_map(|(index, it)| locate(it, document, &at.key("items").index(index)))
+                .flat_map(|(index, it)| locate(it, document, &at.key("items").index(index), budget))
                 .collect()
         }
         "ConfigMap" => {
@@ -208,7 +210,8 @@ fn locate(object: &Value, document: usize, at: &Path) -> Vec<Location> {
                 .and_then(Value::as_map)
                 .into_iter()
                 .flatten();
-            let configs = entries.filter(|(_, it)| it.as_str().is_some_and(is_config_text));
+            let configs =
+                entries.filter(|(_, it)| it.as_str().is_some_and(|it| is_config_text(it, budget)));
             configs
                 .map(|(key, _)| location(Form::ConfigMap, &["data", key], key))
                 .collect()
@@ -272,6 +275,8 @@ fn is_config(value: &Value) -> bool {
 }
 
 /// A broken config counts, so that its error is reported.
-fn is_config_text(text: &str) -> bool {
-    proto::yaml::parse(text).map_or_else(|_| text.contains("pipelines"), |it| is_config(&it))
+fn is_config_text(text: &str, budget: &mut Budget) -> bool {
+    budget
+        .read(text)
+        .map_or_else(|_| text.contains("pipelines"), |(it, _)| is_config(&it))
 }

@@ -20,8 +20,11 @@ impl YamlFile {
             .trim_start_matches('\u{feff}')
             .replace("\r\n", "\n")
             .replace('\r', "\n");
-        let mut documents = proto::yaml::parse_all(&text)
-            .map_err(|error| format!("it is not valid YAML: {error}"))?;
+        let mut documents =
+            proto::yaml::parse_all(&text).map_err(|error| match error.is_over_budget() {
+                true => error.to_string(),
+                false => format!("it is not valid YAML: {error}"),
+            })?;
         if let Some(mistake) = proto::yaml::paste_mistake(&text) {
             return Err(mistake);
         }
@@ -127,9 +130,12 @@ impl YamlFile {
         let edited = YamlFile::parse(&editor.text)
             .ok()
             .filter(|it| it.documents == wanted);
-        edited.ok_or_else(|| {
-            "a part that must change is shared through a YAML anchor: write that part out"
-                .to_owned()
+        edited.ok_or_else(|| match proto::yaml::parse_all(&editor.text) {
+            Err(error) if error.is_over_budget() => {
+                "the result would have too many values: split the file".to_owned()
+            }
+            _ => "a part that must change is shared through a YAML anchor: write that part out"
+                .to_owned(),
         })
     }
 

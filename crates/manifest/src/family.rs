@@ -62,6 +62,7 @@ pub(super) fn family(
         .enumerate()
         .map(|(i, value)| role(value, &format!("spec.roles[{i}]"), files, reader))
         .collect();
+    admit(&name, &mut roles, reader)?;
     let policies: Vec<Policy> = reader
         .list(spec, "spec", "policies")
         .iter()
@@ -108,6 +109,18 @@ pub(super) fn family(
         approvals,
         settings,
     })
+}
+
+/// Checks the size of the configs, and only then adds the markers of `collector`, which parses them.
+fn admit(name: &str, roles: &mut [Option<Role>], reader: &mut Reader) -> Option<()> {
+    let configs = roles.iter().flatten().flat_map(crate::allowance::configs);
+    reader.allowance.admit_configs(name, configs)?;
+    for (i, role) in roles.iter_mut().enumerate() {
+        if let Some(role) = role {
+            collector::add_marker(role, &format!("spec.roles[{i}]"), reader);
+        }
+    }
+    Some(())
 }
 
 fn config_paths(spec: &Map, roles: &[Role], reader: &mut Reader) -> ConfigPaths {
@@ -306,7 +319,7 @@ fn role(
         );
     }
     let collector = collector::read(map, at, files, reader);
-    let mut role = Role {
+    Some(Role {
         feature_gates: feature_gates(map, at, reader),
         name: name?,
         selector: selector?,
@@ -314,9 +327,7 @@ fn role(
         config: config?,
         baseline: baseline.unwrap_or_default(),
         collector,
-    };
-    collector::add_marker(&mut role, at, reader);
-    Some(role)
+    })
 }
 
 fn feature_gates(role: &Map, at: &str, reader: &mut Reader) -> Vec<String> {

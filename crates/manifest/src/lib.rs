@@ -1,5 +1,6 @@
 //! Manifests: YAML documents of `apiVersion: muster/v1` to domain types. Unknown keys are errors, all mistakes are told.
 
+mod allowance;
 mod budget;
 mod changes;
 pub mod checks;
@@ -38,6 +39,7 @@ use fleet::rollout::PlanSpec;
 use fleet::validate::Policy;
 use fleet::variables::Variables;
 
+pub use allowance::Allowance;
 pub use changes::{change_text, changes, overlay_changes, setting_changes};
 pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
@@ -192,32 +194,51 @@ pub fn parse(
     yaml: &str,
     files: &BTreeMap<String, String>,
 ) -> Result<Vec<Manifest>, Vec<Mistake>> {
+    parse_within(path, yaml, files, &mut Allowance::default())
+}
+
+/// Like [`parse`], for one of several files that share their limits.
+pub fn parse_within(
+    path: &str,
+    yaml: &str,
+    files: &BTreeMap<String, String>,
+    allowance: &mut Allowance,
+) -> Result<Vec<Manifest>, Vec<Mistake>> {
     let placed = |document: usize, mistake| Mistake {
         path: if path.is_empty() { "manifest" } else { path }.to_owned(),
         document,
         ..mistake
     };
-    let of_file = |message| {
+    let of_document = |number, message| {
         placed(
-            1,
+            number,
             Mistake {
                 message,
                 ..Mistake::default()
             },
         )
     };
-    let documents =
-        proto::yaml::parse_manifests(yaml).map_err(|error| vec![of_file(error.to_string())])?;
+    let documents = allowance
+        .documents(path, yaml, files)
+        .map_err(|why| vec![of_document(1, why)])?;
     let mut manifests = Vec::new();
     let mut mistakes = Vec::new();
     for (i, document) in documents.iter().enumerate().filter(|(_, d)| !d.is_null()) {
-        let mut reader = reader::Reader::default();
+        let mut reader = reader::Reader {
+            allowance: std::mem::take(allowance),
+            ..Default::default()
+        };
         let manifest = one(document, files, &mut reader);
+        *allowance = reader.allowance;
+        if let Some(why) = allowance.refusal() {
+            return Err(vec![of_document(i + 1, why.to_owned())]);
+        }
         mistakes.extend(reader.mistakes.into_iter().map(|it| placed(i + 1, it)));
         manifests.extend(manifest);
     }
     if manifests.is_empty() && mistakes.is_empty() {
-        mistakes.push(of_file(
+        mistakes.push(of_document(
+            1,
             "no manifest found: each document must begin with `apiVersion: muster/v1`".to_owned(),
         ));
     }
@@ -249,6 +270,7 @@ fn one(
     }
     match reader.text(map, "", "kind")?.as_str() {
         "Family" => family::family(map, files, reader)
+            .filter(|it| reader.allowance.admit_family(it).is_some())
             .map(Box::new)
             .map(Manifest::Family),
         "Plan" => plan::plan(map, reader),

@@ -101,6 +101,9 @@ pub(super) fn read(
         sensitive::read(spec, &mut overlay, reader)?;
     } else {
         overlay.config = config(spec, files, reader)?;
+        reader
+            .allowance
+            .admit_overlay(&overlay.name, &overlay.config)?;
         if components(&overlay.config).is_ok_and(|it| references(&it) != Ok(vec![])) {
             reader.mistake(
                 "spec.config",

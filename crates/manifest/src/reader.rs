@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use fleet::value::{Map, Value};
 
-use crate::Mistake;
 use crate::variables::KeyColumn;
+use crate::{Allowance, Mistake};
 
 /// In messages, the root of a manifest and an item of a list.
 pub const DOCUMENT: &str = "the document";
@@ -17,6 +17,7 @@ pub struct Reader {
     /// In the order of reading, without their file and document.
     pub mistakes: Vec<Mistake>,
     pub key_column: Option<KeyColumn>,
+    pub allowance: Allowance,
 }
 
 // === impl Reader ===

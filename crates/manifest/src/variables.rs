@@ -35,7 +35,7 @@ const TABLE_BYTES_MAX: usize = 512 << 10;
 /// Rows times the roles that use variables. A certificate lists the hash of each.
 const CONFIGS_MAX: usize = 8_000;
 /// All rendered configs together. Every node renders and hashes them once.
-const RENDERED_BYTES_MAX: usize = 64 << 20;
+pub(crate) const RENDERED_BYTES_MAX: usize = 64 << 20;
 /// A wrong column would otherwise be reported once for every row.
 const MISTAKES_MAX: usize = 20;
 
@@ -146,11 +146,13 @@ fn file(
             }
             Err((line, why)) => Err(format!("{at}, line {line}: {why}")),
         },
-        (Some(text), "yaml" | "yml" | "json") => match proto::yaml::parse_rows(text) {
-            Ok(Value::Null) => Ok(Rows::new()),
-            Ok(values) => Ok(rows(&values, &at, reader)),
-            Err(error) => Err(format!("{at}, {error}")),
-        },
+        (Some(text), "yaml" | "yml" | "json") => {
+            match proto::yaml::parse_rows(text, &mut reader.allowance.budget) {
+                Ok(Value::Null) => Ok(Rows::new()),
+                Ok(values) => Ok(rows(&values, &at, reader)),
+                Err(error) => Err(format!("{at}, {error}")),
+            }
+        }
         (Some(_), _) => Err(format!(
             "{at} has an unknown type: use a .csv, .tsv, .yaml or .json file"
         )),
@@ -257,15 +259,19 @@ fn is_invisible(c: char) -> bool {
     )
 }
 
-fn check_size(variables: &Variables, reader: &mut Reader) {
+/// What a row counts towards [`TABLE_BYTES_MAX`].
+fn row_bytes((key, values): (&str, &Values)) -> usize {
     let cell = |(name, value): (&String, &String)| name.len() + value.len() + 16;
-    let row = |(key, values): (&str, &Values)| key.len() + values.iter().map(cell).sum::<usize>();
+    key.len() + values.iter().map(cell).sum::<usize>()
+}
+
+fn check_size(variables: &Variables, reader: &mut Reader) {
     if variables.all().next().is_none() {
         reader.mistake(AT, "has no rows: give `values` or `valuesFile`");
     } else if variables.rows.len() > ROWS_MAX {
         reader.mistake(AT, format!("has {} rows, over the limit of {}: split the family, or use ${{env:NAME}} for values per host", thousands(variables.rows.len() as u64),
             thousands(ROWS_MAX as u64)));
-    } else if variables.all().map(row).sum::<usize>() > TABLE_BYTES_MAX {
+    } else if variables.all().map(row_bytes).sum::<usize>() > TABLE_BYTES_MAX {
         reader.mistake(
             AT,
             format!(

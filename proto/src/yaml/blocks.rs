@@ -11,7 +11,7 @@ use fleet::digest::Digest;
 use fleet::memo::Memo;
 use fleet::value::Value;
 
-use super::{DEPTH_MAX, NODES_MAX, Node, TEXT_BYTES_MAX, options, parse_whole};
+use super::{DEPTH_MAX, Limits, Node, STORED, TEXT_BYTES_MAX, options, parse_whole, single};
 
 const TEXT_BYTES_MIN: usize = 16 << 10;
 const BLOCK_BYTES_MIN: usize = 512;
@@ -29,7 +29,7 @@ struct Block<'t> {
 }
 
 /// `None` if the text must be parsed as a whole: it is small or invalid, or one part could change the meaning of another.
-pub(super) fn parse(text: &str) -> Option<Value> {
+pub(super) fn parse(text: &str, limits: Limits) -> Option<Value> {
     if !(TEXT_BYTES_MIN..=TEXT_BYTES_MAX).contains(&text.len()) || text.contains('\r') {
         return None;
     }
@@ -59,7 +59,7 @@ pub(super) fn parse(text: &str) -> Option<Value> {
     {
         return None;
     }
-    let Ok(Value::Map(mut sections)) = parse_whole(&rest) else {
+    let Ok(Value::Map(mut sections)) = parse_whole(&rest, limits).and_then(single) else {
         return None;
     };
     for (section, placeholder, entry) in entries {
@@ -86,7 +86,10 @@ fn may_reach_into_blocks(text: &str) -> bool {
 }
 
 fn parse_block(block: &str) -> Option<Arc<(String, Value)>> {
-    let mut options = options(NODES_MAX.min(block.len() / BYTES_PER_NODE_MIN));
+    let mut options = options(Limits {
+        nodes: block.len() / BYTES_PER_NODE_MIN,
+        ..STORED
+    });
     options.budget.as_mut()?.max_aliases = 0;
     let Node(Value::Map(mut map)) = serde_saphyr::from_str_with_options(block, options).ok()?
     else {
@@ -150,7 +153,10 @@ mod tests {
             block("b")
         );
         assert_eq!(blocks(&text).len(), 2);
-        assert_eq!(parse(&text), Some(parse_whole(&text).unwrap()));
+        assert_eq!(
+            parse(&text, STORED),
+            Some(parse_whole(&text, STORED).and_then(single).unwrap())
+        );
     }
 
     #[test]
@@ -192,8 +198,11 @@ mod tests {
         let mut in_blocks = 0;
         for (before, after) in before.iter().flat_map(|it| after.map(|after| (it, after))) {
             let text = format!("{before}{}{after}", block("a"));
-            if let Some(value) = parse(&text) {
-                assert!(Ok(value) == parse_whole(&text), "{before:?} {after:?}");
+            if let Some(value) = parse(&text, STORED) {
+                assert!(
+                    Ok(value) == parse_whole(&text, STORED).and_then(single),
+                    "{before:?} {after:?}"
+                );
                 in_blocks += 1;
             }
         }

@@ -6,7 +6,7 @@ use fleet::value::Value;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use super::{Error, Key, NODES_MAX, options, parse_all};
+use super::{Budget, Error, Key, STORED, Size, options};
 
 type Row = BTreeMap<Key, Option<String>>;
 type Rows = BTreeMap<Key, Option<Row>>;
@@ -27,15 +27,15 @@ struct Variables {
     default: Option<Row>,
 }
 
-/// Like [`parse_all`], but the values under `spec.variables` are strings. If the rows are not maps of scalars, they are
-/// returned as [`parse_all`] reads them, for the caller to refuse.
-pub fn parse_manifests(text: &str) -> Result<Vec<Value>, Error> {
-    let mut documents = parse_all(text)?;
+/// Like [`Budget::read_all`], but the values under `spec.variables` are strings. If the rows are not maps of scalars, they are
+/// returned as that reads them, for the caller to refuse.
+pub fn parse_manifests(text: &str, budget: &mut Budget) -> Result<(Vec<Value>, Size), Error> {
+    let (mut documents, size) = budget.read_all(text)?;
     if documents
         .iter()
         .all(|it| it.at(&["spec", "variables"]).is_none())
     {
-        return Ok(documents);
+        return Ok((documents, size));
     }
     let written = typed::<Manifest>(text);
     let parsed = documents.iter_mut().filter(|it| !it.is_null());
@@ -49,18 +49,18 @@ pub fn parse_manifests(text: &str) -> Result<Vec<Value>, Error> {
             }
         }
     }
-    Ok(documents)
+    Ok((documents, size))
 }
 
-/// Like [`super::parse`] for a map of rows, whose values are read as in [`parse_manifests`].
-pub fn parse_rows(text: &str) -> Result<Value, Error> {
-    let parsed = super::parse(text)?;
+/// Like [`Budget::read`] for a map of rows, whose values are read as in [`parse_manifests`].
+pub fn parse_rows(text: &str, budget: &mut Budget) -> Result<Value, Error> {
+    let (parsed, _) = budget.read(text)?;
     Ok(typed(text).pop().map_or(parsed, rows))
 }
 
 /// The documents that are not empty, or none if one has another shape.
 fn typed<T: DeserializeOwned>(text: &str) -> Vec<T> {
-    let documents = serde_saphyr::from_multiple_with_options::<Option<T>>(text, options(NODES_MAX));
+    let documents = serde_saphyr::from_multiple_with_options::<Option<T>>(text, options(STORED));
     documents.into_iter().flatten().flatten().collect()
 }
 

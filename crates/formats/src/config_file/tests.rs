@@ -295,3 +295,27 @@ fn an_overlay_that_only_counts_is_not_claimed_for_a_config_without_counts() {
         "overlay pii is left out, because it only counts"
     );
 }
+
+#[test]
+fn a_config_that_expands_too_far_is_refused_in_every_kind_of_file() {
+    let deep = format!(": {}1{}", "{a: ".repeat(50), "}".repeat(50));
+    for (count, rest) in [(5_000, "::a".repeat(55) + ": 1"), (3_500, deep)] {
+        for (head, indent) in [
+            ("", 0),
+            ("kind: ConfigMap\ndata:\n  relay: |", 4),
+            (
+                "kind: List\nitems:\n- kind: OpenTelemetryCollector\n  spec:\n    config:",
+                6,
+            ),
+        ] {
+            let keys = String::from_iter((0..count).map(|n| format!("{:indent$}k{n}{rest}\n", "")));
+            let refusal = ConfigFile::read(&nested(head, indent, &keys), "")
+                .err()
+                .unwrap();
+            assert!(
+                refusal.contains("more than 100000 keys and values"),
+                "{refusal}"
+            );
+        }
+    }
+}

@@ -6,10 +6,13 @@
 use fleet::variables::{Values, row_name};
 
 use super::header::{Header, KeyColumn, Wanted};
-use super::{Rows, check_key, check_value};
+use super::{Rows, TABLE_BYTES_MAX, check_key, check_value, row_bytes};
 
 /// Rows with a single cell that may stand above the header.
 const TITLES_MAX: usize = 3;
+
+/// As many as a spreadsheet can have.
+const COLUMNS_MAX: usize = 16_384;
 
 const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 const FORMULA_ERRORS: [&str; 9] = [
@@ -40,9 +43,14 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<KeyColum
     };
     let header = Header::new(cells, wanted).map_err(|why| (line, why))?;
     records.header = Some(header.clone());
-    let (mut rows, key) = (Rows::new(), header.key);
+    let (mut rows, mut bytes, key) = (Rows::new(), 0, header.key);
     while let Some((line, cells)) = records.next()? {
-        let values = values(&header, &cells).map_err(|why| (line, why))?;
+        let mut values = values(&header, &cells).map_err(|why| (line, why))?;
+        // The caller refuses such a table, and needs only the number of its rows.
+        if bytes > TABLE_BYTES_MAX {
+            values.clear();
+        }
+        bytes += row_bytes((&cells[key], &values));
         if rows.insert(cells[key].clone(), values).is_some() {
             return Err((
                 line,
@@ -65,7 +73,8 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<KeyColum
 
 /// An empty cell defines nothing.
 fn values(header: &Header, cells: &[String]) -> Result<Values, String> {
-    let (key, variables, header) = (header.key, &header.variables, &header.cells);
+    let (key, named, variables, header) =
+        (header.key, header.named, &header.variables, &header.cells);
     if cells == header {
         return Err("the header is repeated: remove this line".to_owned());
     }
@@ -73,11 +82,6 @@ fn values(header: &Header, cells: &[String]) -> Result<Values, String> {
         check_cell(cell).map_err(|why| format!("column {column} {why}"))?;
     }
     // A missing delimiter would move values into the wrong columns.
-    let named = header
-        .iter()
-        .rposition(|name| !name.is_empty())
-        .unwrap_or(0)
-        + 1;
     if cells.len() < named {
         return Err(format!(
             "the header has {named} columns, and this line has {}",
@@ -205,6 +209,14 @@ impl<'t> Records<'t> {
             let (line, mut cells) = (self.line, Vec::new());
             self.skip_comment().map_err(|why| (line, why))?;
             loop {
+                if cells.len() == COLUMNS_MAX {
+                    return Err((
+                        line,
+                        format!(
+                            "it has more than {COLUMNS_MAX} columns: remove those that no config uses"
+                        ),
+                    ));
+                }
                 cells.push(self.cell().map_err(|why| (line, why.to_owned()))?);
                 match self.rest.strip_prefix(self.delimiter) {
                     Some(rest) => self.rest = rest,

@@ -1,6 +1,6 @@
 //! Decides which column of a values file has the keys, and which variable each of the others holds.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::variables::is_name;
 
@@ -30,6 +30,8 @@ pub struct KeyColumn {
 #[derive(Clone)]
 pub(super) struct Header {
     pub cells: Vec<String>,
+    /// The number of columns up to the last one with a name.
+    pub named: usize,
     pub key: usize,
     /// Nothing named the key column, so it is the first.
     pub is_key_guessed: bool,
@@ -39,11 +41,18 @@ pub(super) struct Header {
 
 impl Header {
     pub fn new(cells: Vec<String>, wanted: &Wanted) -> Result<Self, String> {
+        let mut counts = BTreeMap::<&String, usize>::new();
+        for cell in &cells {
+            *counts.entry(cell).or_default() += 1;
+        }
+        let mut respelled = BTreeMap::new();
+        for name in wanted.used.iter().filter(|it| !counts.contains_key(it)) {
+            respelled.entry(words(name)).or_insert(name);
+        }
         let used = |cell: &String| {
-            let is_respelled = |it: &&String| words(it) == words(cell) && !cells.contains(it);
             let exact = wanted.used.get(cell);
             exact
-                .or_else(|| wanted.used.iter().find(is_respelled))
+                .or_else(|| respelled.get(&words(cell)).copied())
                 .cloned()
         };
         let mut variables: Vec<_> = cells.iter().map(used).collect();
@@ -66,10 +75,8 @@ impl Header {
                 ));
             }
             let name = variables[at].take();
-            variables[at] = name.or_else(|| {
-                let is_unique = cells.iter().filter(|it| *it == cell).count() == 1;
-                (is_name(cell) && is_unique).then(|| cell.clone())
-            });
+            variables[at] =
+                name.or_else(|| (is_name(cell) && counts[cell] == 1).then(|| cell.clone()));
         }
         // As in `host,host`, whose first column has the keys.
         if variables.iter().filter(|it| **it == variables[key]).count() > 1 {
@@ -80,6 +87,7 @@ impl Header {
             return Err(format!("the column `{name}` is there twice: remove one"));
         }
         Ok(Header {
+            named: cells.iter().rposition(|it| !it.is_empty()).unwrap_or(0) + 1,
             cells,
             key,
             is_key_guessed: named.is_none(),
@@ -106,10 +114,11 @@ fn key_column(
         words.retain(|it| !FILLERS.contains(&it.as_str()));
         words
     };
+    let whole = telling(by);
     // `cluster` and `Cluster Name` abbreviate `k8s.cluster.name`.
     let abbreviates = |at: &usize| {
         let cell = telling(&cells[*at]);
-        !cell.is_empty() && telling(by).ends_with(&cell) && (*at == 0 || used[*at].is_none())
+        !cell.is_empty() && whole.ends_with(&cell) && (*at == 0 || used[*at].is_none())
     };
     Ok(named(by).or_else(|| (0..cells.len()).find(abbreviates)))
 }

@@ -8,13 +8,19 @@ use proto::api;
 
 use super::header::Wanted;
 use super::{check_size, csv, names};
+use crate::Allowance;
 use crate::family::body;
 use crate::reader::Reader;
 
 /// The rows that the file would give the manifest's family. The rest of the manifest may be unfinished.
 pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesResponse, String> {
-    let documents = proto::yaml::parse_all(&request.yaml)
-        .map_err(|error| format!("the manifest is not YAML: {error}"))?;
+    let mut allowance = Allowance::default();
+    let documents = allowance
+        .documents("", &request.yaml, &BTreeMap::new())
+        .map_err(|why| match allowance.refusal() {
+            Some(_) => format!("manifest: {why}"),
+            None => format!("the manifest is not YAML: {why}"),
+        })?;
     let family = documents
         .iter()
         .find_map(|it| Some((it, it.at(&["spec", "variables", "by"])?.as_str()?)));
@@ -33,6 +39,11 @@ pub fn read_upload(request: api::ParseValuesRequest) -> Result<api::ParseValuesR
         )
     };
     let configs: Vec<_> = roles.iter().filter_map(config).collect();
+    let name = family.at(&["metadata", "name"]).and_then(Value::as_str);
+    allowance.admit_configs(name.unwrap_or_default(), configs.iter());
+    if let Some(why) = allowance.refusal() {
+        return Err(why.to_owned());
+    }
     let wanted = Wanted {
         by,
         key_column: Some(request.key_column).filter(|it| !it.is_empty()),
