@@ -12,6 +12,7 @@ use fleet::family::ConfigMap;
 use fleet::selector::{Facts, Version};
 use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};
 use proto::store;
+use proto::yaml::Budget;
 
 use crate::inventory::{RecordFacts, Row, owner};
 use crate::partition::merge::{attribute, cut};
@@ -61,9 +62,10 @@ pub(crate) fn note_report(agent: &mut store::Agent, message: &AgentToServer) {
     let effective = message.effective_config.as_ref();
     if let Some(files) = effective.and_then(|config| config.config_map.as_ref()) {
         let resources = files.config_map.iter().filter(|(key, _)| is_key(key));
+        let mut budget = Budget::for_report();
         bridge.reporting = resources
             .take(COLLECTORS_MAX)
-            .filter(|(_, file)| is_read_only(file))
+            .filter(|(_, file)| is_read_only(file, &mut budget))
             .map(|(key, _)| cut(key, KEY_BYTES_MAX))
             .collect();
     }
@@ -113,9 +115,12 @@ fn release_removed(bridge: &mut store::Bridge) {
     bridge.adopted.retain(is_owned);
 }
 
-fn is_read_only(file: &AgentConfigObject) -> bool {
+/// A resource that is too large to read may have the label.
+fn is_read_only(file: &AgentConfigObject, budget: &mut Budget) -> bool {
     let text = std::str::from_utf8(&file.body).unwrap_or_default();
-    proto::yaml::parse(text).is_ok_and(|resource| is_reporting(&resource))
+    budget
+        .read(text)
+        .map_or_else(|it| it.is_over_budget(), |(it, _)| is_reporting(&it))
 }
 
 /// Records that the family now owns the collectors of this delivery.

@@ -33,7 +33,13 @@ pub async fn run(agents: usize, rounds: usize, with_flows: bool) -> serde_json::
                 delivered: &|| None,
                 values_max: VALUES_MAX,
             };
-            effective_file("", config(number).as_bytes(), &agent, &BodyCache::default())
+            effective_file(
+                "",
+                config(number).as_bytes(),
+                &agent,
+                &BodyCache::default(),
+                &mut Default::default(),
+            )
         })
         .collect();
     let record = |i: usize| store::Agent {

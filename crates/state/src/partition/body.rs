@@ -54,6 +54,7 @@ pub struct Redacted {
     pub(super) address: Digest,
     /// Indexes of the own texts that were replaced, in placeholder order. Empty for a template's body.
     pub(super) own: Vec<usize>,
+    pub(super) size: proto::yaml::Size,
 }
 
 impl BodyCache {

@@ -4,6 +4,7 @@
 //! without parsing if it differs from an earlier one only in its agent's [`own_texts`], or in the holes of a [`template`].
 
 mod own_texts;
+mod reader;
 mod template;
 mod templates;
 #[cfg(test)]
@@ -19,7 +20,10 @@ use fleet::variables::Mask;
 use proto::opamp::{AgentConfigObject, AgentToServer};
 use proto::store::{self, EffectiveFile, Write};
 use proto::uid::Uid;
+use proto::yaml::Size;
 
+use reader::OverBudget;
+pub(crate) use reader::ReportReader;
 pub(super) use templates::Templates;
 
 use super::body::{self, BodyCache, KEPT_BYTES_MAX, Redacted};
@@ -29,6 +33,8 @@ use super::merged_config;
 use crate::control::masks::Text;
 use template::Template;
 use templates::Origin;
+
+const TOO_LARGE: &str = "too large to keep";
 
 /// What an effective config has in common with those of similar agents.
 pub struct Fingerprint {
@@ -57,6 +63,7 @@ pub struct Effective {
     pub write: Option<Write>,
     /// The cache entry to add once the write is committed.
     pub cache_entry: Option<(Digest, Redacted)>,
+    size: Size,
 }
 
 pub(super) fn merge_effective(
@@ -90,8 +97,9 @@ pub(super) fn merge_effective(
         values_max: (ctx.values_max)().min(2 * body::VALUES_MAX / map.len().max(1)),
     };
     let (mut files, mut parts) = (Vec::new(), Vec::new());
+    let mut reader = ReportReader::default();
     for (name, object) in map.iter().take(ATTRIBUTES_MAX) {
-        let effective = effective_file(name, &object.body, &reporter, ctx.body_cache);
+        let effective = effective_file(name, &object.body, &reporter, ctx.body_cache, &mut reader);
         if let Some((reported, _)) = &effective.cache_entry {
             parts.push([reported.as_bytes(), name.as_bytes()].concat());
         }
@@ -124,7 +132,9 @@ fn set_files(
     is_repeated: impl Fn(&EffectiveFile) -> bool,
 ) {
     let is_same = |(old, new): (&EffectiveFile, &EffectiveFile)| {
-        let may_be = (&old.name, old.size) == (&new.name, new.size) && old.body != new.body;
+        let may_be = (&old.name, old.size) == (&new.name, new.size)
+            && old.body != new.body
+            && new.dropped.is_empty();
         old == new || may_be && is_repeated(old)
     };
     let before = agent.effective.as_ref();
@@ -142,7 +152,8 @@ fn is_stored_as(file: &EffectiveFile, reported: &[u8], mask: &Mask, ctx: &Contex
     let stored = (ctx.body)(&file.body).and_then(|it| String::from_utf8(it).ok());
     let texts = stored.zip(std::str::from_utf8(reported).ok());
     texts.is_some_and(|(stored, reported)| {
-        body::restore(stored, &file.substitutions) == without_secrets(reported, mask)
+        let redacted = without_secrets(reported, mask, &mut ReportReader::default());
+        redacted.is_ok_and(|(text, _)| text == body::restore(stored, &file.substitutions))
     })
 }
 
@@ -152,22 +163,30 @@ pub fn effective_file(
     reported: &[u8],
     agent: &Reporter<'_>,
     cache: &BodyCache,
+    reader: &mut ReportReader,
 ) -> Effective {
     let mut effective = match std::str::from_utf8(reported) {
-        _ if reported.len() > KEPT_BYTES_MAX => Effective::dropped("too large to keep"),
+        _ if reported.len() > KEPT_BYTES_MAX => Effective::dropped(TOO_LARGE),
         Err(_) => Effective::dropped("not text"),
-        Ok(text) => shared(text, agent, cache),
+        Ok(text) => shared(text, agent, cache, reader)
+            .and_then(|it| reader.count(it.size).map(|()| it))
+            .unwrap_or_else(|OverBudget| Effective::dropped(TOO_LARGE)),
     };
     name.clone_into(&mut effective.file.name);
     effective.file.size = reported.len() as u64;
     effective
 }
 
-fn shared(text: &str, agent: &Reporter<'_>, cache: &BodyCache) -> Effective {
+fn shared(
+    text: &str,
+    agent: &Reporter<'_>,
+    cache: &BodyCache,
+    reader: &mut ReportReader,
+) -> Result<Effective, OverBudget> {
     let origin = Origin::of(text, agent);
     let matching = cache.templates().matching(text, &origin);
-    if let Some(effective) = matching.and_then(|it| by_template(&it, text, agent, cache)) {
-        return effective;
+    if let Some(effective) = matching.and_then(|it| by_template(&it, text, agent, cache, reader)) {
+        return Ok(effective);
     }
     // A result without the mask must not be reused for an agent that has one.
     let masked = [u8::from(!agent.mask.is_empty())];
@@ -176,18 +195,22 @@ fn shared(text: &str, agent: &Reporter<'_>, cache: &BodyCache) -> Effective {
     let (redacted, write) = match key.and_then(|key| cache.redacted(&key)) {
         Some(redacted) => (redacted, None),
         None => {
+            // A template is parsed again later, so only a text within the budget may become one.
+            let (redacted, size) = without_secrets(text, agent.mask, reader)?;
             let learned = key.and_then(|key| cache.templates().learn(text, key, &origin));
-            if let Some(effective) = learned.and_then(|it| by_template(&it, text, agent, cache)) {
-                return effective;
+            if let Some(effective) =
+                learned.and_then(|it| by_template(&it, text, agent, cache, reader))
+            {
+                return Ok(effective);
             }
-            let (shared, own) = own_texts::substitute(without_secrets(text, agent.mask), agent.own);
+            let (shared, own) = own_texts::substitute(redacted, agent.own);
             let (address, write) = cache.keep(shared.as_bytes());
-            (Redacted { address, own }, write)
+            (Redacted { address, own, size }, write)
         }
     };
     let value = |at: &usize| own_texts::key_and_value(agent.own[*at]).1.to_owned();
     let values = redacted.own.iter().map(value).collect();
-    Effective::of(key, redacted, values, write)
+    Ok(Effective::of(key, redacted, values, write))
 }
 
 /// `None` if a word in a hole needs the full parse.
@@ -196,15 +219,17 @@ fn by_template(
     text: &str,
     agent: &Reporter<'_>,
     cache: &BodyCache,
+    reader: &mut ReportReader,
 ) -> Option<Effective> {
     let scalars = cache.templates().scalars(template, agent)?;
     let filled = template.fill(text, &scalars, agent)?;
     let (redacted, write) = match cache.redacted(&filled.key) {
         Some(redacted) => (redacted, None),
         None => {
-            let body = template.body(redacted_config(text, agent.mask)?, &filled)?;
+            let (config, size) = reader.read(text).ok()??;
+            let body = template.body(redacted_config(&config, agent.mask), &filled)?;
             let ((address, write), own) = (cache.keep(body.as_bytes()), vec![]);
-            (Redacted { address, own }, write)
+            (Redacted { address, own, size }, write)
         }
     };
     Some(Effective::of(
@@ -215,19 +240,25 @@ fn by_template(
     ))
 }
 
-fn redacted_config(text: &str, mask: &Mask) -> Option<Value> {
-    let mut config = fleet::redact::redact(&proto::yaml::parse(text).ok()?);
+fn redacted_config(config: &Value, mask: &Mask) -> Value {
+    let mut config = fleet::redact::redact(config);
     mask.hide_in_config(&mut config);
-    Some(config)
+    config
 }
 
-fn without_secrets(text: &str, mask: &Mask) -> String {
-    if let Some(config) = redacted_config(text, mask) {
-        return proto::yaml::to_yaml(&config);
+fn without_secrets(
+    text: &str,
+    mask: &Mask,
+    reader: &mut ReportReader,
+) -> Result<(String, Size), OverBudget> {
+    if let Some((config, size)) = reader.read(text)? {
+        return Ok((proto::yaml::to_yaml(&redacted_config(&config, mask)), size));
     }
     let mut text = redact_text(text);
     mask.hide_in_text(&mut text);
-    text
+    // Hiding a secret can remove the syntax error.
+    let (_, size) = reader.read(&text)?.unwrap_or_default();
+    Ok((text, size))
 }
 
 impl Effective {
@@ -240,6 +271,7 @@ impl Effective {
         Effective {
             file,
             write,
+            size: body.size,
             cache_entry: key.map(|key| (key, body)),
         }
     }
@@ -253,6 +285,7 @@ impl Effective {
             file,
             write: None,
             cache_entry: None,
+            size: Size::default(),
         }
     }
 }

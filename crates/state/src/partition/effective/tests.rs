@@ -37,6 +37,12 @@ impl Stored {
     }
 }
 
+fn fully_parsed(text: &str, mask: &Mask) -> String {
+    without_secrets(text, mask, &mut ReportReader::default())
+        .unwrap()
+        .0
+}
+
 fn uid(agent: u64) -> Uid {
     Uid::from_wire(&(u128::from(agent) + 1).to_be_bytes()).unwrap()
 }
@@ -50,6 +56,10 @@ impl Store {
     }
 
     fn read(&self, agent: u64, text: &str) -> Effective {
+        self.read_with(agent, text, &mut ReportReader::default())
+    }
+
+    fn read_with(&self, agent: u64, text: &str, reader: &mut ReportReader) -> Effective {
         let ([ppid, endpoint], own) = (own_texts::supervisor_texts(text.as_bytes()), uid(agent));
         let delivery = self.delivered.as_ref().map(|_| store::Delivery {
             hash: vec![1],
@@ -63,7 +73,7 @@ impl Store {
             delivered: &|| parse(self.delivered.as_ref()?).ok(),
             values_max: self.values_max.unwrap_or(VALUES_MAX),
         };
-        effective_file("", text.as_bytes(), &reporter, &self.cache)
+        effective_file("", text.as_bytes(), &reporter, &self.cache, reader)
     }
 
     fn report(&self, agent: u64, text: &str) -> Stored {
@@ -123,7 +133,7 @@ fn pods_with_their_own_values_share_a_body_and_get_them_back() {
             let mut parsed = 0;
             for number in 1..150 {
                 let stored = store.report(number, &text(number));
-                assert_eq!(stored.text(), without_secrets(&text(number), &store.mask));
+                assert_eq!(stored.text(), fully_parsed(&text(number), &store.mask));
                 parse(&anonymous(stored.body)).unwrap();
                 parsed += usize::from(stored.was_parsed);
             }
@@ -141,7 +151,7 @@ fn agents_that_differ_only_in_their_own_texts_share_the_first_body() {
     let store = Store::default();
     let [first, second] = [812, 9017].map(|it| store.report(it, &config(it)));
     assert_eq!((&first.body, second.was_parsed), (&second.body, false));
-    assert_eq!(second.text(), without_secrets(&config(9017), &store.mask));
+    assert_eq!(second.text(), fully_parsed(&config(9017), &store.mask));
     parse(&anonymous(second.body)).unwrap();
 }
 
@@ -190,7 +200,7 @@ fn older_nodes_get_no_more_values_than_they_can_read() {
     store.report(1, &pod(1));
     let stored = store.report(2, &pod(2));
     assert_eq!(stored.values.len(), 2);
-    assert_eq!(stored.text(), without_secrets(&pod(2), &store.mask));
+    assert_eq!(stored.text(), fully_parsed(&pod(2), &store.mask));
 }
 
 #[test]
@@ -326,10 +336,7 @@ fn templates_agree_with_the_full_parse() {
                 .iter()
                 .for_each(|at| words[*at] = DRAWN[draw(choices)]);
             let text = fill(&words);
-            let (stored, full) = (
-                store.report(agent, &text),
-                without_secrets(&text, &store.mask),
-            );
+            let (stored, full) = (store.report(agent, &text), fully_parsed(&text, &store.mask));
             assert_eq!(stored.text(), full, "{text}");
             unparsed += usize::from(!stored.was_parsed && !stored.values.is_empty());
             with_values += usize::from(!stored.values.is_empty());
@@ -384,4 +391,19 @@ fn a_value_that_many_agents_may_have_and_a_destination_stay_in_the_body() {
             "{body}"
         );
     }
+}
+
+#[test]
+fn a_file_that_expands_too_far_is_dropped() {
+    let keys =
+        |count| String::from_iter((0..count).map(|n| format!("k{n}{}: 1\n", "::a".repeat(55))));
+    let store = Store::default();
+    let dropped = store.read(1, &keys(5_000));
+    assert_eq!((&*dropped.file.dropped, dropped.write), (TOO_LARGE, None));
+
+    // Each weighs about 10 MB, which counts even if the text is cached.
+    store.report(1, &keys(100));
+    let mut reader = ReportReader::default();
+    let dropped = [(); 4].map(|()| store.read_with(1, &keys(100), &mut reader).file.dropped);
+    assert_eq!(dropped, ["", "", "", TOO_LARGE]);
 }

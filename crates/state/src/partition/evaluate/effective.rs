@@ -1,5 +1,7 @@
 //! Compares a reported effective config with the last delivery, once for all agents that report the same.
 
+use std::collections::BTreeMap;
+
 use fleet::consistency::Consistency;
 use fleet::drift::content;
 use fleet::family::{ConfigMap, delivery_hash};
@@ -10,7 +12,7 @@ use proto::store::{self, Match};
 
 use super::Evaluator;
 use crate::partition::config::{merged_config, unstable_keys};
-use crate::partition::effective::Fingerprint;
+use crate::partition::effective::{Fingerprint, ReportReader};
 
 impl Evaluator<'_> {
     pub(super) fn match_of(&self, delivery: &store::Delivery, fingerprint: &Fingerprint) -> Match {
@@ -38,7 +40,9 @@ fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
     let Some(delivered) = merged_config(sent) else {
         return Match::Unknown;
     };
-    let effective = document(reported).unwrap_or_default();
+    let Some(effective) = document(reported) else {
+        return Match::Unknown;
+    };
     let content = content(&delivered, &effective, &[]).ignoring(|| unstable_keys(sent));
     match content.consistency() {
         Consistency::Agrees if content.additions().next().is_some() => Match::More,
@@ -48,12 +52,17 @@ fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
     }
 }
 
-/// The merged document, unredacted.
+/// The merged document, unredacted. `None` if it is too large.
 fn document(map: &AgentConfigMap) -> Option<Value> {
     let entries = fleet::merge::in_effect(&map.config_map, |entry| entry.0);
-    let parsed = entries.filter_map(|(name, object)| {
-        let text = std::str::from_utf8(&object.body).ok()?;
-        Some((name.clone(), proto::yaml::parse(text).ok()?))
-    });
-    fleet::merge::merge(&parsed.collect()).ok()
+    let (mut reader, mut parsed) = (ReportReader::default(), BTreeMap::new());
+    for (name, object) in entries {
+        if let Ok(text) = std::str::from_utf8(&object.body)
+            && let Some((body, size)) = reader.read(text).ok()?
+        {
+            reader.count(size).ok()?;
+            parsed.insert(name.clone(), body);
+        }
+    }
+    Some(fleet::merge::merge(&parsed).unwrap_or_default())
 }
