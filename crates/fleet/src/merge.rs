@@ -12,9 +12,9 @@
 //! - an empty body is an empty map; any other body that is no map makes the supervisor refuse the whole config.
 
 use crate::value::{Map, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Keys are not split below this depth, because functions over values recurse.
+/// Keys are not split below this depth, because functions over values recurse. Only stored configs can be deeper.
 const EXPANDED_DEPTH_MAX: usize = 64;
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -146,11 +146,8 @@ fn extensions(config: &Map) -> Option<Vec<Value>> {
 /// The union where both sides have a list; where only one has, the plain merge has done what is right.
 fn union(base: Option<Vec<Value>>, top: Option<Vec<Value>>) -> Option<Vec<Value>> {
     let mut all = base?;
-    for extension in top? {
-        if !all.contains(&extension) {
-            all.push(extension);
-        }
-    }
+    let mut seen = BTreeSet::from_iter(all.iter().cloned());
+    all.extend(top?.into_iter().filter(|it| seen.insert(it.clone())));
     Some(all)
 }
 

@@ -46,13 +46,16 @@ fn nested(map: &Map, parent: &Path, found: &mut BTreeSet<Path>) {
         key.split("::")
             .fold(parent.clone(), |path, key| path.key(key))
     };
+    let mut expanded = BTreeMap::new();
     for (key, value) in map {
         for (prefix, other, rest) in overlapped(map, key) {
             let own = expand(&Map::from([(rest.to_owned(), value.clone())]));
-            let other = other
-                .as_map()
-                .map_or(Value::Null, |other| Value::Map(expand(other)));
-            conflicts(&Value::Map(own), &other, below(prefix), found);
+            let other = expanded.entry(prefix).or_insert_with(|| {
+                other
+                    .as_map()
+                    .map_or(Value::Null, |it| Value::Map(expand(it)))
+            });
+            conflicts(&Value::Map(own), other, below(prefix), found);
         }
         if let Value::Map(inner) = value {
             nested(inner, &below(key), found);
