@@ -12,8 +12,8 @@ export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
 export MUSTER_COLLECTOR := $(CARGO_TARGET_DIR)/otelcol-muster
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
-# The releases whose API and stored data must keep working.
-RELEASED := 66291bb 4d866a5 5798b93 4b617ce7
+# The releases whose API and stored data must keep working. A rolling upgrade starts from the last.
+RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
@@ -105,8 +105,8 @@ newest-supervisor: test-server ## repeat the Supervisor tests on the newest vers
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest); MUSTER_INTEROP_DIR=$$dir scripts/test supervisor $(TESTS)
 
-upgrade: test-server ## build the released commits, or OLD=commit, and upgrade their clusters
-	@for commit in $(or $(OLD),$(RELEASED)); do scripts/upgrade "$$commit"; done
+upgrade: test-server ## build the previous release, or OLD=commit, and upgrade its cluster
+	@scripts/upgrade $(or $(OLD),$(lastword $(RELEASED)))
 
 console: console-unit console-e2e ## run both of the next two
 

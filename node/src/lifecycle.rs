@@ -103,7 +103,9 @@ impl Node {
         };
         let control_ledger = start_group(&store, 0, "control", control.mirror(), &settings).await?;
         if let Some(cluster) = &config.cluster {
-            cluster.learn(&control.read());
+            let documents = control.read();
+            cluster.learn(&documents);
+            cluster.releases().assume(&documents);
         }
         let (notices, _) = broadcast::channel(NOTICE_BATCHES_MAX);
         let first = store.holding(GroupId(1));

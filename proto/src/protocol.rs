@@ -1,17 +1,41 @@
 //! The versions of what the processes of a cluster say to each other: in `Caller` between nodes, in `Hello` of gateways.
 //!
-//! A new field that the other end may overlook is no new version. A version is new when the other end would misunderstand
-//! or have to answer; a release that has one still speaks and understands the one before, so that a cluster is upgraded
-//! process by process. Each side says the lowest and the highest that it speaks. The lowest stands where the only one stood
-//! before there were ranges: software from then hears who speaks its own.
+//! A rolling upgrade starts from the previous release. Each release therefore has a version of its own, and also speaks the
+//! one before. All releases up to 0.4.0 speak version 1, so nodes tell those apart with [`check_release`].
 
 use std::fmt;
 
-/// The lowest version that this software speaks, and understands.
+use fleet::selector::Version;
+
+/// The oldest release that can share a cluster with this one.
+pub const PREVIOUS_RELEASE: &str = "0.4.0";
+
+/// The version of [`PREVIOUS_RELEASE`].
 pub const LOWEST: u32 = 1;
 
-/// The highest.
-pub const HIGHEST: u32 = 1;
+/// The version of this release.
+pub const HIGHEST: u32 = 2;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "{who} runs {release}, and a rolling upgrade starts from {PREVIOUS_RELEASE}: upgrade the cluster to {PREVIOUS_RELEASE} first, \
+     or stop all nodes and gateways and upgrade them together"
+)]
+pub struct Outdated {
+    who: String,
+    release: String,
+}
+
+/// Refuses a release before [`PREVIOUS_RELEASE`].
+pub fn check_release(who: impl fmt::Display, release: &str) -> Result<(), Outdated> {
+    match Version::parse(release) < Version::parse(PREVIOUS_RELEASE) {
+        true => Err(Outdated {
+            who: who.to_string(),
+            release: release.to_owned(),
+        }),
+        false => Ok(()),
+    }
+}
 
 /// What one side speaks, and understands: all versions between two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +111,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_release_before_the_previous_one_is_refused_with_both_ways_to_upgrade() {
+        for release in ["0.4.0", "0.4.0+gfadbeff9", "0.5.0", "0.10.0"] {
+            assert_eq!(check_release("n2", release), Ok(()));
+        }
+        assert_eq!(
+            check_release("n2", "0.3.0").unwrap_err().to_string(),
+            "n2 runs 0.3.0, and a rolling upgrade starts from 0.4.0: upgrade the cluster to 0.4.0 first, or stop all nodes and \
+             gateways and upgrade them together"
+        );
+    }
+
+    #[test]
     fn who_says_nothing_is_of_the_first_version_and_another_version_is_refused_with_what_to_do() {
         assert_eq!(
             LOWEST, 1,
@@ -94,10 +130,10 @@ mod tests {
         );
         assert_eq!(check("n2", Spoken::of(0, 0), "n1"), Ok(()));
         assert_eq!(check("n2", Spoken::of(1, 0), "n1"), Ok(()));
-        let refused = check("n2", Spoken::of(2, 0), "n1").unwrap_err().to_string();
+        let refused = check("n2", Spoken::of(3, 0), "n1").unwrap_err().to_string();
         assert_eq!(
             refused,
-            "n2 speaks version 2 of the cluster's protocol and n1 version 1: upgrade the older one first, one release at a time"
+            "n2 speaks version 3 of the cluster's protocol and n1 versions 1 to 2: upgrade the older one first, one release at a time"
         );
     }
 

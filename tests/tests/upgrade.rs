@@ -3,13 +3,13 @@
 
 mod evidence;
 mod fixtures;
-mod retention;
+mod outdated;
 mod storage;
 
 use std::path::{Path, PathBuf};
 
 use muster_loadtest::pod::Pods;
-use system_tests::by_hand::{ByHand, arrange, node};
+use system_tests::by_hand::{ByHand, node};
 use system_tests::crowd::{Crowd, NODE, PATIENCE};
 use system_tests::manifest::plan;
 use system_tests::metrics::Exposed;
@@ -31,11 +31,12 @@ fn older() -> PathBuf {
         .into()
 }
 
-/// The first release has none.
-fn has_certificates(program: &Path) -> bool {
-    let mut help = std::process::Command::new(program);
-    let help = help.args(["rollout", "certificate", "--help"]).output();
-    help.unwrap().status.success()
+fn keeping_format_1(name: &str) -> ByHand {
+    let mut cluster = ByHand::new(name);
+    for id in 1..=NODES {
+        cluster.with(&node(id), &[(KEEP_FORMAT, "true".as_ref())]);
+    }
+    cluster
 }
 
 /// Goes on for as long as it takes to restart everything.
@@ -53,8 +54,7 @@ fn slowly() -> String {
 /// A cluster of this program becomes one of the program under test, process by process, while agents poll and a rollout
 /// runs; the first goes back once, as if somebody had thought better of it. Answers how many messages were lost so that a
 /// client would not have said them again by itself, with the cluster, whose logs are kept if that fails a test.
-async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
-    let mut cluster = ByHand::new(name);
+async fn walk(mut cluster: ByHand, program: &Path) -> (u64, ByHand) {
     cluster.found(program, NODES);
     cluster.start_gateways(program, GATEWAYS);
     cluster.is_ready_as_a_whole();
@@ -62,29 +62,20 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     let file = cluster.path("slowly.yaml");
     std::fs::write(&file, slowly()).unwrap();
     crowd.cli.apply(&file);
-    let mut certified = Vec::new();
-    if has_certificates(program) {
-        crowd.store(&cluster.path("edge.yaml"), "zero").await;
-        let id = crowd.api.start("edge", "quick").await.unwrap().id;
-        crowd.completes(&id).await;
-        certified.push(id);
-    }
+    crowd.store(&cluster.path("edge.yaml"), "zero").await;
+    let first = crowd.api.start("edge", "quick").await.unwrap().id;
+    crowd.completes(&first).await;
     let one = crowd.store(&cluster.path("edge.yaml"), "one").await;
     let id = crowd.api.start("edge", "slowly").await.unwrap().id;
     crowd.converge(&id, 2).await;
 
     let new = binary();
-    let is_mixed = program != new;
     let others = (2..=NODES).map(|number| (number, &*new));
     for (number, program) in [(1, &*new), (1, program), (1, &*new)]
         .into_iter()
         .chain(others)
     {
         let name = node(number);
-        if is_mixed {
-            // Releases before 0.4.0 can move a leader to a stopping node, so the manual says to finish such moves first.
-            arrange(&crowd.cli);
-        }
         cluster.stop(&name);
         cluster.again(&name, program);
         cluster.is_ready(&name);
@@ -124,7 +115,7 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
     }
     crowd.cluster_is_whole().await;
     crowd.assert_nobody_was_lost().await;
-    for id in certified.iter().chain([&id]) {
+    for id in [&first, &id] {
         // The command verifies what it exports.
         crowd.cli.ok(&["rollout", "certificate", id]);
     }
@@ -137,55 +128,21 @@ async fn walk(name: &str, program: &Path) -> (u64, ByHand) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cluster_of_an_older_version_is_upgraded_process_by_process_while_a_rollout_runs() {
     let older = older();
-    let (not_retried, _cluster) = walk("upgraded", &older).await;
+    let (not_retried, _cluster) = walk(ByHand::new("upgraded"), &older).await;
     assert_eq!(not_retried, 0, "messages that are not said again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_process_is_restarted_while_a_rollout_runs_and_no_agent_has_to_know() {
-    let (not_retried, _cluster) = walk("restarted", &binary()).await;
+    let (not_retried, _cluster) = walk(ByHand::new("restarted"), &binary()).await;
     assert_eq!(not_retried, 0, "messages that are not said again");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn five_older_nodes_keep_their_extra_replicas_until_the_last_one_is_upgraded() {
-    let (mut cluster, older) = (ByHand::new("five"), older());
-    cluster.found(&older, 5);
-    cluster.start_gateways(&older, 1);
-    cluster.is_ready_as_a_whole();
-    let crowd = Crowd::of(16, cluster.urls(), cluster.api()).await;
-    arrange(&crowd.cli);
-    let replicas = async || {
-        let view = crowd.api.cluster().await.unwrap();
-        let partitions = view.groups.into_iter().skip(1);
-        partitions
-            .map(|group| group.replicas.len())
-            .collect::<Vec<_>>()
-    };
-    for id in 1..=5 {
-        if id == 5 {
-            arrange(&crowd.cli);
-            assert_eq!(replicas().await, [5; 8]);
-        }
-        cluster.stop(&node(id));
-        cluster.again(&node(id), &binary());
-        cluster.is_ready(&node(id));
-        crowd.cluster_is_whole().await;
-    }
-    eventually(PATIENCE, "the extra replicas to be removed", async || {
-        arrange(&crowd.cli);
-        let replicas = replicas().await;
-        holds(replicas == [3; 8], replicas)
-    })
-    .await;
-    cluster.has_logged(&node(1), PATIENCE, &["erased a replica"]);
-    // The gateway is still the older one.
-    let hash = crowd.store(&cluster.path("edge.yaml"), "one").await;
-    let id = crowd.api.start("edge", "quick").await.unwrap().id;
-    crowd.completes(&id).await;
-    crowd.assert_offered_once_to_everybody(&hash);
-    crowd.assert_nobody_was_lost().await;
-    crowd.fleet.stop().await;
+async fn an_older_cluster_that_keeps_format_1_is_upgraded_process_by_process() {
+    let (not_retried, cluster) = walk(keeping_format_1("kept"), &older()).await;
+    assert_eq!(not_retried, 0, "messages that are not said again");
+    assert!((1..=NODES).all(|id| !cluster.log(&node(id)).contains(storage::CONVERTED)));
 }
 
 #[tokio::test(flavor = "multi_thread")]

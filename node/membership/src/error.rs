@@ -3,7 +3,6 @@
 use partition::chain;
 use partition::ledger::{ProposeError, ReadError};
 use raft_ids::NodeId;
-use state::control::storage::{FIRST_RELEASE, FORMAT};
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
 
@@ -16,7 +15,6 @@ const NOT_LEADER: &str = "not-leader";
 pub enum ChangeError {
     #[error("the group has no leader")]
     NoLeader,
-    /// Releases up to 0.3.0 recognise this refusal by its text.
     #[error("not the leader")]
     NotLeader,
     #[error("node {} is stopping or unreachable", .0.0)]
@@ -51,8 +49,6 @@ impl From<Status> for ChangeError {
     fn from(status: Status) -> Self {
         match status.metadata().get(KIND_HEADER) {
             Some(kind) if kind == NOT_LEADER => ChangeError::NotLeader,
-            // Releases up to 0.3.0 send no kind.
-            None if status.message() == "not the leader" => ChangeError::NotLeader,
             _ => ChangeError::Remote(status),
         }
     }
@@ -67,14 +63,8 @@ pub enum RegistryError {
     Removed(NodeId),
     #[error("--peer-cert does not name an unused node ID: issue a certificate with `muster certs issue --node {}`", .0.0)]
     Uncertified(NodeId),
-    #[error(
-        "this cluster uses regions or its own partition settings, which the joining node's version lacks: upgrade it"
-    )]
-    PredatesRegions,
-    #[error(
-        "this cluster uses storage format {FORMAT}, which version {version} cannot read: upgrade the node to {FIRST_RELEASE} or later"
-    )]
-    PredatesFormat { version: String },
+    #[error(transparent)]
+    Outdated(#[from] proto::protocol::Outdated),
     #[error("there is no node {}: list them with `muster cluster status`", .0.0)]
     Unknown(NodeId),
     #[error("node {} has left the cluster already", .0.0)]
@@ -129,17 +119,5 @@ mod tests {
         assert!(!is_not_leader(
             ChangeError::Raft("not the leader".into()).into()
         ));
-    }
-
-    #[test]
-    fn older_peers_send_and_get_the_released_text() {
-        assert!(is_not_leader(Status::failed_precondition("not the leader")));
-        assert!(!is_not_leader(Status::failed_precondition(
-            "no quorum answered"
-        )));
-        assert_eq!(
-            Status::from(ChangeError::NotLeader).message(),
-            "not the leader"
-        );
     }
 }

@@ -5,7 +5,6 @@
 
 use std::time::Duration;
 
-use fleet::selector::Version;
 use partition::control::{Documents, IDENTITY_KEY};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
 use partition::runtime::{random, sleep};
@@ -13,7 +12,6 @@ use prost::Message;
 use proto::cluster::RegisterRequest;
 use proto::store::{ClusterNode, Entry, Identity, Placement};
 use raft_ids::NodeId;
-use state::control::storage::{FIRST_RELEASE, FORMAT};
 use state::layout::Layout;
 
 use crate::error::RegistryError;
@@ -36,6 +34,7 @@ pub async fn register(
     preferred: Option<NodeId>,
     is_certified: impl Fn(NodeId) -> bool + Send + Sync,
 ) -> Result<NodeId, RegistryError> {
+    proto::protocol::check_release("the node that wants to join", &request.version)?;
     let (local, caller) = (peers.local(), request.caller.clone().unwrap_or_default());
     for _ in 0..ATTEMPTS_MAX {
         let (voters, layout) = (control_voters(peers).into_iter(), local.layout());
@@ -47,7 +46,6 @@ pub async fn register(
                 id => NodeId(id),
             };
             admit(&documents, id, &caller.from_disk)?;
-            check_version(&documents, &layout, request)?;
             (id, registration(&documents, &layout, id, request)?)
         };
         if !is_certified(id) {
@@ -104,22 +102,6 @@ pub fn admit(documents: &Documents, id: NodeId, disk: &[u8]) -> Result<(), Regis
     }
 }
 
-fn check_version(
-    documents: &Documents,
-    layout: &Layout,
-    request: &RegisterRequest,
-) -> Result<(), RegistryError> {
-    let has_own_layout = !layout.partitions().is_empty() && *layout != Layout::default();
-    if has_own_layout && request.placement.is_none() {
-        return Err(RegistryError::PredatesRegions);
-    }
-    let version = request.version.clone();
-    if documents.format() == FORMAT && Version::parse(&version) < Version::parse(FIRST_RELEASE) {
-        return Err(RegistryError::PredatesFormat { version });
-    }
-    Ok(())
-}
-
 /// The entry is empty if nothing has changed. The first registration also gives the cluster its ID.
 fn registration(
     documents: &Documents,
@@ -143,8 +125,6 @@ fn registration(
     if before != Some(&record) {
         let action = before.map_or("node.join", |_| "node.move");
         let detail = format!("{} running {}", record.address, record.version);
-        // The storage format must not change between the version check and this write.
-        entry.writes.push(documents.same_format());
         stage(&mut entry, documents, &record, &actor, action, &detail);
     }
     if documents.cluster_id().is_none() {

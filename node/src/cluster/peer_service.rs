@@ -26,7 +26,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::arrivals::{self, Arrivals};
 use crate::local::Node;
-use crate::peers::{Cluster, LogOnce, MESSAGE_BYTES_MAX, quotas};
+use crate::peers::{Cluster, MESSAGE_BYTES_MAX, quotas};
 
 /// How long a fence waits for the caller's desired state to be replicated here.
 const EPOCH_TIMEOUT: Duration = Duration::from_secs(2);
@@ -39,7 +39,6 @@ pub struct PeerService {
     fresh: bool,
     node: Arc<OnceLock<Arc<Node>>>,
     arrivals: Arc<Arrivals>,
-    refused: Arc<LogOnce>,
 }
 
 impl PeerService {
@@ -50,7 +49,6 @@ impl PeerService {
             fresh,
             node: Arc::default(),
             arrivals: Arc::new(Arrivals::new(store)),
-            refused: Arc::default(),
         }
     }
 
@@ -115,7 +113,7 @@ impl PeerService {
         }
         check_protocol(caller, own.node)?;
         if let Err(foreign) = self.is_ours(caller) {
-            return Err(self.refuse(caller.from, foreign.to_string()));
+            return Err(self.cluster.refuse(caller.from, foreign.to_string()));
         }
         if caller.to != 0 && caller.to != own.node.0 {
             return Err(Status::permission_denied(format!(
@@ -131,11 +129,13 @@ impl PeerService {
                 "the client certificate does not belong to node {}: issue one with `muster certs issue --node {}`",
                 caller.from, caller.from
             );
-            return Err(self.refuse(caller.from, message));
+            return Err(self.cluster.refuse(caller.from, message));
         }
         if !caller.cluster_id.is_empty() && caller.to == own.node.0 {
             self.cluster.was_contacted.store(true, Ordering::Relaxed);
         }
+        let admitted = self.cluster.releases().admit(caller);
+        admitted.map_err(|why| self.cluster.refuse(caller.from, why.to_string()))?;
         Ok(NodeId(caller.from))
     }
 
@@ -156,15 +156,8 @@ impl PeerService {
 
     /// A certificate can outlive its node's membership.
     fn check_member(&self, documents: &Documents, id: NodeId, disk: &[u8]) -> Result<(), Status> {
-        registry::admit(documents, id, disk).map_err(|why| self.refuse(id.0, why.to_string()))
-    }
-
-    /// Logs the refusal once, because it needs an operator's attention.
-    fn refuse(&self, node: u64, why: String) -> Status {
-        if self.refused.is_new(node, &why) {
-            tracing::warn!(refused = why, "a node is refused");
-        }
-        Status::permission_denied(why)
+        registry::admit(documents, id, disk)
+            .map_err(|why| self.cluster.refuse(id.0, why.to_string()))
     }
 
     fn still_starting(&self) -> Status {
@@ -626,7 +619,9 @@ mod tests {
         let refused = check_protocol(&speaks(2, 7), NodeId(1)).unwrap_err();
         assert_eq!(refused.code(), tonic::Code::PermissionDenied);
         let message = refused.message();
-        assert!(message.starts_with("n2 speaks version 7") && message.contains("n1 version 1"));
+        assert!(
+            message.starts_with("n2 speaks version 7") && message.contains("n1 versions 1 to 2")
+        );
         let joins = check_protocol(&speaks(0, 7), NodeId(1)).unwrap_err();
         assert!(joins.message().starts_with("the node that wants to join"));
     }

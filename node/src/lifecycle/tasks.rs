@@ -13,11 +13,14 @@ use tokio_util::sync::CancellationToken;
 use super::replicas;
 use crate::cluster::{compare, follow_addresses};
 use crate::local::Node;
+use crate::peers::Cluster;
 use crate::replicas::lock;
 use crate::{denials, idempotency};
 
 const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
+
+const VERIFY_RELEASES_EVERY: Duration = Duration::from_secs(1);
 
 /// A replica counts as stale after 5 s. While the controller keeps its pace, none gets older than this.
 const REFRESH_AFTER_MS: u64 = 2_000;
@@ -30,7 +33,13 @@ impl Node {
         tasks.spawn(every(RENEW, stop(), node(), renew));
         let follow_clock = |()| async { partition::clock::follow() };
         tasks.spawn(every(partition::clock::FOLLOW, stop(), (), follow_clock));
-        if self.cluster.is_some() {
+        if let Some(cluster) = &self.cluster {
+            tasks.spawn(every(
+                VERIFY_RELEASES_EVERY,
+                stop(),
+                cluster.clone(),
+                Cluster::verify_releases,
+            ));
             tasks.spawn(replicas::supervise(node(), store, stop()));
             tasks.spawn(follow_addresses(node(), stop()));
             tasks.spawn(run_membership(node(), stop()));

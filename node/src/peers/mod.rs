@@ -7,20 +7,23 @@ mod channels;
 pub(crate) mod group;
 pub(crate) mod quotas;
 pub(crate) mod raft;
+mod releases;
 mod remote;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ::raft::NodeId;
 use partition::control::Documents;
 use proto::cluster::Caller;
 use proto::cluster_id::ClusterId;
+use tonic::Status;
 
 pub use self::raft::RaftTransport;
 pub use channels::Channels;
+use releases::Releases;
 
 /// Fits a Raft append of 1 MiB or one entry of 4 MiB, with their envelopes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -61,6 +64,9 @@ pub struct Cluster {
     pub(crate) was_contacted: AtomicBool,
     /// The reasons for which other nodes have refused this one.
     pub(crate) refusals: LogOnce,
+    /// The reasons for which this node has refused others.
+    refused: LogOnce,
+    releases: Mutex<Releases>,
     /// Limits the rate at which this node sends snapshots.
     limiter: raft::RateLimiter,
     /// Whether the cluster uses mutual TLS.
@@ -86,6 +92,8 @@ impl Cluster {
             id: OnceLock::new(),
             was_contacted: AtomicBool::new(false),
             refusals: LogOnce::default(),
+            refused: LogOnce::default(),
+            releases: Mutex::default(),
             limiter: raft::RateLimiter::default(),
             secured,
         }
@@ -104,6 +112,18 @@ impl Cluster {
         }
     }
 
+    /// Logs the refusal once, because it needs an operator's attention.
+    pub(crate) fn refuse(&self, node: u64, why: String) -> Status {
+        if self.refused.is_new(node, &why) {
+            tracing::warn!(refused = why, "a node is refused");
+        }
+        Status::permission_denied(why)
+    }
+
+    pub(crate) fn releases(&self) -> MutexGuard<'_, Releases> {
+        self.releases.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Whether the peer's certificate proves this identity. Always true without TLS.
     pub fn accepts_identity(&self, peer: &tls::Peer, name: tls::Name) -> bool {
         !self.secured || peer.is(name, &self.config.name)
@@ -117,7 +137,7 @@ impl Cluster {
             from: self.config.node.0,
             to: to.0,
             from_disk: self.config.disk.to_vec().into(),
-            protocol: proto::protocol::LOWEST,
+            protocol: self.releases().lowest_for(to),
             protocol_highest: proto::protocol::HIGHEST,
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
             incarnation: id.map_or(0, ClusterId::incarnation),

@@ -1,4 +1,4 @@
-//! A cluster with nodes of 0.3.0 shows leaks from memory, and stores evidence once the last one is upgraded.
+//! Nodes of the previous release and of this one continue each other's evidence.
 
 use std::process::Command;
 
@@ -17,13 +17,9 @@ async fn restart(cluster: &mut ByHand, crowd: &Crowd, id: u64, program: &Path) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leak_shows_beside_older_nodes_and_the_time_before_the_upgrade_is_a_gap() {
+async fn a_leak_shows_beside_older_nodes_and_both_releases_verify_the_certificate() {
     let (mut cluster, older) = (ByHand::new("evidence"), older());
-    // `scripts/older` gives its build the version 0.0.0, with which it refuses to apply `sensitive`.
-    for id in 1..=NODES {
-        cluster.with(&node(id), &[(KEEP_FORMAT, "true".as_ref())]);
-    }
-    cluster.found(&binary(), NODES);
+    cluster.found(&older, NODES);
     cluster.start_gateways(&older, 1);
     cluster.is_ready_as_a_whole();
     let crowd = Crowd::of(8, cluster.urls(), cluster.api()).await;
@@ -53,9 +49,6 @@ async fn a_leak_shows_beside_older_nodes_and_the_time_before_the_upgrade_is_a_ga
     )
     .unwrap();
     crowd.cli.apply(file.as_ref());
-    for id in 1..=NODES {
-        restart(&mut cluster, &crowd, id, &older).await;
-    }
     crowd
         .fleet
         .agent(0)
@@ -81,13 +74,10 @@ async fn a_leak_shows_beside_older_nodes_and_the_time_before_the_upgrade_is_a_ga
     assert_verified_by_both();
 
     for id in 1..=NODES {
-        let refused = run("leaks --since 1d");
-        assert!(refused.stderr.contains("0.4.0"), "{refused:#?}");
         restart(&mut cluster, &crowd, id, &binary()).await;
         until("leaks", "1 leaking, 7 clean").await;
         until("compliance", "email in logs").await;
     }
-    until("leaks", "not recorded").await;
     until("leaks --since 1d", "1 leaking, 7 clean").await;
     assert_eq!(roll_out("overlay/pii"), 9);
     assert_verified_by_both();

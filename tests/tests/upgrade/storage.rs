@@ -8,7 +8,7 @@ use system_tests::manifest::{config, family, role};
 
 use super::*;
 
-const CONVERTED: &str = "converted revisions to storage format 2";
+pub const CONVERTED: &str = "converted revisions to storage format 2";
 
 /// The hash and the files of every revision.
 pub fn revisions(cli: &Cli) -> Vec<Value> {
@@ -52,12 +52,9 @@ pub fn await_migration(log: impl Fn() -> String) {
 
 async fn kill_the_leader_during_the_migration(program: &Path) -> ByHand {
     let (mut cluster, names) = (
-        ByHand::new("storage"),
+        keeping_format_1("storage"),
         Vec::from_iter((1..=NODES).map(node)),
     );
-    for name in &names {
-        cluster.with(name, &[(KEEP_FORMAT, "true".as_ref())]);
-    }
     cluster.found(program, NODES);
     cluster.start_gateways(&binary(), 1);
     cluster.is_ready_as_a_whole();
@@ -75,15 +72,12 @@ async fn kill_the_leader_during_the_migration(program: &Path) -> ByHand {
     }
     let before = revisions(&crowd.cli);
 
-    // A node of this build switches as soon as it leads, so those restart together.
-    let together = if program == binary() { names.len() } else { 1 };
-    for names in names.chunks(together) {
-        crowd.cluster_is_whole().await;
-        names.iter().for_each(|name| cluster.stop(name));
-        for name in names {
-            cluster.with(name, &[]);
-            cluster.again(name, &binary());
-        }
+    // A node switches as soon as it leads, so they restart together.
+    crowd.cluster_is_whole().await;
+    names.iter().for_each(|name| cluster.stop(name));
+    for name in &names {
+        cluster.with(name, &[]);
+        cluster.again(name, &binary());
     }
     let leader = poll(|| names.iter().find(|it| cluster.log(it).contains(CONVERTED)));
     cluster.kill(leader);
@@ -106,11 +100,9 @@ async fn a_new_leader_finishes_the_migration() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_revisions_of_an_older_cluster_are_migrated_and_its_program_is_then_refused() {
+async fn the_revisions_of_an_older_cluster_are_migrated_and_its_program_still_runs() {
     let mut cluster = kill_the_leader_during_the_migration(&older()).await;
     cluster.stop(&node(1));
     cluster.again(&node(1), &older());
-    cluster.fails(&node(1));
-    cluster.again(&node(1), &binary());
     cluster.is_ready(&node(1));
 }
