@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use partition::ledger::{act, delete, entry, now_ms, table};
 use partition::{chain, millis};
-use raft::NodeId;
 use state::control::rollout_state;
 use state::retention::{Retention, expired_rollouts, is_evidence};
 use tokio_util::sync::CancellationToken;
@@ -27,35 +26,10 @@ pub async fn run(node: Arc<Node>, retention: Retention, stop: CancellationToken)
         loop {
             // Pausing first lets webhooks announce the events from before a restart.
             tokio::time::sleep(pause.clamp(PAUSE_MIN, PAUSE_MAX)).await;
-            match unconfirmed_node(&node).await {
-                None => pass(&node, retention).await,
-                Some(other) => tracing::warn!(
-                    node = other.0,
-                    "retention is paused: a node is unreachable or runs an older release"
-                ),
-            }
+            pass(&node, retention).await;
         }
     };
     stop.run_until_cancelled(passes).await;
-}
-
-/// A node that may run a release without retention. As a leader it would refer to collected bodies without writing them,
-/// and report a pruned audit chain as broken.
-async fn unconfirmed_node(node: &Node) -> Option<NodeId> {
-    let cluster = node.cluster.as_ref()?;
-    let others: Vec<NodeId> = {
-        let documents = node.control.read();
-        let known = documents.nodes.values().filter(|known| !known.value.gone);
-        let ids = known.map(|known| NodeId(known.value.id));
-        ids.filter(|id| *id != node.id()).collect()
-    };
-    for other in others {
-        let described = cluster.describe(other).await;
-        if !described.is_ok_and(|described| described.supports_retention) {
-            return Some(other);
-        }
-    }
-    None
 }
 
 async fn pass(node: &Node, retention: Retention) {

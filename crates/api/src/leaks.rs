@@ -32,7 +32,7 @@ impl Api {
             list_clean: request.list_clean,
             history: request.history,
         };
-        check(&documents, &asked, !asked.is_recent())?;
+        check(&asked)?;
         let (names, removed) = named(&documents, &request.overlay)?;
         let read = |name: &String| leaks::of(&self.node, &documents, name, &asked);
         // A report on the present names a removed overlay only for a leak.
@@ -78,7 +78,7 @@ impl Api {
             until_ms: request.until_ms,
             ..Request::default()
         };
-        check(&documents, &asked, true)?;
+        check(&asked)?;
         let (names, removed) = named(&documents, &request.overlay)?;
         let names = if names.is_empty() { removed } else { names };
         if names.len() > 1 {
@@ -137,22 +137,10 @@ impl Api {
     }
 }
 
-fn check(documents: &Documents, asked: &Request, needs_store: bool) -> Result<(), Status> {
+fn check(asked: &Request) -> Result<(), Status> {
     asked
         .check(now_ms())
-        .map_err(|error| Status::invalid_argument(error.to_string()))?;
-    match documents
-        .node_before(leaks::FIRST_RELEASE)
-        .filter(|_| needs_store)
-    {
-        Some(node) => Err(Status::failed_precondition(format!(
-            "node {} runs {}, so only the last hour can be read, and no period signed: upgrade every node to {}",
-            node.id,
-            node.version,
-            leaks::FIRST_RELEASE
-        ))),
-        None => Ok(()),
-    }
+        .map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
 /// The wanted overlay, or else all that count and all that were removed.

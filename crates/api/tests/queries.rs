@@ -1,4 +1,5 @@
-//! Nodes of different releases exchange queries during an upgrade, so their wire format may only grow.
+//! Nodes of this release and the previous one exchange queries during an upgrade. Delete a line from `queries.txt` once the
+//! previous release neither sends its query nor requires its field.
 
 #![cfg(debug_assertions)]
 
@@ -32,7 +33,8 @@ fn queries_keep_their_wire_format() {
     let removed: Vec<_> = frozen.difference(&current.lines).collect();
     assert!(
         removed.is_empty(),
-        "older nodes still use {removed:#?}: restore them, with #[serde(rename)] if the Rust name has changed"
+        "the previous release may use {removed:#?}: restore them, with #[serde(rename)] if the Rust name has changed, or \
+         delete their lines if it does not"
     );
 
     let is_frozen = |path: &str| frozen.iter().any(|line| is_within(line, path));

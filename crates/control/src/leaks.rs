@@ -1,7 +1,6 @@
 //! What the collectors have counted for each overlay with `spec.sensitive`.
 
 mod counts;
-mod history;
 mod matches;
 mod period;
 mod query;
@@ -38,9 +37,6 @@ use crate::survey::scope::{Check, Scope};
 use query::Count;
 use versions::counter;
 
-/// The first release that stores evidence.
-pub const FIRST_RELEASE: &str = "0.4.0";
-
 /// One overlay's counts.
 pub struct Leaks {
     /// The stable version, or else the one in its first rollout, or else the last that counted. For a past period, as of its end.
@@ -50,8 +46,7 @@ pub struct Leaks {
     /// Why it should be generated again.
     pub outdated: Option<&'static str>,
     pub report: Report,
-    /// `None` while the cluster stores no evidence.
-    pub period: Option<api::LeakPeriod>,
+    pub period: api::LeakPeriod,
 }
 
 /// The names of the overlays that count, or are being rolled out to do so.
@@ -71,17 +66,12 @@ pub fn removed(documents: &Documents) -> Vec<String> {
     let names = documents
         .overlays
         .keys()
-        .filter(|it| is_stored(documents) && versions::rollouts(documents, it).next().is_some());
+        .filter(|it| versions::rollouts(documents, it).next().is_some());
     let active = overlays(documents);
     names
         .map(|it| it.trim_start_matches(PREFIX).to_owned())
         .filter(|it| !active.contains(it))
         .collect()
-}
-
-/// Evidence is stored only once every node can continue it as a leader.
-fn is_stored(documents: &Documents) -> bool {
-    documents.node_before(FIRST_RELEASE).is_none()
 }
 
 /// `None` if the overlay has never counted. Blocks like any read of the partitions.
@@ -133,13 +123,12 @@ fn read(
         .last()
         .and_then(|it| Some(&documents.rollouts.get(&it.id)?.value))
         .filter(|it| counter(documents, name, it.from).is_none());
-    let period =
-        is_stored(documents).then(|| request.period(now_ms, first.map_or(0, |it| it.started_ms)));
+    let period = request.period(now_ms, first.map_or(0, |it| it.started_ms));
     let query = Count {
         scope: Scope::new(documents, vec![Check::of_overlay(documents, name, numbers)]),
         versions: versions::forms(documents, name, numbers),
         expected,
-        in_history: versions::counters(documents, name).into_keys().collect(),
+        in_history: vec![],
         intervals_ms: intervals(documents),
         request: Request {
             period_ms: request.age_ms(now_ms),
@@ -149,23 +138,18 @@ fn read(
         period,
     };
     let replies = cx.gather_each(&query).into_iter().enumerate();
-    let parts = replies.filter_map(|reply| match period {
-        Some(period) => Some(period::located(documents, reply, period, request)),
-        None => reply.1,
-    });
+    let parts = replies.map(|reply| period::located(documents, reply, period, request));
     let report = parts
         .reduce(|all, part| all.merge(part, request.limit))
         .unwrap_or_default();
-    let described = period.map(|it| {
-        period::describe(
-            cx,
-            documents,
-            (&overlay.name, version),
-            &report,
-            it,
-            request,
-        )
-    });
+    let described = period::describe(
+        cx,
+        documents,
+        (&overlay.name, version),
+        &report,
+        period,
+        request,
+    );
     Some(Leaks {
         version,
         is_removed: query.expected.is_empty(),

@@ -119,7 +119,6 @@ pub fn topology(peers: &dyn Peers, nodes: &[Observed]) -> Topology {
         groups: groups.map(|group| (group, state(group))).collect(),
         placements: placements.collect(),
         layout: Layout::clone(&layout),
-        replicate_all: records().any(|it| !it.removed && it.placement.is_none()),
     }
 }
 

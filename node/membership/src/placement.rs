@@ -74,12 +74,9 @@ fn control_size(cluster: &Topology, nodes: &BTreeSet<NodeId>) -> usize {
     [5, 3].into_iter().find(|size| usable >= *size).unwrap_or(1)
 }
 
-/// The regions to create. There are none while a node runs a version that would route their agents wrongly.
+/// The regions to create.
 pub fn new_regions(cluster: &Topology) -> Vec<NewRegion> {
     let layout = &cluster.layout;
-    if cluster.replicate_all && !layout.regions().is_empty() {
-        return vec![];
-    }
     let mut names: Vec<&str> = Vec::new();
     for node in cluster.staying().filter(|node| cluster.responds(*node)) {
         let name = cluster.region_of(node);
@@ -358,8 +355,6 @@ mod tests {
         };
         assert_eq!((region.name.as_str(), region.voters.len()), ("eu", 12));
         assert!((4..=9).all(|node| votes(region.voters.iter(), node) == 10));
-        cluster.replicate_all = true;
-        assert_eq!(new_regions(&cluster), []);
     }
 
     #[test]

@@ -10,7 +10,7 @@ use fleet::wording::plural;
 use raft_ids::{GroupId, NodeId};
 use state::layout::group_name;
 
-use crate::placement::{self, NewRegion, Voters};
+use crate::placement::{self, NewRegion};
 use crate::topology::{CONTROL, Topology};
 
 /// A step never costs a group its quorum, so a plan may be interrupted between any two.
@@ -59,7 +59,7 @@ fn simulate(cluster: &Topology) -> (Vec<Step>, Topology) {
     let wanted = placement::voters(cluster);
     // The control group comes first for new nodes, and once more for the nodes that have handed their partitions over.
     for (group, voters) in wanted.iter().chain(wanted.get_key_value(&CONTROL)) {
-        let learners = &replicas(&now, &wanted, *group) - voters;
+        let learners = &replicas(&now, *group) - voters;
         place(&mut now, *group, voters, &learners, &mut steps);
     }
     let regions = placement::new_regions(cluster).into_iter();
@@ -89,7 +89,7 @@ pub fn automatic_step(cluster: &Topology) -> Option<Step> {
 }
 
 /// The nodes that need a replica of a group whether or not they vote in it.
-fn replicas(cluster: &Topology, wanted: &Voters, group: GroupId) -> BTreeSet<NodeId> {
+fn replicas(cluster: &Topology, group: GroupId) -> BTreeSet<NodeId> {
     match group {
         // A removed node learns the addresses of its successors from the control group.
         CONTROL => {
@@ -97,7 +97,6 @@ fn replicas(cluster: &Topology, wanted: &Voters, group: GroupId) -> BTreeSet<Nod
             let holding = nodes.filter(|node| cluster.may_hold_partitions(*node));
             cluster.staying().chain(holding).collect()
         }
-        _ if cluster.replicate_all => wanted.get(&CONTROL).cloned().unwrap_or_default(),
         _ => BTreeSet::new(),
     }
 }
@@ -165,13 +164,11 @@ fn spread(now: &mut Topology, steps: &mut Vec<Step>) {
     }
     let fit = now.nodes.keys().copied().filter(|node| now.may_lead(*node));
     let fit: BTreeSet<NodeId> = fit.collect();
-    let suits_control = now.nodes.keys().copied().filter(|node| {
-        match now.replicate_all {
-            // An older control leader would miss the agents of partitions that it has no replica of.
-            true => now.groups.values().all(|group| group.has(*node)),
-            false => !now.stores_partitions(*node),
-        }
-    });
+    let suits_control = now
+        .nodes
+        .keys()
+        .copied()
+        .filter(|node| !now.stores_partitions(*node));
     let suits_control: BTreeSet<NodeId> = suits_control.collect();
     let cold = now.nodes.iter().filter(|(_, state)| state.is_cold);
     let cold: BTreeSet<NodeId> = cold.map(|(node, _)| *node).collect();
@@ -536,42 +533,17 @@ mod tests {
     }
 
     #[test]
-    fn among_older_nodes_the_control_leader_has_every_partition() {
-        // Node 4 has replaced node 3 but for one group, which had no leader at the time.
-        let mut cluster = bootstrapped();
-        cluster.replicate_all = true;
-        cluster.nodes.remove(&NodeId(3));
-        cluster.nodes.insert(NodeId(4), HERE);
-        for (number, group) in &mut cluster.groups {
-            if *number != GroupId(5) {
-                group.voters = set(&[1, 2, 4]);
-            }
-        }
-        let mut lead = |leader| {
-            cluster.groups.get_mut(&GroupId(0)).unwrap().leader = Some(NodeId(leader));
-            let mut now = cluster.clone();
-            while let Some(step) = automatic_step(&now) {
-                perform(&mut now, &step);
-            }
-            now.groups[&GroupId(0)].leader.unwrap().0
-        };
-        assert!(lead(1) != 4, "it would list agents that it does not know");
-        assert!(lead(4) != 4);
-    }
-
-    #[test]
     fn five_nodes_have_five_voters_in_control_and_three_in_each_partition() {
         let mut cluster = applied(bootstrapped());
         cluster.nodes.insert(NodeId(4), HERE);
         cluster.nodes.insert(NodeId(5), HERE);
-        cluster.replicate_all = true;
         let mut cluster = applied(cluster);
         assert_eq!(cluster.groups[&GroupId(0)].voters.len(), 5);
-        for (_, group) in cluster.groups.iter().filter(|(n, _)| **n > GroupId(0)) {
-            assert_eq!((group.voters.len(), group.learners.len()), (3, 2));
+        for (_, group) in cluster.groups.range_mut(GroupId(1)..) {
+            assert_eq!((group.voters.len(), group.learners.len()), (3, 0));
+            // Early 0.1.0 left a replica on every control voter.
+            group.learners = &set(&[1, 2, 3, 4, 5]) - &group.voters;
         }
-        // The last node has been upgraded.
-        cluster.replicate_all = false;
         for (_, group) in applied(cluster).groups.range(GroupId(1)..) {
             assert_eq!((group.voters.len(), group.learners.len()), (3, 0));
         }

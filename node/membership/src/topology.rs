@@ -51,8 +51,6 @@ pub struct Topology {
     /// A node that is missing here has the defaults.
     pub placements: BTreeMap<NodeId, Placement>,
     pub layout: Layout,
-    /// Some node runs a version that cannot query remote partitions, so each control voter needs a replica of all of them.
-    pub replicate_all: bool,
 }
 
 impl Topology {

@@ -10,12 +10,8 @@ use partition::ledger::{act, put, table};
 use proto::api::AbandonRegionResponse;
 use proto::store::{ClusterNode, Entry};
 use state::layout::{Layout, Region, partition_name, region_key};
-use tonic::Status;
 
 use super::lost_members::{self, ByPartition};
-
-/// Releases with this version prefix would keep waiting for the abandoned partitions.
-const TOO_OLD: &str = "0.1.";
 
 pub struct Abandonment<'a> {
     pub region: &'a Region,
@@ -28,10 +24,7 @@ pub struct Abandonment<'a> {
 
 impl Abandonment<'_> {
     /// No entry: a concurrent call has abandoned the region.
-    pub fn entry(
-        &self,
-        documents: &Documents,
-    ) -> Result<(Option<Entry>, AbandonRegionResponse), Status> {
+    pub fn entry(&self, documents: &Documents) -> (Option<Entry>, AbandonRegionResponse) {
         let Abandonment {
             region,
             actor,
@@ -39,7 +32,7 @@ impl Abandonment<'_> {
             ..
         } = *self;
         if Layout::of(documents, false).is_abandoned(region.partitions.start) {
-            return Ok((None, AbandonRegionResponse::default()));
+            return (None, AbandonRegionResponse::default());
         }
         let (mut entry, halted_rollouts) = lost_members::entry(documents, &self.remaining, actor);
         let mut removed_nodes = Vec::new();
@@ -48,7 +41,6 @@ impl Abandonment<'_> {
             let (id, mut record) = (NodeId(known.id), ClusterNode::clone(known));
             // A reachable node stays: the control group may need its vote, and the region can be created on it again.
             if self.cluster.responds(id) || self.cluster.region_of(id) != region.name {
-                check_version(known)?;
                 continue;
             }
             record.removed = true;
@@ -76,17 +68,7 @@ impl Abandonment<'_> {
             removed_nodes,
             halted_rollouts,
         };
-        Ok((Some(entry), response))
-    }
-}
-
-fn check_version(node: &ClusterNode) -> Result<(), Status> {
-    match node.version.starts_with(TOO_OLD) {
-        true => Err(Status::failed_precondition(format!(
-            "node {} runs version {}, which does not support abandoned regions: upgrade or remove it first",
-            node.id, node.version
-        ))),
-        false => Ok(()),
+        (Some(entry), response)
     }
 }
 
@@ -98,12 +80,11 @@ mod tests {
     use super::*;
 
     /// Abandons the first region, in which node 1 is down and node 2 is up. Node 3 is down in another region.
-    fn abandon(versions: [&str; 3]) -> Result<AbandonRegionResponse, Status> {
+    fn abandon() -> AbandonRegionResponse {
         let (mut documents, mut cluster) = (Documents::default(), Topology::default());
-        for (id, version) in (1u64..).zip(versions) {
+        for id in 1..=3u64 {
             let node = ClusterNode {
                 id,
-                version: version.to_owned(),
                 ..ClusterNode::default()
             };
             documents.take(
@@ -131,20 +112,15 @@ mod tests {
             actor: "ana",
             reason: "fire",
         };
-        Ok(abandonment.entry(&documents)?.1)
+        abandonment.entry(&documents).1
     }
 
     #[test]
-    fn only_the_unreachable_nodes_of_the_region_are_removed_and_the_others_must_be_upgraded() {
-        let abandoned = abandon(["0.1.0", "0.2.0", "0.10.0"]).unwrap();
+    fn only_the_unreachable_nodes_of_the_region_are_removed() {
+        let abandoned = abandon();
         assert_eq!(
             (abandoned.removed_nodes, abandoned.partitions.len()),
             (vec![1], 8)
-        );
-        let refused = abandon(["0.2.0", "0.2.0", "0.1.0"]).unwrap_err();
-        assert!(
-            refused.message().starts_with("node 3 runs version 0.1.0"),
-            "{refused}"
         );
     }
 }

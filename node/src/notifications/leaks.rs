@@ -31,15 +31,8 @@ fn condition(leaks: &Leaks, family: &str, counts: &Counts) -> Condition {
         .take(EXAMPLES_MAX)
         .map(|it| one_line(&it.name))
         .collect();
-    let patterns = match leaks.period {
-        Some(_) => Vec::from_iter(counts.leaked_patterns.iter().cloned()).join(", "),
-        None => Vec::from_iter(counts.patterns().into_keys()).join(", "),
-    };
-    let matched = if leaks.period.is_some() {
-        counts.leaked
-    } else {
-        counts.matched()
-    };
+    let patterns = Vec::from_iter(counts.leaked_patterns.iter().cloned()).join(", ");
+    let matched = counts.leaked;
     let sample = counts
         .sample_percent
         .map(|it| format!(" in a sample of {it}%"));

@@ -195,7 +195,7 @@ async fn name(snapshot: &SnapshotFile) -> std::io::Result<SnapshotName> {
     reading.await?
 }
 
-/// Asks how many bytes of the snapshot the receiver already has. An older node without this RPC gets all of it.
+/// Asks how many bytes of the snapshot the receiver already has.
 async fn arrived(
     client: &mut PeerClient<Channel>,
     announced: &RaftMessage,
@@ -207,11 +207,8 @@ async fn arrived(
         snapshot: Some(name.clone()),
     });
     request.set_timeout(RESUME_QUERY_TIMEOUT);
-    match client.arrived(request).await {
-        Ok(reply) => Ok(reply.into_inner().bytes.min(name.length)),
-        Err(status) if status.code() == Code::Unimplemented => Ok(0),
-        Err(status) => Err(status),
-    }
+    let reply = client.arrived(request).await?;
+    Ok(reply.into_inner().bytes.min(name.length))
 }
 
 /// Sends `first`, then the rest of the file from its offset, within the rate limit. Fails if the receiver stops

@@ -137,7 +137,6 @@ impl Node {
     /// Errors before warnings, and most agents first.
     pub fn logged(&self, query: &Logged) -> Vec<CollectorError> {
         let parts: Vec<_> = match &query.uids {
-            _ if self.has_node_without_errors() => vec![],
             None => self.gather(query).collect(),
             Some(uids) => {
                 let located = self.locate(uids).into_iter();
@@ -171,9 +170,6 @@ impl Node {
     /// By `family/role`, which is empty for agents without an owner.
     pub fn losing_data(&self) -> BTreeMap<String, Losing> {
         let mut roles: BTreeMap<String, Losing> = BTreeMap::new();
-        if self.has_node_without_errors() {
-            return roles;
-        }
         for (name, part) in self.gather(&LosingData).flatten() {
             let role = roles.entry(name).or_default();
             role.agents += part.agents;
@@ -181,10 +177,5 @@ impl Node {
             role.examples.truncate(EXAMPLES_MAX);
         }
         roles
-    }
-
-    /// An older node knows neither query, and its partitions would show as unreadable.
-    fn has_node_without_errors(&self) -> bool {
-        self.control.read().node_before("0.3.0").is_some()
     }
 }

@@ -190,7 +190,7 @@ impl ClusterService for Api {
             reason: &request.reason,
         };
         let response = self
-            .update_control("", |documents| lost.entry(documents))
+            .update_control("", |documents| Ok(lost.entry(documents)))
             .await?;
         Ok(Response::new(response))
     }

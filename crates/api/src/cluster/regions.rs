@@ -137,13 +137,9 @@ pub(super) fn remarks(state: &Topology) -> Vec<String> {
     if state
         .staying()
         .any(|node| is_new(node) && state.stores_partitions(node))
+        && regions.len() >= REGIONS_MAX
     {
-        if state.replicate_all {
-            remarks.push("no region is created until every node is upgraded".to_owned());
-        }
-        if regions.len() >= REGIONS_MAX {
-            remarks.push(format!("a cluster has at most {REGIONS_MAX} regions"));
-        }
+        remarks.push(format!("a cluster has at most {REGIONS_MAX} regions"));
     }
     remarks
 }

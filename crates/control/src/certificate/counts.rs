@@ -88,7 +88,7 @@ pub(super) fn statement(leaks: &Leaks) -> Counts {
 
 /// A caveat and not a field, because a verifier before 0.4.0 refuses fields that it does not know.
 pub(super) fn last_match(leaks: &Leaks) -> Option<Caveat> {
-    let period = leaks.period.as_ref().filter(|it| it.last_match_ms != 0)?;
+    let period = Some(&leaks.period).filter(|it| it.last_match_ms != 0)?;
     Some(Caveat {
         by: String::new(),
         detail: period.headline.clone(),
@@ -139,8 +139,8 @@ pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
     };
     let gaps = leaks
         .period
+        .causes
         .iter()
-        .flat_map(|it| &it.causes)
         .filter(|it| it.cause() != proto::api::LeakGapCause::NotSelected);
     groups.filter_map(caveat).chain(gaps.map(gap)).collect()
 }

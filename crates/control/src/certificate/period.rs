@@ -39,7 +39,7 @@ pub fn of_period(
     }
     (request.limit, request.history) = (LISTED_MAX, true);
     let leaks = leaks::of(cx, documents, name, &request)?;
-    let (period, report, total) = (leaks.period.as_ref()?, &leaks.report, leaks.report.total());
+    let (period, report, total) = (&leaks.period, &leaks.report, leaks.report.total());
     let mut rollouts = in_force(documents, period);
     let own = read(documents, rollouts.remove(&*qualified(name)));
     rollouts.retain(|family, _| request.family.is_empty() || request.family == *family);

@@ -5,12 +5,8 @@ use proto::{api, store};
 
 use crate::{Context, restart_risks};
 
-/// Empty while the cluster has a node that could not read the field. The caveats say the same.
 pub(super) fn risks(cx: &Context, rollout: &store::Rollout) -> Vec<RestartRisk> {
     let documents = cx.control.read();
-    if documents.node_before("0.4.0").is_some() {
-        return vec![];
-    }
     let certified = |it: api::RestartRisk| RestartRisk {
         component: it.component,
         family: it.family,

@@ -32,10 +32,6 @@ struct Host {
 
 /// An error for each role whose config closes a port that its connected agents report as needed.
 pub fn closed_ports(cx: &Context, roles: &[Role], variables: Option<&Variables>) -> Vec<Finding> {
-    // An older node does not know the query.
-    if cx.control.read().node_before("0.3.0").is_some() {
-        return vec![];
-    }
     let of_role = |role: &Role| {
         let hosts = Some(hosts(cx, role)).filter(|it| !it.is_empty())?;
         let merged = Merged::of(&role.config)?;

@@ -55,23 +55,9 @@ impl Query for ReadQueues {
     }
 }
 
-/// Whether every node knows the queries about queues.
-pub(crate) fn is_supported(cx: &Context) -> bool {
-    cx.control.read().node_before("0.4.0").is_none()
-}
-
 impl Status {
     pub fn read(cx: &Context, stored: &store::Rollout) -> Status {
         let mut status = Status::default();
-        if !is_supported(cx) {
-            let opened = |role: &store::RoleProgress| {
-                role.wave_ends
-                    .get(role.open_waves.checked_sub(1)? as usize)
-                    .copied()
-            };
-            status.account.open = stored.roles.iter().filter_map(opened).sum();
-            return status;
-        }
         let query = ReadQueues(stored.id.clone());
         let (replies, missed) = track(|| cx.gather(&query).collect::<Vec<_>>());
         status.is_partial = !missed.is_empty();

@@ -100,9 +100,7 @@ impl Counts {
 
     /// The examined and the matched records of the versions that mask, or of those that only count.
     pub fn under(&self, masks: bool) -> [u64; 2] {
-        // A node before 0.4.0 leaves the other action's records out of its totals.
-        let [examined, matched] = self.by_action[usize::from(!masks)];
-        [self.examined() - examined, self.matched() - matched]
+        self.by_action[usize::from(masks)]
     }
 
     fn widen(&mut self, period: Option<(u32, u32)>, sample_percent: Option<u32>) {

@@ -4,16 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use fleet::usage::Usage;
-use fleet::usage::counts::Step;
 use fleet::usage::series::Series;
 use partition::ledger::{Fatal, View, table};
 use partition::{Partition, chain};
 use proto::store::{self, AgentMatches, LeakCheckpoint, Link, MatchSpan};
 use proto::uid::Uid;
 use state::inventory::{Interner, Row};
-use state::leaks::{CHECKPOINT_KEY, DAY_S, counts, matches};
-
-use crate::survey::short;
+use state::leaks::{CHECKPOINT_KEY, DAY_S, matches};
 
 /// Of one agent, the spans whose processes a read tells apart.
 const PROCESSES_MAX: usize = 16;
@@ -32,9 +29,6 @@ impl Matches {
         since_s: u64,
         is_wanted: impl Fn(u32) -> bool,
     ) -> Self {
-        if !super::is_stored(&partition.control().read()) {
-            return Matches::in_memory(partition, since_s, |step, _| is_wanted(step.counter));
-        }
         let read = || {
             let view = partition.ledger.view()?;
             Matches::stored(&view, &checkpoint(&view)?, since_s..u64::MAX, |it| {
@@ -72,56 +66,6 @@ impl Matches {
             }
         }
         Ok(found)
-    }
-
-    /// For a cluster that stores none yet. `is_wanted` is told whether the step is from the collector that runs now.
-    pub(super) fn in_memory(
-        partition: &Partition,
-        since_s: u64,
-        is_wanted: impl Fn(&Step, bool) -> bool,
-    ) -> Self {
-        let mut found = Matches {
-            through_s: u64::MAX,
-            ..Matches::default()
-        };
-        let (columns, usages) = (partition.index().read(), partition.usages());
-        for (uid, series) in usages.all() {
-            for step in series
-                .steps()
-                .iter()
-                .filter(|it| u64::from(it.to_s) > since_s && !it.is_clean())
-            {
-                let Some(row) = columns.rows.get(uid) else {
-                    break;
-                };
-                let is_running =
-                    current_process(row, series).is_some_and(|it| it.started_ms == step.started_ms);
-                let exported = step
-                    .matches
-                    .iter()
-                    .filter(|it| it.subject.is_exported_match());
-                let span = MatchSpan {
-                    family: row.owner().map_or("", |it| it.0).to_owned(),
-                    team: super::team(row).to_owned(),
-                    counter: step.counter,
-                    process: if is_running {
-                        series.process()
-                    } else {
-                        step.started_ms
-                    },
-                    started_ms: step.started_ms,
-                    from_s: step.from_s.into(),
-                    to_s: step.to_s.into(),
-                    examined: step.examined(),
-                    counts: exported.map(counts::to_store).collect(),
-                    ..MatchSpan::default()
-                };
-                if is_wanted(step, is_running) {
-                    found.add(*uid, short(&row.name_text()), span);
-                }
-            }
-        }
-        found
     }
 
     /// Merges as it goes, so that a long period needs little more memory than a short one.

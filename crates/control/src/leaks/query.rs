@@ -20,7 +20,6 @@ use state::leaks::counts;
 use state::leaks::matches::to_step;
 
 use super::Request;
-use super::history::History;
 use super::matches::{self, Matches};
 use super::report::{Agent, Report};
 use super::request::Period;
@@ -37,14 +36,13 @@ pub(super) struct Count {
     pub versions: Vec<Overlay>,
     /// The counters of the versions that agents should run. Empty if the overlay was removed.
     pub expected: Vec<u32>,
-    /// All of its counters. Only a node before 0.4.0 reads this.
+    /// Empty. A node of 0.4.0 cannot decode the query without it.
+    #[serde(default)]
     pub in_history: Vec<u32>,
     pub intervals_ms: BTreeMap<String, u64>,
     pub request: Request,
     pub now_ms: u64,
-    /// `None` while the cluster stores no evidence. Everything then comes from memory.
-    #[serde(default)]
-    pub period: Option<Period>,
+    pub period: Period,
 }
 
 partition::client::register!(Count, "leaks");
@@ -58,7 +56,7 @@ struct Reader<'a> {
     /// Sorted uids.
     backlogs: Vec<Vec<u8>>,
     since_s: u64,
-    /// Stored totals cannot tell the selected agents apart, or do not exist.
+    /// Stored totals cannot tell the selected agents apart.
     sums_agents: bool,
 }
 
@@ -73,19 +71,13 @@ impl Query for Count {
             counters: versions::counters(&partition.control().read(), name),
             matches: Matches::default(),
             backlogs: vec![],
-            since_s: self.period.map_or(
-                self.now_ms.saturating_sub(self.request.period_ms) / 1000,
-                |it| it.from_s,
-            ),
-            sums_agents: self.period.is_none() || self.request.selects_agents(),
+            since_s: self.period.from_s,
+            sums_agents: self.request.selects_agents(),
         };
-        let mut report = match self.period {
-            None => reader.read_memory(),
-            Some(period) => reader.read_store(name, period).unwrap_or_else(|error| {
-                tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
-                Report::missing(period, &self.request, u64::MAX)
-            }),
-        };
+        let mut report = reader.read_store(name, self.period).unwrap_or_else(|error| {
+            tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
+            Report::missing(self.period, &self.request, u64::MAX)
+        });
         if self.request.until_ms == 0 && !self.expected.is_empty() {
             reader.add_statuses(&mut report);
         }
@@ -103,31 +95,6 @@ impl Query for Count {
 }
 
 impl Reader<'_> {
-    fn read_memory(&mut self) -> Report {
-        let Count {
-            request,
-            expected,
-            now_ms,
-            ..
-        } = self.query;
-        self.matches = Matches::in_memory(self.partition, self.since_s, |step, is_running| {
-            let counter = self.counters.get(&step.counter);
-            counter.is_some_and(|it| {
-                it.masks
-                    || is_running && versions::should_mask(&self.counters, expected, it.counter)
-            })
-        });
-        let history = if request.history {
-            History::new(*now_ms, request.period_ms)
-        } else {
-            History::default()
-        };
-        Report {
-            history,
-            ..Report::default()
-        }
-    }
-
     fn read_store(&mut self, overlay: &str, period: Period) -> Result<Report, Fatal> {
         let (view, request, counters) = (
             self.partition.ledger.view()?,
@@ -169,11 +136,7 @@ impl Reader<'_> {
 
     /// The steps of an agent in memory that the stored totals include.
     fn steps<'s>(&'s self, series: Option<&'s Series>) -> impl Iterator<Item = &'s Step> + Clone {
-        let until_s = self
-            .query
-            .period
-            .map_or(u64::MAX, Period::end_s)
-            .min(self.matches.through_s);
+        let until_s = self.query.period.end_s().min(self.matches.through_s);
         let steps = series.map_or(&[][..], Series::steps).iter();
         steps.filter(move |it| {
             (self.since_s + 1..=until_s).contains(&it.to_s.into())
@@ -207,7 +170,6 @@ impl Reader<'_> {
             report
                 .family(family)
                 .add(&row, [from_s.max(self.since_s), to_s], Some(counter));
-            report.history.add(step);
             totals::chart(report, &row);
         }
     }

@@ -70,7 +70,7 @@ pub fn record(partition: Arc<Partition>, stop: CancellationToken) -> BoxFuture<'
 }
 
 fn is_recording(partition: &Partition) -> bool {
-    partition.leads() && !partition.lacks_quorum() && super::is_stored(&partition.control().read())
+    partition.leads() && !partition.lacks_quorum()
 }
 
 async fn next_pass() {

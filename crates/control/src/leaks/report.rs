@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::Leaks;
 use super::counts::{Counts, status};
-use super::history::History;
 use super::period::Extent;
 use super::sources::Sources;
 use super::timeline::Timeline;
@@ -28,7 +27,8 @@ pub struct Report {
     #[serde(skip)]
     pub(super) last: Option<Agent>,
     pub absent: u64,
-    pub history: History,
+    #[serde(default)]
+    pub(super) history: History,
     #[serde(default)]
     pub(super) sources: Sources,
     #[serde(default)]
@@ -44,6 +44,13 @@ pub struct Report {
     /// Counts for the time after this are still to arrive.
     #[serde(default)]
     pub(super) complete_s: Option<u64>,
+}
+
+/// Empty. A node of 0.4.0 cannot decode a report without it.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct History {
+    from_s: u64,
+    changes: Vec<[i64; 2]>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -111,7 +118,6 @@ impl Report {
         self.trim(limit);
         self.listable += other.listable;
         self.absent += other.absent;
-        self.history.merge(&other.history);
         self.sources.merge(other.sources);
         self.timeline.merge(&other.timeline);
         other
@@ -136,11 +142,7 @@ impl Leaks {
     }
 
     pub fn history(&self) -> Vec<api::LeakInterval> {
-        let report = &self.report;
-        match self.period {
-            Some(_) => report.timeline.intervals(report.partitions),
-            None => report.history.intervals(),
-        }
+        self.report.timeline.intervals(self.report.partitions)
     }
 
     pub fn to_api(&self) -> api::OverlayLeaks {
@@ -175,7 +177,7 @@ impl Leaks {
             absent: report.absent,
             limits: self.overlay.limits().unwrap_or_default(),
             history: self.history(),
-            period: self.period.clone(),
+            period: Some(self.period.clone()),
             removed: self.is_removed,
             sources: report.sources.to_api(),
             outdated: self.outdated.unwrap_or_default().to_owned(),

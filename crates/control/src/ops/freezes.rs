@@ -9,8 +9,8 @@ use proto::api::{EndFreezeRequest, SetFreezeRequest};
 use proto::store::Freeze;
 
 use super::error::{Error, Invalid, NotFound, Result};
+use super::lookup;
 use super::transaction::{Transaction, commit, timestamp, with_reason};
-use super::{lookup, releases};
 use crate::Context;
 
 /// Every wave is checked against each freeze that has not ended.
@@ -53,10 +53,6 @@ pub async fn set(cx: &Context, request: &SetFreezeRequest, actor: &str) -> Resul
 pub(super) fn stage(tx: &mut Transaction<'_>, freeze: &Freeze) -> Result<()> {
     let (documents, now) = (tx.documents, freeze.created_ms);
     let weekly = freeze.weekly.as_ref().map(state::freezes::describe);
-    if weekly.is_some() {
-        // An older leader would hold it all week.
-        releases::check_upgraded(documents)?;
-    }
     for family in &freeze.families {
         lookup::family(documents, family)?;
     }

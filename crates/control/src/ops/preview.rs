@@ -228,7 +228,6 @@ fn resolve_baseline(documents: &Documents, request: &mut PreviewRequest) -> Resu
     } else if ![0, stable].contains(&request.revision) {
         return Err(Refused::OtherBaseline(name, stable).into());
     }
-    super::releases::check_release(documents, "0.4.0", "return to the baseline")?;
     (request.revision, request.back) = (stable, true);
     Ok(())
 }

@@ -1,7 +1,6 @@
 //! Passes the `promote` check of a rollout's open waves. Unlike a manual approval, it needs no second operator.
 
 use fleet::rollout::{Check, Role, Rollout, State};
-use manifest::Manifest;
 use partition::control::Documents;
 use partition::ledger::{now_ms, once};
 use proto::{api, store};
@@ -94,8 +93,4 @@ pub(super) fn steps(rollout: &Rollout) -> impl Iterator<Item = (&Role, u32)> {
 fn is_promoted(stored: &store::Rollout, role: &Role, wave: u32) -> bool {
     let mut answers = stored.answers.iter();
     answers.any(|it| it.who.is_empty() && it.role == role.name && it.wave == wave)
-}
-
-pub(super) fn is_used_by(manifest: &Manifest) -> bool {
-    matches!(manifest, Manifest::Plan { spec, .. } if spec.checks().any(|it| it.check == Check::Promote))
 }

@@ -17,7 +17,6 @@ use state::inventory::Row;
 
 use crate::Context;
 use crate::checks::warning;
-use crate::controller::queue_loss::is_supported;
 
 /// The agents that would restart.
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -132,9 +131,6 @@ pub(super) fn of_members(
     plan: &PlanSpec,
     back: bool,
 ) -> Vec<Finding> {
-    if !is_supported(cx) {
-        return vec![];
-    }
     let restarts =
         |it: &&Candidate| it.role.is_some() && !(it.unchanged || it.pinned || it.refuses);
     let query = |all: &Vec<Candidate>| {
@@ -151,9 +147,6 @@ pub(crate) fn of_families(
     plan: &PlanSpec,
     back: bool,
 ) -> Vec<Finding> {
-    if !is_supported(cx) {
-        return vec![];
-    }
     let roles = |it: &FamilyPreview| it.roles.iter().map(|it| it.role.clone()).collect();
     let roles = families.iter().map(|it| (it.family.clone(), roles(it)));
     warnings(cx.gather(&Restarting::Roles(roles.collect())), plan, back)

@@ -229,7 +229,6 @@ impl Partition {
             queues: self,
             body_cache: basis.body_cache,
             body: &|address| GetBody(address.to_vec()).run(self).ok().flatten(),
-            values_max: &|| self.values_max(),
             secrets: &|agent, text| self.secrets(snapshot, agent, text),
             knows_components: &|hash| self.index.read().components.contains_key(hash),
             build: &|hash| Some(self.index.read().components.get(hash)?.build.clone()),
@@ -267,13 +266,6 @@ impl Partition {
         // Finding a revision's secrets for the first time is slow, so the documents are unlocked first.
         let revisions = masks::known_to(&self.control.read(), snapshot, agent, text);
         masks::of_revisions(&revisions, text)
-    }
-
-    fn values_max(&self) -> usize {
-        match self.control.read().node_before("0.3.0") {
-            Some(_) => body::VALUES_MAX_OF_OLDER_NODES,
-            None => body::VALUES_MAX,
-        }
     }
 
     pub(super) fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {

@@ -75,11 +75,6 @@ impl Documents {
         }
     }
 
-    /// A precondition that the cluster's format is still this one.
-    pub fn same_format(&self) -> Write {
-        unchanged(table::STORAGE, SWITCH_KEY, self.switch_version)
-    }
-
     fn stored_version(&self, table: u8, key: &[u8]) -> u64 {
         let stored = self
             .revisions

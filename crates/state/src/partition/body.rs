@@ -24,8 +24,6 @@ pub(super) const PLACEHOLDER: &str = "{{muster:";
 
 /// Placeholders in one body.
 pub const VALUES_MAX: usize = 48;
-/// As many as a node before 0.3.0 can show in a preview.
-pub const VALUES_MAX_OF_OLDER_NODES: usize = 5;
 
 /// Level at which a config compresses to about a tenth in well under a millisecond.
 const ZSTD_LEVEL: i32 = 3;

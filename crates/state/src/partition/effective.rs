@@ -94,7 +94,7 @@ pub(super) fn merge_effective(
         delivery,
         delivered: &|| merged_config(&(ctx.config)(delivery?)?),
         // However many files it has, a record keeps at most the values of two.
-        values_max: (ctx.values_max)().min(2 * body::VALUES_MAX / map.len().max(1)),
+        values_max: body::VALUES_MAX.min(2 * body::VALUES_MAX / map.len().max(1)),
     };
     let (mut files, mut parts) = (Vec::new(), Vec::new());
     let mut reader = ReportReader::default();

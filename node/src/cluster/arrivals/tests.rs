@@ -209,8 +209,6 @@ async fn a_sender_that_says_nothing_any_more_is_given_up_and_what_it_brought_is_
 /// Receives snapshots as a node does, and keeps their bytes.
 struct Receiver {
     arrivals: Arc<Arrivals>,
-    /// A node of before does not know what `Arrived` is.
-    old: bool,
     /// Lives, answers pings, and takes nothing of a snapshot but its beginning.
     stuck: Arc<AtomicBool>,
     /// Where each stream began.
@@ -230,7 +228,6 @@ impl Peer for Receiver {
         let mut parts = request.into_inner();
         let mut first = next(&mut parts).await?.unwrap_or_default();
         let announced = first.announced.take().unwrap();
-        assert!(!self.old || first.offset == 0);
         self.offsets.lock().unwrap().push(first.offset);
         if self.stuck.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
@@ -245,9 +242,6 @@ impl Peer for Receiver {
     }
 
     async fn arrived(&self, request: Request<ArrivedRequest>) -> Answer<ArrivedReply> {
-        if self.old {
-            return unasked();
-        }
         let name = request.into_inner().snapshot.unwrap();
         let bytes = self.arrivals.arrived(GROUP, &name).await;
         Ok(Response::new(ArrivedReply { bytes }))
@@ -350,7 +344,7 @@ struct Scene {
 }
 
 impl Scene {
-    async fn of(resume_above: u64, old: bool) -> Self {
+    async fn of(resume_above: u64) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("sent.snapshot");
         let sent: Vec<u8> = (0..LENGTH as u32)
@@ -360,7 +354,6 @@ impl Scene {
         let store = Store::open(&dir.path().join("store"), StoreConfig::default()).unwrap();
         let receiver = Receiver {
             arrivals: Arc::new(Arrivals::new(store)),
-            old,
             stuck: Arc::default(),
             offsets: Arc::default(),
             received: Arc::default(),
@@ -437,7 +430,7 @@ impl Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_cut_only_the_rest_of_a_large_snapshot_is_sent() {
-    let scene = Scene::of(1 << 20, false).await;
+    let scene = Scene::of(1 << 20).await;
     let (offset, passed) = scene.send_in_spite_of_a_cut().await;
     assert!(offset > 0, "much had arrived");
     let rest = LENGTH as u64 - offset;
@@ -447,18 +440,16 @@ async fn after_a_cut_only_the_rest_of_a_large_snapshot_is_sent() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_small_snapshot_and_one_to_an_older_node_are_sent_whole_again() {
-    for (resume_above, old) in [(LENGTH as u64, false), (1 << 20, true)] {
-        let scene = Scene::of(resume_above, old).await;
-        let (offset, passed) = scene.send_in_spite_of_a_cut().await;
-        assert_eq!(offset, 0);
-        assert!(passed >= LENGTH as u64, "{passed}");
-    }
+async fn a_small_snapshot_is_sent_whole_again() {
+    let scene = Scene::of(LENGTH as u64).await;
+    let (offset, passed) = scene.send_in_spite_of_a_cut().await;
+    assert_eq!(offset, 0);
+    assert!(passed >= LENGTH as u64, "{passed}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_that_nobody_takes_is_given_up_before_its_time_is_over() {
-    let scene = Scene::of(LENGTH as u64, false).await;
+    let scene = Scene::of(LENGTH as u64).await;
     scene.stuck.store(true, Ordering::SeqCst);
     let given_up = scene.send().await.unwrap_err();
     assert!(

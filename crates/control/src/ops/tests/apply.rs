@@ -173,43 +173,8 @@ fn at_most_a_thousand_pins_and_freezes_are_live() {
 }
 
 #[test]
-fn grouped_plans_and_weekly_freezes_wait_for_the_last_node_to_be_upgraded() {
-    let grouped = [Manifest::Plan {
-        name: "by-site".into(),
-        spec: PlanSpec::of(vec![WaveSpec {
-            group_by: Some("site".into()),
-            ..WaveSpec::default()
-        }]),
-    }];
-    let weekend = store::Freeze {
-        name: "weekend".into(),
-        weekly: state::freezes::parse("Sat 00:00", "Mon 00:00", "UTC").ok(),
-        ..store::Freeze::default()
-    };
-    for (version, is_accepted) in [("0.1.0", false), (env!("CARGO_PKG_VERSION"), true)] {
-        let node = store::ClusterNode {
-            version: version.into(),
-            ..store::ClusterNode::default()
-        };
-        let node = partition::control::Doc {
-            version: 1,
-            value: node.into(),
-        };
-        let mut fleet = Fleet::default();
-        fleet.documents.nodes.insert(1, node);
-        let plan = crate::ops::releases::check_supported(&fleet.documents, &grouped);
-        let freeze = fleet.run(|tx, _| freezes::stage(tx, &weekend));
-        assert_eq!([plan.is_ok(), freeze.is_ok()], [is_accepted; 2]);
-    }
-}
-
-#[test]
-fn keys_that_a_node_would_drop_are_refused_until_it_is_upgraded() {
-    let gates =
-        family("web", "a").replace("      config:", "      featureGates: [a.b]\n      config:");
-    let policy = "apiVersion: muster/v1\nkind: Policy\nmetadata: {name: eu}\n\
-                  spec: {destinations: ['*.eu'], unknownDestinations: refuse}\n";
-    for (version, is_supported) in [("0.2.0", false), ("0.3.0", true)] {
+fn a_feature_is_refused_until_the_last_node_has_it() {
+    for (version, is_supported) in [("0.4.0", false), ("0.5.0", true)] {
         let mut documents = Documents::default();
         let node = store::ClusterNode {
             id: 1,
@@ -222,10 +187,7 @@ fn keys_that_a_node_would_drop_are_refused_until_it_is_upgraded() {
             &1u64.to_be_bytes(),
             document,
         );
-        let check = |yaml: &str| {
-            crate::ops::releases::check_supported(&documents, &parse(&[yaml.to_owned()])).is_ok()
-        };
-        assert!(check(&family("web", "a")));
-        assert_eq!([check(&gates), check(policy)], [is_supported; 2]);
+        let checked = crate::ops::releases::check_release(&documents, "0.5.0", "it");
+        assert_eq!(checked.is_ok(), is_supported);
     }
 }

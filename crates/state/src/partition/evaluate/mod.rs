@@ -86,8 +86,6 @@ pub struct Context<'a> {
     pub body_cache: &'a BodyCache,
     /// Reads the stored body with this address.
     pub body: &'a dyn Fn(&[u8]) -> Option<Vec<u8>>,
-    /// How many values of a config every node can read from a record.
-    pub values_max: &'a dyn Fn() -> usize,
     pub secrets: Secrets<'a>,
     /// Whether the component list with this hash is stored.
     pub knows_components: &'a dyn Fn(&[u8]) -> bool,

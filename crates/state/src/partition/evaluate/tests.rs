@@ -190,7 +190,6 @@ impl World {
             queues: &self.collector,
             body_cache: &self.body_cache,
             body: &|_| None,
-            values_max: &|| crate::partition::body::VALUES_MAX,
             secrets: &|_, _| Default::default(),
             knows_components: &|_| self.knows_components,
             build: &|hash| self.build.clone().filter(|build| build.hash() == hash),
