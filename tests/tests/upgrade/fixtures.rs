@@ -1,5 +1,6 @@
 //! What each release has stored opens, whole. `tests/fixtures/record` made the archives with that release's binary.
 
+use std::collections::BTreeSet;
 use std::process::Command;
 
 use serde_json::Value;
@@ -9,7 +10,7 @@ use super::*;
 
 use super::storage;
 
-const FORMAT_2: &str = "97fe0a18";
+const IN_FORMAT_2: [&str; 2] = ["97fe0a18", "fadbeff9"];
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 /// Each list command, the key of its items, and their fields that neither time nor a restore changes.
@@ -63,7 +64,7 @@ fn unpack(commit: &str) -> (Server, tempfile::TempDir) {
         &format!("{FIXTURES}/{commit}.tar.gz"),
     ]);
     assert!(tar.current_dir(&fixture).status().unwrap().success());
-    let mut server = Server::start(&["--package-hosts=packages.example"]);
+    let mut server = Server::start(&["--package-hosts=packages.example", "--keep-evidence=36500d"]);
     server.stop();
     std::fs::remove_dir_all(&server.data).unwrap();
     (server, fixture)
@@ -75,8 +76,7 @@ fn assert_whole(cli: &Cli, lists: &Path) {
             let fields = |item: &Value| fields.iter().map(|field| item[field].clone()).collect();
             list[key].as_array().unwrap().iter().map(fields).collect()
         };
-        let recorded = std::fs::read(lists.join(format!("{noun}.json"))).unwrap();
-        let mut recorded = items(serde_json::from_slice(&recorded).unwrap());
+        let mut recorded = items(recorded(lists, noun));
         // A backup cannot hold the audit event of its own completion.
         recorded.retain(|item| !item.contains(&"cluster.backup".into()));
         assert!(!recorded.is_empty() && !recorded.concat().contains(&Value::Null));
@@ -92,6 +92,58 @@ fn assert_whole(cli: &Cli, lists: &Path) {
     }
     cli.ok(&["audit", "verify"]);
     assert_unchanged(cli, "family.yaml");
+    if lists.join("durable.json").exists() {
+        assert_durable_is_kept(cli, &recorded(lists, "durable"));
+        assert_evidence_is_kept(cli, &recorded(lists, "leaks"));
+    }
+}
+
+fn recorded(lists: &Path, name: &str) -> Value {
+    serde_json::from_slice(&std::fs::read(lists.join(format!("{name}.json"))).unwrap()).unwrap()
+}
+
+/// The generated file is part of the stored text, whatever `durability` generates now.
+fn assert_durable_is_kept(cli: &Cli, recorded: &Value) {
+    let now = cli.json(&["families", "get", "durable"]);
+    for field in [
+        "/hash",
+        "/roles/0/delivery_hash",
+        "/roles/0/config",
+        "/roles/1/delivery_hash",
+        "/roles/1/config",
+    ] {
+        let [now, recorded] = [&now, recorded].map(|it| it["revision"].pointer(field).unwrap());
+        assert_eq!(now, recorded, "{field}");
+    }
+}
+
+/// The agents went on counting after the report was recorded, so its totals are lower bounds.
+fn assert_evidence_is_kept(cli: &Cli, recorded: &Value) {
+    let output = cli.run(&["leaks", "--since", "2026-01-01", "-o", "json"]);
+    assert_eq!(output.code, 9, "{output:#?}");
+    let now: Value = serde_json::from_str(&output.stdout).unwrap();
+    let both = [&now, recorded].map(|it| &it["overlays"][0]);
+    for field in [
+        "/total/examined",
+        "/total/matched",
+        "/period/leaked",
+        "/period/last_match_ms",
+    ] {
+        let [now, recorded] = both.map(|it| it.pointer(field).unwrap().as_u64().unwrap());
+        assert!(
+            (1..=now).contains(&recorded),
+            "{field}: {now} after {recorded}"
+        );
+    }
+    let [now, recorded] = both.map(|it| {
+        let agents = it["agents"].as_array().unwrap().iter();
+        BTreeSet::from_iter(
+            agents
+                .filter(|it| it["matched"] != 0)
+                .map(|it| it["uid"].as_str()),
+        )
+    });
+    assert_eq!((now.len(), now), (3, recorded));
 }
 
 fn assert_unchanged(cli: &Cli, manifest: &str) {
@@ -116,7 +168,7 @@ fn assert_certificate_verifies(server: &Server) {
 
 /// Starts the server, and again once its revisions are in format 2. They must read as they did in format 1.
 fn migrate(server: &mut Server, commit: &str) {
-    if commit == FORMAT_2 {
+    if IN_FORMAT_2.contains(&commit) {
         return server.again();
     }
     let copy = Server::start(&["--keep-storage-format"]);
@@ -214,7 +266,23 @@ fn the_data_and_the_backups_of_4b617ce7_open_with_their_patterns_exceptions_and_
 
 #[test]
 fn the_data_and_the_backups_of_97fe0a18_open_in_format_2() {
-    let commit = FORMAT_2;
+    let commit = "97fe0a18";
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        assert_unchanged(&cli, "sites.yaml");
+        assert_unchanged(&cli, "pods.yaml");
+        assert_pods_have_their_own_configs(&cli);
+    }
+}
+
+#[test]
+fn the_data_and_the_backups_of_fadbeff9_open_with_their_evidence_and_durable_configs() {
+    let commit = "fadbeff9";
     for server in [
         opened(commit),
         restored(commit, "single"),
