@@ -12,6 +12,8 @@ use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 use state::leaks::{CHECKPOINT_KEY, DAY_S, matches};
 
+use crate::survey::short;
+
 /// Of one agent, the spans whose processes a read tells apart.
 const PROCESSES_MAX: usize = 16;
 

@@ -46,12 +46,7 @@ fn matched(leaks: &Leaks, uid: Uid) -> u64 {
 }
 
 fn causes(leaks: &Leaks) -> Vec<LeakGapCause> {
-    leaks
-        .period
-        .iter()
-        .flat_map(|it| &it.causes)
-        .map(|it| it.cause())
-        .collect()
+    leaks.period.causes.iter().map(|it| it.cause()).collect()
 }
 
 pub(super) async fn audit(
