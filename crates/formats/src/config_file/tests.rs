@@ -299,7 +299,7 @@ fn an_overlay_that_only_counts_is_not_claimed_for_a_config_without_counts() {
 #[test]
 fn a_config_that_expands_too_far_is_refused_in_every_kind_of_file() {
     let deep = format!(": {}1{}", "{a: ".repeat(50), "}".repeat(50));
-    for (count, rest) in [(5_000, "::a".repeat(55) + ": 1"), (3_500, deep)] {
+    for (count, rest) in [(250, "::a".repeat(55) + ": 1"), (250, deep)] {
         for (head, indent) in [
             ("", 0),
             ("kind: ConfigMap\ndata:\n  relay: |", 4),
@@ -313,7 +313,7 @@ fn a_config_that_expands_too_far_is_refused_in_every_kind_of_file() {
                 .err()
                 .unwrap();
             assert!(
-                refusal.contains("more than 100000 keys and values"),
+                refusal.contains("the text has too many values"),
                 "{refusal}"
             );
         }

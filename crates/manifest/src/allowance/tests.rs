@@ -70,7 +70,10 @@ fn every_text_of_a_manifest_is_measured_after_expansion() {
             ),
             nodes,
         ),
-        (object("Overlay", file), nodes),
+        (
+            object("Overlay", &format!("config: {:?}", joined(300))),
+            "the config of overlay f is too large",
+        ),
         (text.clone(), nodes),
     ] {
         let found = mistake(&yaml, &text);
