@@ -59,6 +59,7 @@ pub(super) fn family(
         .enumerate()
         .map(|(i, value)| role(value, &format!("spec.roles[{i}]"), files, reader))
         .collect();
+    admit(&name, spec, &mut roles, reader)?;
     let policies: Vec<Policy> = reader
         .list(spec, "spec", "policies")
         .iter()
@@ -105,6 +106,24 @@ pub(super) fn family(
         approvals,
         settings,
     })
+}
+
+/// Checks the size of the configs, and only then adds the files of `localConfig` and `collector`, which parses them.
+fn admit(name: &str, spec: &Map, roles: &mut [Option<Role>], reader: &mut Reader) -> Option<()> {
+    let configs = roles.iter().flatten().flat_map(crate::allowance::configs);
+    reader.allowance.admit_configs(name, configs)?;
+    let written = spec
+        .get("roles")
+        .and_then(Value::as_list)
+        .unwrap_or_default();
+    for (i, pair) in roles.iter_mut().zip(written).enumerate() {
+        if let (Some(role), Value::Map(fields)) = pair {
+            let at = &format!("spec.roles[{i}]");
+            local_config::read(fields, at, role, reader);
+            collector::add_marker(role, at, reader);
+        }
+    }
+    Some(())
 }
 
 fn config_paths(spec: &Map, roles: &[Role], reader: &mut Reader) -> ConfigPaths {
@@ -285,7 +304,7 @@ fn role(
         );
     }
     let collector = collector::read(map, at, files, reader);
-    let mut role = Role {
+    Some(Role {
         feature_gates: feature_gates(map, at, reader),
         name: name?,
         selector: selector?,
@@ -293,10 +312,7 @@ fn role(
         config: config?,
         baseline: baseline.unwrap_or_default(),
         collector,
-    };
-    local_config::read(map, at, &mut role, reader);
-    collector::add_marker(&mut role, at, reader);
-    Some(role)
+    })
 }
 
 fn feature_gates(role: &Map, at: &str, reader: &mut Reader) -> Vec<String> {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use fleet::diff;
-use fleet::flows::{Cohort, Gateways, Peer, Place, draw};
-use fleet::search::{Search, Topology};
+use fleet::flows::{Cohort, Gateways, Place, draw};
+use fleet::search::{Peer, Search, Topology};
 use fleet::validate::{Rule, check_policies};
 use fleet::value::Value;
 use partition::client::configs;
