@@ -5,6 +5,7 @@ use fleet::evidence::first_sample_ms;
 use fleet::evidence::leaks::{Leaks, Updated};
 use fleet::exception::{self, Exception};
 use fleet::overlay::qualified;
+use fleet::usage::Usage;
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
 use partition::Partition;
@@ -165,9 +166,21 @@ impl CountMembers {
 /// A collector that needed no restart is judged on its running process, once that has shown that it still reports.
 fn judged_since_ms(row: &Row, series: Option<&Series>) -> u64 {
     match series.and_then(|it| current_process(row, it)) {
+        Some(latest) if has_outlived_offer(row, &latest) => 0,
         Some(_) => offered_ms(row),
         None => row.delivery.as_ref().map_or(0, |it| it.offered_ms),
     }
+}
+
+/// A Supervisor restarts nothing if the merged config stays the same, as when only a comment changes.
+fn has_outlived_offer(row: &Row, latest: &Usage) -> bool {
+    /// The last export of a stopped collector can arrive after its successor has converged.
+    const LATE_EXPORT_MS: u64 = 15_000;
+    row.delivery.as_ref().is_some_and(|it| {
+        it.converged_ms != 0
+            && latest.started_ms < it.offered_ms
+            && latest.to_ms > it.converged_ms + LATE_EXPORT_MS
+    })
 }
 
 /// With the start of the running process as this node has estimated it.
