@@ -127,7 +127,11 @@ impl Inputs<'_> {
             ..settings.clone()
         };
         let (current, new) = (&self.current_settings, &self.new_settings);
-        let change = settings_change(&effective(current), &effective(new));
+        // Turning one of these on adds a safeguard, so the list of changed settings is enough.
+        let mut before = effective(current);
+        before.telemetry = before.telemetry.or_else(|| new.telemetry.clone());
+        before.durability = before.durability.or_else(|| new.durability.clone());
+        let change = settings_change(&before, &effective(new));
         let message = format!("once it is complete, the family has {change}");
         (!change.is_empty()).then(|| warning(FindingKind::Safeguard, "", message))
     }
