@@ -1,5 +1,6 @@
 //! What each component type does. A type that is not listed has no known traits, and as an exporter sends to a backend.
 
+use self::Trait::*;
 use super::{Kind, canonical_type, type_of};
 
 /// The receiver and the exporter that do nothing.
@@ -46,69 +47,93 @@ pub enum Output {
     Sent,
 }
 
-/// The table. Its names have no underscores, which newer releases add to the same types.
+const INTERVAL: Trait = Holds("the current interval's metrics");
+
+/// The table's names have no underscores, which newer releases add to the same types.
 pub fn traits(kind: Kind, id: &str) -> &'static [Trait] {
-    use Kind::{Connector, Exporter, Extension, Processor, Receiver};
-    use Trait::*;
-    const INTERVAL: Trait = Holds("the current interval's metrics");
-    match (kind, canonical_type(kind, type_of(id)).as_str()) {
-        (Receiver | Exporter, NOP) => &[Inert],
+    let name = &canonical_type(kind, type_of(id));
+    match kind {
+        Kind::Receiver => of_receiver(name),
+        Kind::Processor => of_processor(name),
+        Kind::Exporter => of_exporter(name),
+        Kind::Connector => of_connector(name),
+        Kind::Extension => of_extension(name),
+    }
+}
 
-        (Receiver, "filelog" | "journald" | "windowseventlog") => &[KeepsPosition, Retries],
-        (Receiver, "otlpjsonfile") => &[KeepsPosition],
-        (Receiver, "statsd") => &[Listens, Datagrams, INTERVAL],
-        (Receiver, "udplog") => &[Datagrams],
-        (
-            Receiver,
-            "awsfirehose"
-            | "awsxray"
-            | "carbon"
-            | "cloudflare"
-            | "collectd"
-            | "datadog"
-            | "envoyals"
-            | "faro"
-            | "fluentforward"
-            | "influxdb"
-            | "jaeger"
-            | "libhoney"
-            | "loki"
-            | "opencensus"
-            | "otelarrow"
-            | "otlp"
-            | "prometheusremotewrite"
-            | "sapm"
-            | "signalfx"
-            | "skywalking"
-            | "splunkhec"
-            | "webhookevent"
-            | "zipkin",
-        ) => &[Listens],
+fn of_receiver(name: &str) -> &'static [Trait] {
+    match name {
+        NOP => &[Inert],
+        "filelog" | "journald" | "windowseventlog" => &[KeepsPosition, Retries],
+        "otlpjsonfile" => &[KeepsPosition],
+        "statsd" => &[Listens, Datagrams, INTERVAL],
+        "udplog" => &[Datagrams],
+        "awsfirehose"
+        | "awsxray"
+        | "carbon"
+        | "cloudflare"
+        | "collectd"
+        | "datadog"
+        | "envoyals"
+        | "faro"
+        | "fluentforward"
+        | "influxdb"
+        | "jaeger"
+        | "libhoney"
+        | "loki"
+        | "opencensus"
+        | "otelarrow"
+        | "otlp"
+        | "prometheusremotewrite"
+        | "sapm"
+        | "signalfx"
+        | "skywalking"
+        | "splunkhec"
+        | "webhookevent"
+        | "zipkin" => &[Listens],
+        _ => &[],
+    }
+}
 
-        (Processor, "batch" | "memorylimiter" | "queuebatch") => &[OnlyDelays],
-        (Processor, "cumulativetodelta") => &[Holds("the last value of each series")],
-        (Processor, "deltatocumulative") => &[Holds("running totals")],
-        (Processor, "groupbytrace" | "tailsampling") => &[Holds("open traces")],
-        (Processor, "interval") => &[INTERVAL],
-        (Processor, "remotetap") => &[Listens],
-        (Processor, "routing") => &[EndsPipeline],
+fn of_processor(name: &str) -> &'static [Trait] {
+    match name {
+        "batch" | "memorylimiter" | "queuebatch" => &[OnlyDelays],
+        "cumulativetodelta" => &[Holds("the last value of each series")],
+        "deltatocumulative" => &[Holds("running totals")],
+        "groupbytrace" | "tailsampling" => &[Holds("open traces")],
+        "interval" => &[INTERVAL],
+        "remotetap" => &[Listens],
+        "routing" => &[EndsPipeline],
+        _ => &[],
+    }
+}
 
-        (Exporter, "debug" | "logging") => &[Prints],
-        (Exporter, "file") => &[WritesFile],
-        (Exporter, "prometheus") => &[Listens],
-        (Exporter, "clickhouse" | "coralogix" | "kafka" | "otlpgrpc" | "otlphttp" | "zipkin") => {
-            &[Queues]
+fn of_exporter(name: &str) -> &'static [Trait] {
+    match name {
+        NOP => &[Inert],
+        "debug" | "logging" => &[Prints],
+        "file" => &[WritesFile],
+        "prometheus" => &[Listens],
+        "clickhouse" | "coralogix" | "kafka" | "otlpgrpc" | "otlphttp" | "zipkin" => &[Queues],
+        "signalfx" | "splunkhec" => &[Queues, SplitsByToken],
+        _ => &[],
+    }
+}
+
+fn of_connector(name: &str) -> &'static [Trait] {
+    match name {
+        "failover" | "forward" | "roundrobin" | "routing" => &[Forwards],
+        "servicegraph" => &[Holds("unpaired spans")],
+        "spanmetrics" => &[Holds("running totals")],
+        _ => &[],
+    }
+}
+
+fn of_extension(name: &str) -> &'static [Trait] {
+    match name {
+        "datadog" | "healthcheck" | "healthcheckv2" | "pprof" | "remotetap" | "zpages" => {
+            &[Listens]
         }
-        (Exporter, "signalfx" | "splunkhec") => &[Queues, SplitsByToken],
-
-        (Connector, "failover" | "forward" | "roundrobin" | "routing") => &[Forwards],
-        (Connector, "servicegraph") => &[Holds("unpaired spans")],
-        (Connector, "spanmetrics") => &[Holds("running totals")],
-
-        (
-            Extension,
-            "datadog" | "healthcheck" | "healthcheckv2" | "pprof" | "remotetap" | "zpages",
-        ) => &[Listens],
         _ => &[],
     }
 }
