@@ -293,7 +293,29 @@ fn the_data_and_the_backups_of_fadbeff9_open_with_their_evidence_and_durable_con
         assert_unchanged(&cli, "sites.yaml");
         assert_unchanged(&cli, "pods.yaml");
         assert_pods_have_their_own_configs(&cli);
+        assert_durable_is_named_and_repaired(&cli);
     }
+}
+
+fn assert_durable_is_named_and_repaired(cli: &Cli) {
+    let listed = cli.run(&["families", "list"]).stdout;
+    assert!(
+        listed.contains("durable: release 0.4.0") && listed.contains("muster apply --refresh"),
+        "{listed}"
+    );
+    assert_unchanged(cli, "durable.yaml");
+    cli.ok(&[
+        "apply",
+        "--refresh",
+        "-f",
+        concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/durable.yaml"),
+    ]);
+    let latest = cli.json(&["families", "get", "durable"])["revision"].to_string();
+    assert!(
+        latest.contains("sizer: bytes") && !latest.contains("sizer: items"),
+        "{latest}"
+    );
+    assert_unchanged(cli, "durable.yaml");
 }
 
 fn assert_pods_have_their_own_configs(cli: &Cli) {

@@ -194,6 +194,11 @@ impl Deployment {
         let running: Value = from_yaml(&self.pods[0].config());
         let pipelines = items(&preview["effects"])
             .filter(|it| it["kind"] == "EFFECT_KIND_PIPELINE_REMOVED")
+            // A pipeline that only stops delivering, or that a local file may keep, is not promised to stop.
+            .filter(|it| {
+                let message = it["message"].as_str().unwrap();
+                !message.contains("no longer deliver") && !message.contains("unless a local")
+            })
             .filter_map(|it| running["service"]["pipelines"].get(it["subject"].as_str()?))
             .filter(|it| it["receivers"] != json!(["nop"]));
         let may_listen = json!(self.family.config).to_string().contains("$SPARE");

@@ -102,7 +102,7 @@ cases:
     steps:
       - config: &named-nop {exporters::nop/drop: {}, service::pipelines::logs::exporters: [nop/drop]}
     # As with `nop`, the logs no longer reach any backend.
-    right: &logs-are-lost {effects: PipelineRemoved logs}
+    right: &logs-are-lost {effects: PipelineDiscards logs}
   - name: only debug
     steps:
       - config: &debug {exporters::debug: {}, service::pipelines::logs::exporters: [debug]}
