@@ -304,7 +304,7 @@ impl Candidate {
             applied: delivery.is_some_and(|d| d.state == State::Applied),
             drifted: delivery.is_some_and(|d| d.effective == store::Match::No),
             extended: delivery.is_some_and(|d| d.effective == store::Match::More),
-            overlap: delivery.map_or(Overlap::Unknown, |d| d.overlap),
+            overlap: row.overlap,
             effective: row.effective.clone(),
             build: row.build.clone(),
             owned,

@@ -79,9 +79,6 @@ pub struct Delivery {
     pub dropped: u32,
     #[serde(default)]
     pub accounting: Accounting,
-    /// What the host's local files shared with its first config.
-    #[serde(default)]
-    pub overlap: Overlap,
 }
 
 /// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
@@ -172,6 +169,8 @@ pub struct SharedFields {
     pub build: Option<Arc<Build>>,
     /// Addresses of the bodies of its effective config, in hex and in order; agents that run the same share it.
     pub effective: Arc<str>,
+    /// What its host's local files shared with its first config.
+    pub overlap: Overlap,
 }
 
 /// What few agents have, kept out of the row to keep it small.
@@ -549,6 +548,7 @@ fn shared_fields(
             .as_ref()
             .and_then(|c| interner.build(&c.hash)),
         effective: interner.get(&effective_key(agent)),
+        overlap: delivery.map_or(Overlap::Unknown, overlap),
     }
 }
 
@@ -632,7 +632,6 @@ fn delivery(d: &store::Delivery, interner: &mut Interner) -> Option<Delivery> {
         error: interner.get(short(&d.error)),
         dropped: (d.loss.as_ref()).map_or(0, |it| u32::try_from(it.records).unwrap_or(u32::MAX)),
         accounting: Accounting::of(d),
-        overlap: overlap(d),
     })
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use fleet::digest::Digest;
+use fleet::host::Overlap;
 use fleet::offer::Reported;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -90,6 +91,8 @@ wire_row! {
         stopped: bool,
         restart_pending: bool,
         websocket: bool,
+        #[serde(default)]
+        overlap: Overlap,
         #[serde(with = "crate::wire")]
         effective: Arc<str>,
     }
