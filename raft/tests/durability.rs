@@ -312,7 +312,8 @@ async fn a_wal_cut_behind_the_mark_is_refused() {
     let wal = newest_wal(dir.path());
     let length = wal.metadata().unwrap().len();
     cut(&wal, length / 2);
-    let error = Store::open(dir.path(), StoreConfig::default())
+    let error = reopen(dir.path(), StoreConfig::default())
+        .await
         .err()
         .unwrap();
     assert!(
