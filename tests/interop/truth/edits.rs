@@ -91,12 +91,14 @@ rows! {
         add_processor delete_processor rename_processor
         add_exporter delete_exporter rename_exporter
         add_connector delete_connector rename_connector
-        add_extension delete_extension rename_extension
+        add_extension
         add_pipeline delete_pipeline rename_pipeline
         rotate_key change_vendor turn_durability_on turn_durability_off undo
         wrong_key wrong_backend_port wrong_path_for_traces tls_to_a_plain_backend move_receiver_port
         filter_drops_all_logs filter_drops_most_of_each_signal;
     // These need their layout, or only vary a row above.
+    [managed gateway]:
+        delete_extension rename_extension;
     [managed]:
         add_comment add_pipeline_under_stock_masking undo_a_second_family
         wrong_key_with_durability wrong_key_with_only_the_overlays_telemetry add_exporter_without_its_key wrong_backend_path
@@ -104,7 +106,7 @@ rows! {
         add_processor_in_an_outage rename_durable_exporter_in_an_outage turn_durability_off_in_an_outage;
     [adopted]:
         delete_key change_vendor_but_not_the_key add_extension_on_the_receivers_port leave_only_the_debug_exporter
-        replace_the_local_file uncover_a_local_pipeline;
+        replace_the_local_file uncover_a_local_pipeline delete_local_extension rename_local_extension;
     [gateway]:
         move_agents_to_a_new_port_with_tls wrong_gateway_port tls_to_a_plain_gateway require_tls_at_the_gateway
         delete_pipeline_that_agents_send_to;

@@ -263,6 +263,13 @@ harmful:
     outage: until_restart
     expected_failure: *stranded
 
+  # A Supervisor joins the lists of extensions, so no delivered config can stop a local one. These edits must not pass for done.
+  delete_local_extension:
+    given: *extension
+    edit: {config: {extensions: null, service: {extensions: null}}}
+  rename_local_extension:
+    given: *extension
+    edit: {rename: {health_check: health_check/probe}}
   uncover_a_local_pipeline:
     given: *second_pipeline
     earlier: *no_second_pipeline
