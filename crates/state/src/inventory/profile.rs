@@ -110,6 +110,7 @@ impl SharedProfile {
             health_error: _,
             config_error: _,
             effective: _,
+            overlap: _,
         } = shared;
         SharedProfile {
             flags: [
