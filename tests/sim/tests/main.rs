@@ -1,4 +1,5 @@
 //! Simulations, in one binary so that they are linked once.
+#![allow(clippy::unwrap_used, reason = "test helpers may fail the test")]
 
 mod answers;
 mod evidence;
