@@ -138,7 +138,7 @@ lint: setup ## check formatting, clippy, shell scripts, licences and API compati
 simulate: setup ## run each simulation on WORLDS=300 seeds, starting at FROM=0, and test the checkers
 	@MUSTER_SIM_WORLDS=$(or $(WORLDS),300) MUSTER_SIM_FROM=$(or $(FROM),0) scripts/test simulate
 
-coverage: ## measure the line coverage of the fleet crate; fails below LEAST=95 percent
+coverage: ## measure the line coverage of the domain crates; fails below LEAST=95 percent
 	@scripts/setup coverage
 	@scripts/coverage
 

@@ -12,9 +12,9 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use fleet::family::ConfigMap;
-use fleet::selector::Version;
 use leaktest::Collector;
+use otelconfig::family::ConfigMap;
+use primitives::selector::Version;
 use tokio::sync::{Mutex, Semaphore};
 
 pub use leak_tests::Tester;

@@ -5,7 +5,7 @@
 
 use std::fmt::Write;
 
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 
 const PREFIX: &str = "muster_agent.";
 const ID_BYTES: usize = 8;

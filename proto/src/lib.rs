@@ -80,14 +80,14 @@ pub use generated::muster::v1 as api;
 /// OpAMP v0.20.
 pub use generated::opamp::proto::v1 as opamp;
 
-/// The duration grammar, for crates that do not depend on `fleet`.
-pub use fleet::duration;
-/// The names of the components that count sensitive data.
-pub use fleet::sensitive::branch as counting;
-/// The names that a Supervisor config and the own-metrics reader share.
-pub use fleet::telemetry;
 /// For gateways, which drop the error texts that nodes would not keep.
 pub use fleet::usage::errors::keeps_detail;
+/// The names of the components that count sensitive data.
+pub use otelconfig::sensitive::branch as counting;
+/// The names that a Supervisor config and the own-metrics reader share.
+pub use otelconfig::telemetry;
+/// The duration grammar, for crates that do not depend on `fleet`.
+pub use primitives::duration;
 
 pub mod batch;
 pub mod cluster_id;

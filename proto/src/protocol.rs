@@ -5,7 +5,7 @@
 
 use std::fmt;
 
-use fleet::selector::Version;
+use primitives::selector::Version;
 
 /// The oldest release that can share a cluster with this one.
 pub const PREVIOUS_RELEASE: &str = "0.4.0";

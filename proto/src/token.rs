@@ -10,5 +10,5 @@ pub const ENROLMENT: &str = "enrolment";
 
 /// Hash under which a token's secret is kept. The secret has 256 random bits: no slow hash is needed.
 pub fn secret_hash(secret: &str) -> [u8; 32] {
-    *fleet::digest::Digest::of("muster.token.v1", &[secret.as_bytes()]).as_bytes()
+    *primitives::digest::Digest::of("muster.token.v1", &[secret.as_bytes()]).as_bytes()
 }

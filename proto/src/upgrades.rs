@@ -1,6 +1,6 @@
 //! What the server and the client both compute for an upgrade report.
 
-use fleet::selector::Version;
+use primitives::selector::Version;
 
 use crate::api::{RoleReadiness, StableConfig, UpgradeReadiness};
 

@@ -15,7 +15,7 @@ mod blocks;
 mod budget;
 mod rows;
 
-use fleet::value::{Float, Map, Value};
+use otelconfig::value::{Float, Map, Value};
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_saphyr::Options;

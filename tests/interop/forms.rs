@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 use std::time::Duration;
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 use serde_json::json;
 use system_tests::server::free_address;
 use system_tests::wait::{eventually_blocking, holds};

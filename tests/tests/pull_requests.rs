@@ -6,9 +6,9 @@ use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
-use fleet::value::Value;
 use muster_loadtest::script::Rule;
 use muster_loadtest::{Fleet, FleetConfig};
+use otelconfig::value::Value;
 use system_tests::api::Api;
 use system_tests::cli::Cli;
 use system_tests::manifest::{config, plan};

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use fleet::coverage::required_environment;
 use fleet::governance::actor::Act;
-use fleet::wording::{plural, thousands};
 use node::coverage::hosts::{self, HostList, environment_name};
 use node::coverage::{self, EXPECTATIONS_MAX, HOSTS_TOTAL_MAX};
 use partition::ledger::{act, delete_any, now_ms, once, put_any, table};
+use primitives::wording::{plural, thousands};
 use proto::api::coverage_service_server::CoverageService;
 use proto::{api, store};
 use tokio::sync::Mutex;
@@ -148,7 +148,7 @@ fn validate(
     request: &api::SetExpectationRequest,
     actor: &str,
 ) -> Result<(store::Expectation, HostList), Status> {
-    fleet::family::check_name("expectation", &request.name)
+    otelconfig::family::check_name("expectation", &request.name)
         .map_err(|error| bad_field("name", "INVALID_NAME", error.to_string()))?;
     let selector = selector(&request.selector)?;
     let environment = match request.environment.trim() {

@@ -2,7 +2,7 @@
 //!
 //! The position is a key, not an offset, so inserts and deletes between two pages cause no repeats or gaps.
 
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use prost::Message;
 use tonic::Status;
 

@@ -3,10 +3,10 @@
 //! Storage skips a write whose key it has already seen, so a different request with the same key would report success
 //! and do nothing. To detect that, a fingerprint of the request is stored under the key before the request runs.
 
-use fleet::digest::Digest;
 use node::Node;
 use node::idempotency::remove;
 use partition::ledger::{ProposeError, delete, entry, put, table};
+use primitives::digest::Digest;
 use prost::Message;
 use proto::api;
 use proto::store::RequestBinding;

@@ -2,9 +2,9 @@
 
 use control::certificate::of_period;
 use control::leaks::{self, Leaks, Request};
-use fleet::overlay::PREFIX;
 use fleet::usage::counts::KEPT_MS;
 use formats::certificate::period::Statement;
+use otelconfig::overlay::PREFIX;
 use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::api;

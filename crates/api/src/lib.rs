@@ -214,11 +214,11 @@ fn check_text_length(what: &str, text: &str) -> Result<(), Status> {
     }
 }
 
-fn selector(text: &str) -> Result<Option<fleet::selector::Selector>, Status> {
+fn selector(text: &str) -> Result<Option<primitives::selector::Selector>, Status> {
     if text.trim().is_empty() {
         return Ok(None);
     }
-    let parsed = fleet::selector::Selector::parse(text);
+    let parsed = primitives::selector::Selector::parse(text);
     parsed
         .map(|selector| Some(selector.with_version_spellings()))
         .map_err(|error| details::bad_field("selector", "INVALID_SELECTOR", error.to_string()))

@@ -172,7 +172,7 @@ impl Api {
         request: &api::AddWebhookRequest,
         actor: &str,
     ) -> Result<store::Webhook, Status> {
-        fleet::family::check_name("webhook", &request.name)
+        otelconfig::family::check_name("webhook", &request.name)
             .map_err(|error| bad_field("name", "INVALID_NAME", error.to_string()))?;
         self.check_url(&request.url)
             .map_err(|why| bad_field("url", "INVALID_WEBHOOK_URL", why))?;

@@ -2,10 +2,10 @@
 
 use control::checks;
 use fleet::governance::actor::Act;
-use fleet::redact::{literal_secrets, redact, redact_text};
 use fleet::rollout::Check;
-use fleet::variables::Mask;
 use manifest::{FamilySpec, Manifest};
+use otelconfig::redact::{literal_secrets, redact, redact_text};
+use otelconfig::variables::Mask;
 use partition::control::files;
 use partition::control::{Documents, masks};
 use partition::merged_config;
@@ -44,12 +44,12 @@ impl Api {
 
 /// One warning for each role with literal secrets. It names their paths, never their values.
 pub(super) fn warnings(family: &FamilySpec) -> Vec<api::Finding> {
-    let warn = |role: &fleet::family::Role| {
+    let warn = |role: &otelconfig::family::Role| {
         // Skip the generated files, which the family's author cannot change.
         let mut authored = role.config.clone();
-        authored.remove(fleet::overlay::FILE);
+        authored.remove(otelconfig::overlay::FILE);
         if family.settings.telemetry.is_some() {
-            authored.remove(fleet::telemetry::FILE);
+            authored.remove(otelconfig::telemetry::FILE);
         }
         let configs = [&authored, &role.baseline]
             .into_iter()
@@ -124,7 +124,7 @@ pub(super) fn hide_in_agent(detail: &mut api::AgentDetail, documents: &Documents
 /// For a team that may read its own family's secrets. Overlays belong to no team.
 pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
     let delivered = detail.delivered.iter_mut();
-    let overlays = delivered.filter(|file| file.name == fleet::overlay::FILE);
+    let overlays = delivered.filter(|file| file.name == otelconfig::overlay::FILE);
     overlays.chain(&mut detail.effective).for_each(hide_in_file);
 }
 
@@ -132,7 +132,7 @@ pub(super) fn hide_in_overlays(detail: &mut api::AgentDetail) {
 pub(super) fn hide_overlays_in_family(detail: &mut api::FamilyDetail) {
     let roles = detail.revision.iter_mut().flat_map(|it| &mut it.roles);
     let files = roles.flat_map(|role| &mut role.config);
-    let overlays = files.filter(|file| file.name == fleet::overlay::FILE);
+    let overlays = files.filter(|file| file.name == otelconfig::overlay::FILE);
     overlays.for_each(hide_in_file);
 }
 
@@ -180,7 +180,7 @@ pub(super) fn hide_in_groups(response: &mut api::GroupAgentsResponse) {
 pub(super) fn hide_in_roles<'a>(roles: impl Iterator<Item = &'a mut store::Role>, hidden: Hidden) {
     let is_hidden = |name: &str| match hidden {
         Hidden::Nothing => false,
-        Hidden::Overlays => name == fleet::overlay::FILE,
+        Hidden::Overlays => name == otelconfig::overlay::FILE,
         Hidden::All => true,
     };
     let files = roles.flat_map(|role| &mut role.config);

@@ -3,8 +3,8 @@
 use control::ops::NotFound;
 use control::upgrades::Inventory;
 use fleet::governance::actor::Act;
-use fleet::selector::Version;
 use node::otelcol::{Binary, Versions};
+use primitives::selector::Version;
 use prost::Message;
 use proto::api;
 use proto::api::upgrade_service_server::UpgradeService;

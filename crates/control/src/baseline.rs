@@ -4,8 +4,8 @@
 //! when that rollout starts, and is never the family's latest revision.
 
 use fleet::baseline::needs_pipeline;
-use fleet::family::nop_baseline;
 use manifest::{ComposeError, spec_of};
+use otelconfig::family::nop_baseline;
 use partition::control::overlays::original_number;
 use partition::control::{Documents, is_draft};
 use partition::ledger::now_ms;

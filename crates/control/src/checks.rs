@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::census::Census;
-use fleet::family::{Role, check_precedence};
 use fleet::source::{Kind, Object};
-use fleet::validate::Policy;
-use fleet::variables::Variables;
+use otelconfig::census::Census;
+use otelconfig::family::{Role, check_precedence};
+use otelconfig::validate::Policy;
+use otelconfig::variables::Variables;
 use proto::api::{Finding, FindingKind};
 use proto::store::{self, RevisionState};
 
@@ -250,7 +250,7 @@ struct TakeCensus(Vec<Role>, Vec<Policy>);
 partition::client::register!(TakeCensus, "take_census");
 
 impl Query for TakeCensus {
-    type Reply = fleet::census::Seen;
+    type Reply = otelconfig::census::Seen;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let mut census = Census::of(&self.0, &self.1);
@@ -265,8 +265,8 @@ impl Query for TakeCensus {
 /// Why the revision's generated files should be refreshed, if they should.
 pub fn why_outdated(revision: &store::Revision) -> Option<&'static str> {
     revision.roles.iter().find_map(|role| {
-        let file = role.config.get(fleet::durability::FILE)?;
-        fleet::durability::why_outdated(&files::text(file))
+        let file = role.config.get(otelconfig::durability::FILE)?;
+        otelconfig::durability::why_outdated(&files::text(file))
     })
 }
 

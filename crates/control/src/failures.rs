@@ -1,14 +1,14 @@
 //! A failure belongs to the config that caused it, so later rollouts of that config show it too.
 
 use fleet::bucket::Counts;
-use fleet::digest::Digest;
-use fleet::memo::Memo;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{AcceptedFailures, Observed};
-use fleet::value::Value;
+use otelconfig::value::Value;
 use partition::control::files;
 use partition::control::{Documents, config_map, snapshot_roles};
 use partition::merged_config;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::api;
 use proto::store::{self, GateOverride, RolloutState};
 
@@ -235,7 +235,7 @@ pub(crate) fn same_roles(
 fn content(role: &store::Role) -> Digest {
     static CACHE: Memo<Digest> = Memo::new(CACHED_MAX);
     let written = files::delivery(&role.config);
-    let clears = u8::from(role.config.contains_key(fleet::merge::CLEARING_FILE));
+    let clears = u8::from(role.config.contains_key(otelconfig::merge::CLEARING_FILE));
     let hash =
         |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes(), &[clears]]);
     CACHE.get_or(written, 1, || {

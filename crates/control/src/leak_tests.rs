@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use fleet::family::{ConfigMap, delivery_hash};
-use fleet::leak_test::LeakTest;
-use fleet::overlay::qualified;
-use fleet::selector::{Selector, Version};
-use fleet::variables::{Variables, row_name};
 use futures::future::{BoxFuture, join_all};
+use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::leak_test::LeakTest;
+use otelconfig::overlay::qualified;
+use otelconfig::variables::{Variables, row_name};
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::now_ms;
+use primitives::selector::{Selector, Version};
 use proto::api::{self, FindingKind, LeakTestResult, TestOutcome};
 use proto::store;
 use state::control::{Documents, config_map, overlays, variables};

@@ -15,12 +15,12 @@ mod versions;
 use std::collections::BTreeMap;
 
 use fleet::governance::grants::TEAM_LABEL;
-use fleet::overlay::{Overlay, PREFIX, qualified};
-use fleet::selector::Facts;
-use fleet::sensitive::status::Status;
-use fleet::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::overlay::{Overlay, PREFIX, qualified};
+use otelconfig::sensitive::status::Status;
+use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
 use partition::control::{Documents, settings};
 use partition::ledger::now_ms;
+use primitives::selector::Facts;
 use proto::{api, store};
 
 pub use counts::Counts;

@@ -11,5 +11,5 @@ pub mod revisions;
 
 /// Whether this name, given in place of a family's, is that of an overlay.
 pub fn is_overlay(name: &str) -> bool {
-    name.starts_with(fleet::overlay::PREFIX)
+    name.starts_with(otelconfig::overlay::PREFIX)
 }

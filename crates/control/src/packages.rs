@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use fleet::collector::{Collector, Package};
-use fleet::family::Role;
 use fleet::reasons::AgentCondition;
-use fleet::selector::{Facts, Version};
 use manifest::FamilySpec;
+use otelconfig::collector::{Collector, Package};
+use otelconfig::family::Role;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, collector};
+use primitives::selector::{Facts, Version};
 use proto::api::FindingKind;
 use proto::store::Link;
 use proto::{api, store};

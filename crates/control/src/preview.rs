@@ -23,14 +23,14 @@ mod upgrades;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fleet::components;
-use fleet::digest::Digest;
-use fleet::family::Role;
 use fleet::rollout::{PlanSpec, Rollout};
+use otelconfig::components;
+use otelconfig::family::Role;
 use partition::Candidate;
 use partition::client::Unreadable;
 use partition::control::{self, Documents, Settings, built_in_plan, plan_spec, plan_to_store};
 use partition::ledger::now_ms;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::{api, store};
 

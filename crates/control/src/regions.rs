@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fleet::selector::Selector;
 use partition::control::role;
+use primitives::selector::Selector;
 use proto::store;
 use state::layout::{DEFAULT_REGION, REGION_LABEL, Region, partition_name};
 

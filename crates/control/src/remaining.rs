@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::Deliveries;
-use fleet::digest::Digest;
 use fleet::offer::State;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::{Documents, snapshot_roles};
+use primitives::digest::Digest;
 use proto::api;
 use proto::store::{self, Link, Match, RolloutState};
 use proto::uid::Uid;

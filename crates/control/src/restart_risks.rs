@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use fleet::restart::{self, Risk, RiskKind};
-use fleet::value::Value;
-use fleet::variables::Mask;
+use otelconfig::restart::{self, Risk, RiskKind};
+use otelconfig::value::Value;
+use otelconfig::variables::Mask;
 use partition::control::Documents;
 use proto::{api, store};
 

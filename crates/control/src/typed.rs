@@ -1,12 +1,12 @@
 //! Domain values as the enums and structured messages of the public API.
 
-use fleet::diff::{Change, Kind};
 use fleet::governance::actor::{Act, Role};
 use fleet::reasons::{Located, Waiting};
-use fleet::redact::redact_text;
 use fleet::rollout::{Check, CheckSpec, OnStop, State, Verdict, WaveSpec};
 use fleet::versions::Spread;
 use fleet::waves::Size;
+use otelconfig::diff::{Change, Kind};
+use otelconfig::redact::redact_text;
 use proto::{api, store};
 
 pub use effects::Effects;
@@ -227,7 +227,7 @@ pub fn change(change: &Change) -> api::ConfigChange {
         Kind::NotComparable => api::ChangeKind::NotComparable,
     };
     // As in the text form, values that cannot be compared are not shown.
-    let text = |value: &Option<fleet::value::Value>| {
+    let text = |value: &Option<otelconfig::value::Value>| {
         let shown = value
             .as_ref()
             .filter(|_| change.kind != Kind::NotComparable);

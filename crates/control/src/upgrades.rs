@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use fleet::desired_state::Snapshot;
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::gaps::{Demand, Verdict};
-use fleet::model::Kind;
-use fleet::selector::{Facts, Selector};
-use fleet::validate::{Policy, Rule};
 use fleet::versions::Spread;
+use otelconfig::family::ConfigMap;
+use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::model::Kind;
+use otelconfig::validate::{Policy, Rule};
 use partition::Partition;
 use partition::client::Query;
 use partition::control::files;
 use partition::control::{Documents, config_map, variables};
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Selector};
 use proto::store::Link;
 use proto::{api, store};
 use state::inventory::{Columns, Row};

@@ -6,7 +6,7 @@
 //! Invariants: the digest of an entry covers every other field of it, length-prefixed and under a versioned domain;
 //! `seq` begins at 1 and has no gap; the head of one chain is no head of another.
 
-use crate::digest::Digest;
+use primitives::digest::Digest;
 
 /// Domain of an entry's digest. The bytes under it are frozen by a test: a change needs a new version.
 const ENTRY_DOMAIN: &str = "muster.audit.entry.v1";

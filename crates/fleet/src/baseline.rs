@@ -4,18 +4,18 @@
 
 use std::sync::LazyLock;
 
-use crate::components::Available;
-use crate::digest::Digest;
-use crate::family::{default_baseline, delivery_hash, nop_baseline};
-use crate::model::NOP;
 use crate::offer::{Failure, State, failure_of};
+use otelconfig::components::Available;
+use otelconfig::family::{default_baseline, delivery_hash, nop_baseline};
+use otelconfig::model::NOP;
+use primitives::digest::Digest;
 
 /// A Supervisor turns this feature gate on if the collector has it, and otherwise needs the `nop` components.
 pub const NO_PIPELINES_GATE: &str = "service.AllowNoPipelines";
 
 /// Whether a collector of this `service.version` predates [`NO_PIPELINES_GATE`].
 pub fn needs_pipeline(version: &str) -> bool {
-    crate::telemetry::is_before(version, (0, 122))
+    otelconfig::telemetry::is_before(version, (0, 122))
 }
 
 /// What an agent gets for a role's `baseline`. The default has two forms, and an agent keeps that of its `last` offer.

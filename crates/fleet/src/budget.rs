@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 
 use crate::desired_state::Reason;
-use crate::share::WHOLE;
 use crate::waves::Size;
+use primitives::share::WHOLE;
 
 /// Of how many agents of a domain may be in work or broken at once.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::wording::plural;
+use primitives::wording::plural;
 
 /// How long it took, in milliseconds, and for whom it has not ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

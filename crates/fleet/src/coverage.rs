@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::selector::{Selector, Test};
+use primitives::selector::{Selector, Test};
 
 /// Attributes and labels that name an environment, in order of preference.
 pub const ENVIRONMENT_KEYS: [&str; 4] = [

@@ -11,9 +11,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::SIGNALS;
-use crate::search::{Peer, Route, Routes};
 use crate::usage::components::{Key, Kind, Sum};
+use otelconfig::model::SIGNALS;
+use otelconfig::search::{Peer, Route, Routes};
 
 pub use map::{Edge, Gateways, Map, Node, Place, Traffic, draw};
 

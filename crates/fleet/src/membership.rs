@@ -5,7 +5,7 @@
 
 pub mod enlist;
 
-use crate::wording::plural;
+use primitives::wording::plural;
 
 /// Why a rollout cannot configure one of its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,8 +6,8 @@
 //! derived from "reported ≠ desired" alone: real supervisors answer a second delivery of the same config with APPLIED
 //! whatever their health.
 
-use crate::digest::Digest;
 use crate::restored::Doubt;
+use primitives::digest::Digest;
 
 /// Where an offer stands.
 #[derive(
@@ -73,7 +73,7 @@ pub struct Situation<'a> {
     pub refused: &'a [Digest],
     /// It declares AcceptsRemoteConfig.
     pub accepts: bool,
-    /// It is an opamp-bridge, and there is a [`crate::bridge::Obstacle`] to sending it this config.
+    /// It is an opamp-bridge, and there is a [`otelconfig::bridge::Obstacle`] to sending it this config.
     pub many_collectors: bool,
     /// Two agents speak with its uid.
     pub duplicate: bool,

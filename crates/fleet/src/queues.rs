@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use crate::durability::queue_storage;
-use crate::model::{Config, Kind, Output};
-use crate::telemetry::DEFAULT_INTERVAL_MS;
 use crate::usage::loss::{QUEUE_BUSY, QUEUE_FULL};
-use crate::value::Value;
-use crate::wording::plural;
+use otelconfig::durability::queue_storage;
+use otelconfig::model::{Config, Kind, Output};
+use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use otelconfig::value::Value;
+use primitives::wording::plural;
 
 /// A queue's size includes the requests in flight. This is the collector's default `num_consumers`.
 pub const IN_FLIGHT_DEFAULT: u64 = 10;

@@ -4,7 +4,7 @@
 //! a *conflict*, and gets nothing until a person has looked. This is asked once for each agent and restore: what an
 //! agent does later is drift, not a lost past.
 
-use crate::digest::Digest;
+use primitives::digest::Digest;
 
 /// What a restore leaves open about an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //!
 //! Some SDK clients acknowledge any config, so what an agent answers does not show whether it can run one.
 
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 /// Every OpenTelemetry SDK puts these into its resource.
 const SDK_KEYS: [&str; 2] = ["telemetry.sdk.language", "telemetry.sdk.name"];

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::digest::Digest;
 use crate::rollout::WaveSpec;
-use crate::selector::Facts;
-use crate::share::WHOLE;
 use groups::Dealer;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
+use primitives::share::WHOLE;
 
 pub use groups::{Group, Groups, group_of, is_key};
 

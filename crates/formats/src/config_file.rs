@@ -3,8 +3,8 @@
 #[cfg(test)]
 mod tests;
 
-use fleet::model::{Kind, PIPELINES};
-use fleet::value::{Path, Value};
+use otelconfig::model::{Kind, PIPELINES};
+use otelconfig::value::{Path, Value};
 use proto::yaml::Budget;
 
 use crate::yaml_file::YamlFile;
@@ -119,7 +119,7 @@ impl ConfigFile {
                 .into_iter()
                 .map(move |id| (kind, id))
         };
-        fleet::overlay::without(
+        otelconfig::overlay::without(
             self.config(),
             &Kind::ALL.into_iter().flat_map(marked).collect(),
         )
@@ -262,7 +262,12 @@ fn in_values(values: &Value) -> Vec<Vec<&str>> {
 
 /// Also true for a part of a config. Helm values have a `service` too, so that key alone says nothing.
 fn is_config(value: &Value) -> bool {
-    let value = Value::Map(value.as_map().map(fleet::merge::expand).unwrap_or_default());
+    let value = Value::Map(
+        value
+            .as_map()
+            .map(otelconfig::merge::expand)
+            .unwrap_or_default(),
+    );
     let has_components = |kind: &Kind| {
         value
             .at(&[kind.section()])

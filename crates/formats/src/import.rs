@@ -4,14 +4,14 @@ mod file;
 
 use std::collections::BTreeMap;
 
-use fleet::host;
-pub use fleet::import::Import;
-use fleet::import::{Source, import};
-use fleet::model::PIPELINES;
-use fleet::selector::Selector;
-use fleet::sensitive::masks;
-use fleet::telemetry;
-use fleet::value::Value;
+use otelconfig::host;
+pub use otelconfig::import::Import;
+use otelconfig::import::{Source, import};
+use otelconfig::model::PIPELINES;
+use otelconfig::sensitive::masks;
+use otelconfig::telemetry;
+use otelconfig::value::Value;
+use primitives::selector::Selector;
 use proto::api;
 
 pub use self::file::from_files;
@@ -27,8 +27,8 @@ pub fn next_precedence(taken: impl Iterator<Item = i64>) -> i64 {
 }
 
 /// Validates a family name.
-pub fn family_name(name: &str) -> Result<String, fleet::family::Error> {
-    fleet::family::check_name("family", name).map(|()| name.to_owned())
+pub fn family_name(name: &str) -> Result<String, otelconfig::family::Error> {
+    otelconfig::family::check_name("family", name).map(|()| name.to_owned())
 }
 
 /// Agents whose configs are compared with the imported one.
@@ -190,7 +190,7 @@ fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
     let whole = whole.filter(|it| it.as_map().is_some())?;
     let effective = without_overlays(&whole, detail);
     let attributes = detail.attributes.iter();
-    let has_counter = *fleet::sensitive::branch::without(&whole) != whole;
+    let has_counter = *otelconfig::sensitive::branch::without(&whole) != whole;
     let source = Source {
         name: detail.agent.as_ref().map_or("", |it| &it.name),
         effective,
@@ -204,14 +204,14 @@ fn overlay_file(detail: &api::AgentDetail) -> Option<&api::ConfigFile> {
     detail
         .delivered
         .iter()
-        .find(|it| it.name == fleet::overlay::FILE)
+        .find(|it| it.name == otelconfig::overlay::FILE)
 }
 
 /// A family gets its overlays by composition, which refuses another definition of their components.
 fn without_overlays(config: &Value, detail: &api::AgentDetail) -> Value {
     let added = overlay_file(detail).and_then(|it| proto::yaml::parse(&it.body).ok());
-    let added = fleet::overlay::defined(&added.unwrap_or_default());
-    fleet::overlay::without(config, &(&added | &masks::generated(config)))
+    let added = otelconfig::overlay::defined(&added.unwrap_or_default());
+    otelconfig::overlay::without(config, &(&added | &masks::generated(config)))
 }
 
 fn is_version_drift(drift: &api::Drift) -> bool {
@@ -222,9 +222,9 @@ fn is_version_drift(drift: &api::Drift) -> bool {
     }
 }
 
-/// Keeps the reported config files that the collector actually runs. See [`fleet::merge::in_effect`].
+/// Keeps the reported config files that the collector actually runs. See [`otelconfig::merge::in_effect`].
 pub fn in_effect(effective: &[api::ConfigFile]) -> Vec<api::ConfigFile> {
-    let files = fleet::merge::in_effect(effective, |file| &file.name);
+    let files = otelconfig::merge::in_effect(effective, |file| &file.name);
     files.cloned().collect()
 }
 
@@ -234,7 +234,7 @@ fn merged(files: &[api::ConfigFile]) -> Option<Value> {
         Some((file.name.clone(), body.filter(|_| file.note.is_empty())?))
     };
     let bodies: Option<BTreeMap<_, _>> = files.iter().map(parse).collect();
-    fleet::merge::merge(&bodies?).ok()
+    otelconfig::merge::merge(&bodies?).ok()
 }
 
 /// A selector for this agent's host.

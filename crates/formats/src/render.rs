@@ -1,10 +1,10 @@
 //! Writes overlays into a config that another tool delivers, such as Argo CD or Flux.
 
-use fleet::merge;
-use fleet::model::{Config, EXTENSIONS, Kind, PIPELINES, write};
-use fleet::overlay::{self, Overlay};
-use fleet::sensitive::masks;
-use fleet::value::{Map, Path, Value};
+use otelconfig::merge;
+use otelconfig::model::{Config, EXTENSIONS, Kind, PIPELINES, write};
+use otelconfig::overlay::{self, Overlay};
+use otelconfig::sensitive::masks;
+use otelconfig::value::{Map, Path, Value};
 use proto::api;
 
 use crate::config_file::{ConfigFile, Form};
@@ -255,8 +255,9 @@ fn check_result(own: &Value, config: &Value, form: Form) -> Result<(), String> {
 
 /// An extension alone may be another vendor's, and counts travel with the collector's own metrics.
 fn reports(config: &Value) -> bool {
-    let used = fleet::components::Used::by(config);
-    used.of(Kind::Extension).contains("opamp") && fleet::telemetry::why_silent(config).is_none()
+    let used = otelconfig::components::Used::by(config);
+    used.of(Kind::Extension).contains("opamp")
+        && otelconfig::telemetry::why_silent(config).is_none()
 }
 
 fn why_unverified(config: &Value, counts: Option<bool>) -> Option<&'static str> {

@@ -3,7 +3,7 @@
 mod outline;
 pub mod write;
 
-use fleet::value::{Map, Path, Segment, Value};
+use otelconfig::value::{Map, Path, Segment, Value};
 use outline::Entry;
 
 pub struct YamlFile {

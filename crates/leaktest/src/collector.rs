@@ -6,8 +6,8 @@ use std::process::Stdio;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use fleet::redact::redact_text;
-use fleet::selector::Version;
+use otelconfig::redact::redact_text;
+use primitives::selector::Version;
 use proto::api::TestedBinary;
 use ring::digest;
 use tempfile::TempDir;

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::baseline::NO_PIPELINES_GATE;
-use fleet::components::{self, Available, Used};
-use fleet::family::{ConfigFile, ConfigMap, default_baseline};
-use fleet::leak_test::LeakTest;
-use fleet::model::{Kind, is_same_type};
-use fleet::value::Value;
+use otelconfig::components::{self, Available, Used};
+use otelconfig::family::{ConfigFile, ConfigMap, default_baseline};
+use otelconfig::leak_test::LeakTest;
+use otelconfig::model::{Kind, is_same_type};
+use otelconfig::value::Value;
 use proto::api::{
     LeakTestResult, Readiness, RoleReadiness, StableConfig, StableTest, TestOutcome, UpgradeProblem,
 };
@@ -209,7 +209,7 @@ fn used(config: &ConfigMap) -> Used {
         Some((name.clone(), proto::yaml::parse(&file.body).ok()?))
     };
     let bodies: BTreeMap<_, _> = config.iter().filter_map(parse).collect();
-    Used::by(&fleet::merge::merge(&bodies).unwrap_or_default())
+    Used::by(&otelconfig::merge::merge(&bodies).unwrap_or_default())
 }
 
 fn read_components(listed: &Value) -> (Available, Vec<(Kind, String, String)>) {

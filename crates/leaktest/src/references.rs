@@ -1,6 +1,6 @@
 //! Removes `${…}` references from a component's settings, so that the collector reads no variable, file or URL.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 
 /// Stands in for a reference that has no default.
 const STAND_IN: &str = "unresolved";

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::SystemTime;
 
-use fleet::leak_test::{Field, LeakTest, Signal, is_integer};
 use http::StatusCode;
+use otelconfig::leak_test::{Field, LeakTest, Signal, is_integer};
 use proto::api::{LeakTestResult, TestOutcome};
 use serde_json::Value;
 use tokio::time::{Instant, timeout_at};

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
-use fleet::leak_test::Signal;
 use http::StatusCode;
+use otelconfig::leak_test::Signal;
 use proto::api::{RunSampleResponse, SampleOutput, TestedBinary};
 use serde_json::Value;
 

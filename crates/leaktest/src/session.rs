@@ -5,8 +5,8 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
-use fleet::leak_test::Signal;
 use http::StatusCode;
+use otelconfig::leak_test::Signal;
 use serde_json::Value;
 
 use crate::collector::{Collector, Process};

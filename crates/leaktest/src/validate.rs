@@ -11,9 +11,9 @@ use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use fleet::family::ConfigMap;
-use fleet::redact::redact_text;
-use fleet::value::Value;
+use otelconfig::family::ConfigMap;
+use otelconfig::redact::redact_text;
+use otelconfig::value::Value;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::process::Command;
 
@@ -265,7 +265,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
     use std::path::PathBuf;
 
-    use fleet::family::ConfigFile;
+    use otelconfig::family::ConfigFile;
 
     use super::*;
 

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::family::{ConfigMap, Role};
-use fleet::selector::{Selector, Test};
-use fleet::validate::Policy;
-use fleet::value::Value;
-use fleet::variables::Variables;
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::validate::Policy;
+use otelconfig::value::Value;
+use otelconfig::variables::Variables;
+use primitives::selector::{Selector, Test};
 use proto::yaml::{self, Budget, Size};
 use state::control::variables::Template;
 

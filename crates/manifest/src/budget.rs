@@ -1,9 +1,9 @@
 //! `kind: Budget`.
 
 use fleet::budget::Budget;
-use fleet::share::WHOLE;
-use fleet::value::Map;
 use fleet::waves::Size;
+use otelconfig::value::Map;
+use primitives::share::WHOLE;
 
 use super::plan::size_text;
 use super::reader::{Reader, join};

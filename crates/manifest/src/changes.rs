@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
-use fleet::collector::Collector;
-use fleet::diff::{Change, Kind, redact_changes};
-use fleet::digest::Digest;
-use fleet::family::delivery_hash;
-use fleet::value::{Map, Path, Segment, Value};
+use otelconfig::collector::Collector;
+use otelconfig::diff::{Change, Kind, redact_changes};
+use otelconfig::family::delivery_hash;
+use otelconfig::value::{Map, Path, Segment, Value};
+use primitives::digest::Digest;
 
 use super::write::document;
 use super::{
@@ -190,7 +190,7 @@ fn role_order(before: &FamilySpec, after: &FamilySpec) -> Option<Change> {
     })
 }
 
-/// Unlike [`fleet::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
+/// Unlike [`otelconfig::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
 fn compare(before: Option<&Value>, after: Option<&Value>, path: Path, changes: &mut Vec<Change>) {
     match (before, after) {
         _ if before == after => {}

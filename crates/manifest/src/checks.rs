@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use fleet::census::Census;
 use fleet::desired_state::OwnerChange;
-use fleet::family::{ConfigMap, Role};
-use fleet::policy::{FleetPolicy, check_destinations};
-use fleet::restart::{self, Risk, RiskKind};
-use fleet::search::Allowlist;
-use fleet::validate::{self, Policy, Severity, check_policies};
-use fleet::value::Value;
-use fleet::variables::{Values, Variables, may_refer, row_names, substitute};
+use otelconfig::census::Census;
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::policy::{FleetPolicy, check_destinations};
+use otelconfig::restart::{self, Risk, RiskKind};
+use otelconfig::search::Allowlist;
+use otelconfig::validate::{self, Policy, Severity, check_policies};
+use otelconfig::value::Value;
+use otelconfig::variables::{Values, Variables, may_refer, row_names, substitute};
 use proto::api::{self, Finding, FindingKind};
 use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
@@ -98,9 +98,9 @@ pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
         let files = role.config.values();
         let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
         let found = bodies.flat_map(|body| {
-            let quoted = (telemetry.errors).then(|| fleet::telemetry::quoted_data(&body));
+            let quoted = (telemetry.errors).then(|| otelconfig::telemetry::quoted_data(&body));
             [
-                fleet::telemetry::blind_spots(&body),
+                otelconfig::telemetry::blind_spots(&body),
                 quoted.unwrap_or_default(),
             ]
             .concat()
@@ -176,7 +176,10 @@ pub fn configs_where(family: &FamilySpec, keep: fn(&validate::Finding) -> bool) 
                 Ok(bodies) if bodies.is_empty() => continue,
                 Ok(bodies) => bodies,
                 Err(unreadable) => {
-                    let kept = keep(&validate::Finding::error(fleet::value::Path::root(), ""));
+                    let kept = keep(&validate::Finding::error(
+                        otelconfig::value::Path::root(),
+                        "",
+                    ));
                     findings.extend(kept.then_some(*unreadable));
                     continue;
                 }
@@ -243,7 +246,7 @@ fn bridge_role(role: &Role) -> Vec<validate::Finding> {
         let message =
             "its config and its baseline must both be OpenTelemetryCollector resources, or neither";
         return vec![validate::Finding::error(
-            fleet::value::Path::root(),
+            otelconfig::value::Path::root(),
             message,
         )];
     }
@@ -256,7 +259,7 @@ fn bridge_role(role: &Role) -> Vec<validate::Finding> {
 /// Rules apply to each collector of a bridge.
 fn policy_findings(merged: &Value, policies: &[Policy]) -> Vec<validate::Finding> {
     let check = |(path, config)| validate::within(&path, check_policies(config, policies));
-    let configs = fleet::bridge::configs(merged).into_iter();
+    let configs = otelconfig::bridge::configs(merged).into_iter();
     configs.flat_map(check).collect()
 }
 
@@ -320,16 +323,16 @@ fn config(
         )
     };
     let bodies: BTreeMap<String, Value> = written.iter().map(rendered).collect();
-    let Ok(config) = fleet::merge::merge(&bodies) else {
+    let Ok(config) = otelconfig::merge::merge(&bodies) else {
         let message = format!("its {key} cannot be merged: each file has to be a map");
         return vec![validate::Finding::error(
-            fleet::value::Path::root(),
+            otelconfig::value::Path::root(),
             message,
         )];
     };
     let mut findings: Vec<_> = bodies.values().flat_map(validate::check_file).collect();
     findings.extend(validate::check_nested_keys(&bodies));
-    findings.extend(match bodies.values().any(fleet::bridge::is_resource) {
+    findings.extend(match bodies.values().any(otelconfig::bridge::is_resource) {
         true => validate::check_resources(&bodies),
         false => validate::validate(&config),
     });
@@ -445,7 +448,7 @@ fn destinations(
     let check = |(path, config)| {
         validate::within(&path, check_destinations(config, allowed, refuses_unknown))
     };
-    let collectors = fleet::bridge::configs(merged).into_iter();
+    let collectors = otelconfig::bridge::configs(merged).into_iter();
     collectors.flat_map(check).collect()
 }
 

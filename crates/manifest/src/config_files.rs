@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use fleet::family::{ConfigFile, ConfigMap};
-use fleet::value::{Map, Value};
+use otelconfig::family::{ConfigFile, ConfigMap};
+use otelconfig::value::{Map, Value};
 
 use super::reader::{Reader, join};
 
@@ -50,7 +50,7 @@ pub(super) fn body(
             let mut config = ConfigMap::new();
             for (name, value) in named {
                 match value.as_str() {
-                    _ if name == fleet::overlay::FILE => reader.mistake(
+                    _ if name == otelconfig::overlay::FILE => reader.mistake(
                         join(at, key),
                         format!(
                             "has the file `{name}`, which Muster generates from overlays: remove it"

@@ -1,8 +1,8 @@
 //! `spec.durability` of a family, and the config file that it adds to each role.
 
-use fleet::durability::{Durability, FILE};
-use fleet::family::{ConfigFile, ConfigMap, Role};
-use fleet::value::{Map, Value};
+use otelconfig::durability::{Durability, FILE};
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
+use otelconfig::value::{Map, Value};
 use state::partition::merged_config;
 
 use super::FamilySpec;
@@ -97,7 +97,7 @@ fn add_file(durability: &Durability, role: &mut Role) -> Result<(), String> {
     };
     role.config.insert(FILE.to_owned(), file);
     let merged = merged_config(&role.config).unwrap_or_default();
-    fleet::overlay::verify(&own, &generated, &merged).map_err(|_| {
+    otelconfig::overlay::verify(&own, &generated, &merged).map_err(|_| {
         format!("a file that is merged after `{FILE}` replaces its settings: give that file a name that sorts earlier")
     })
 }
@@ -138,8 +138,11 @@ pub(super) fn protect_added(config: &ConfigMap, merged: &Map, generated: Map) ->
     if !config.contains_key(FILE) {
         return generated;
     }
-    let whole = Value::Map(fleet::merge::over(merged.clone(), &generated));
-    fleet::merge::over(generated, &fleet::durability::for_added_components(&whole))
+    let whole = Value::Map(otelconfig::merge::over(merged.clone(), &generated));
+    otelconfig::merge::over(
+        generated,
+        &otelconfig::durability::for_added_components(&whole),
+    )
 }
 
 #[cfg(test)]

@@ -1,9 +1,9 @@
 //! `spec.exceptions` of an overlay or a policy.
 
-use fleet::exception::{Exception, parse_day};
-use fleet::family::check_name;
-use fleet::selector::Selector;
-use fleet::value::{Map, Value};
+use otelconfig::exception::{Exception, parse_day};
+use otelconfig::family::check_name;
+use otelconfig::value::{Map, Value};
+use primitives::selector::Selector;
 
 use super::fields::{map, text};
 use super::reader::Reader;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
-use fleet::family::{self, Role};
-use fleet::validate::Policy;
-use fleet::value::{Map, Value};
-use fleet::{components, drift, versions};
+use fleet::{drift, versions};
+use otelconfig::components;
+use otelconfig::family::{self, Role};
+use otelconfig::validate::Policy;
+use otelconfig::value::{Map, Value};
 
 use super::config_files::body;
 use super::reader::Reader;

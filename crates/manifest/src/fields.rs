@@ -1,6 +1,6 @@
 //! Builds the fields of an exported manifest.
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 
 /// A list under its key, unless it is empty.
 pub(super) fn texts(key: &str, items: &[String]) -> Option<(String, Value)> {

@@ -5,15 +5,15 @@
 //! and a new key may add bytes only when it differs from its default. Selectors and versions are hashed in their
 //! canonical syntax, which is also how they are stored.
 
-use fleet::components;
 use fleet::desired_state::OwnerChange;
-use fleet::digest::Digest;
-use fleet::leak_test::LeakTest;
-use fleet::model::Kind;
-use fleet::telemetry::Telemetry;
-use fleet::validate::{Policy, Rule};
-use fleet::variables::{Values, Variables};
 use fleet::{drift, versions};
+use otelconfig::components;
+use otelconfig::leak_test::LeakTest;
+use otelconfig::model::Kind;
+use otelconfig::telemetry::Telemetry;
+use otelconfig::validate::{Policy, Rule};
+use otelconfig::variables::{Values, Variables};
+use primitives::digest::Digest;
 use state::control::Settings;
 
 use super::FamilySpec;
@@ -50,7 +50,7 @@ impl FamilySpec {
                 it.feature_gates.join(" ")
             )
         }));
-        fleet::family::revision_hash(self.precedence, &self.roles, &parts)
+        otelconfig::family::revision_hash(self.precedence, &self.roles, &parts)
     }
 }
 

@@ -1,6 +1,6 @@
 //! A manifest as one file for a person to edit: keys in the manual's order, and configs as literal blocks.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 
 use super::Manifest;
 use super::write::document;

@@ -1,7 +1,7 @@
 //! `spec.tests` of a family, an overlay or a policy.
 
-use fleet::leak_test::LeakTest;
-use fleet::value::{Map, Value};
+use otelconfig::leak_test::LeakTest;
+use otelconfig::value::{Map, Value};
 
 use super::fields::{map, text, texts};
 use super::reader::Reader;

@@ -33,14 +33,14 @@ mod write;
 use std::collections::BTreeMap;
 
 use fleet::budget::Budget;
-pub use fleet::duration::duration_text;
-use fleet::family::Role;
-use fleet::leak_test::LeakTest;
-use fleet::overlay::Overlay;
-use fleet::policy::FleetPolicy;
 use fleet::rollout::PlanSpec;
-use fleet::validate::Policy;
-use fleet::variables::Variables;
+use otelconfig::family::Role;
+use otelconfig::leak_test::LeakTest;
+use otelconfig::overlay::Overlay;
+use otelconfig::policy::FleetPolicy;
+use otelconfig::validate::Policy;
+use otelconfig::variables::Variables;
+pub use primitives::duration::duration_text;
 
 pub use allowance::Allowance;
 pub use changes::{change_text, changes, overlay_changes, setting_changes};
@@ -137,8 +137,8 @@ impl PartialEq for ConfigPaths {
 pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec {
     let authored = |mut role: Role| {
         if revision.composition.is_some() {
-            role.config.remove(fleet::overlay::FILE);
-            role.baseline.remove(fleet::overlay::FILE);
+            role.config.remove(otelconfig::overlay::FILE);
+            role.baseline.remove(otelconfig::overlay::FILE);
         }
         role
     };
@@ -253,7 +253,7 @@ pub fn parse_within(
 }
 
 fn one(
-    document: &fleet::value::Value,
+    document: &otelconfig::value::Value,
     files: &BTreeMap<String, String>,
     reader: &mut reader::Reader,
 ) -> Option<Manifest> {

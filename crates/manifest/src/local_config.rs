@@ -1,9 +1,9 @@
 //! `localConfig` of a role. It is stored as the file that it generates, so the delivery hash covers it.
 
-use fleet::family::Role;
-use fleet::host::clearing_file;
-use fleet::merge::{CLEARING_FILE, order};
-use fleet::value::Map;
+use otelconfig::family::Role;
+use otelconfig::host::clearing_file;
+use otelconfig::merge::{CLEARING_FILE, order};
+use otelconfig::value::Map;
 
 use super::reader::{Reader, join};
 
@@ -45,7 +45,7 @@ pub(super) fn authored(role: &Role) -> Role {
 
 #[cfg(test)]
 mod tests {
-    use fleet::host::LocalConfig;
+    use otelconfig::host::LocalConfig;
 
     use crate::{
         FamilySpec, Manifest, change_text, checks, inline, parse, setting_changes, weakened,

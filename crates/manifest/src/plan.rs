@@ -1,9 +1,9 @@
 //! `kind: Plan`.
 
-use fleet::family::check_name;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
-use fleet::value::{Map, Value};
 use fleet::waves::Size;
+use otelconfig::family::check_name;
+use otelconfig::value::{Map, Value};
 
 use super::Manifest;
 use super::reader::{Reader, join};

@@ -1,9 +1,9 @@
 //! `kind: Policy`.
 
-use fleet::family::check_name;
-use fleet::policy::FleetPolicy;
-use fleet::search::Search;
-use fleet::value::{Map, Value};
+use otelconfig::family::check_name;
+use otelconfig::policy::FleetPolicy;
+use otelconfig::search::Search;
+use otelconfig::value::{Map, Value};
 
 use super::fields::{map, text, texts};
 use super::reader::Reader;

@@ -1,6 +1,6 @@
 //! `metadata.reach`, with which a reviewed manifest confirms what an operator would confirm with `--reach`.
 
-use fleet::value::Map;
+use otelconfig::value::Map;
 
 use super::reader::Reader;
 use super::scalar::integer;

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 
 use crate::variables::KeyColumn;
 use crate::{Allowance, Mistake};

@@ -1,9 +1,9 @@
 //! Reads the `require` and `forbid` rules of a family or a fleet policy.
 
-use fleet::model::SIGNALS;
-use fleet::sensitive::masks;
-use fleet::validate::{Policy, Rule};
-use fleet::value::{Map, Value};
+use otelconfig::model::SIGNALS;
+use otelconfig::sensitive::masks;
+use otelconfig::validate::{Policy, Rule};
+use otelconfig::value::{Map, Value};
 
 use super::reader::{Reader, join};
 use super::scalar::selector;
@@ -42,8 +42,8 @@ fn rule(map: &Map, at: &str, reader: &mut Reader) -> Option<Rule> {
             reader.text(rule, &at, "kind")?,
             reader.text(rule, &at, "component")?,
         );
-        let Some(kind) = fleet::model::Kind::of_section(&format!("{kind}s"))
-            .or_else(|| fleet::model::Kind::of_section(&kind))
+        let Some(kind) = otelconfig::model::Kind::of_section(&format!("{kind}s"))
+            .or_else(|| otelconfig::model::Kind::of_section(&kind))
         else {
             reader.mistake(
                 format!("{at}.kind"),

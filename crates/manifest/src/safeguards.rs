@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use fleet::desired_state::OwnerChange;
-use fleet::host::LocalConfig;
-use fleet::redact::redact_text;
 use fleet::rollout::PlanSpec;
-use fleet::{components, drift, versions};
+use fleet::{drift, versions};
+use otelconfig::components;
+use otelconfig::host::LocalConfig;
+use otelconfig::redact::redact_text;
 use state::control::Settings;
 
 use super::{FamilySpec, versions_text};

@@ -1,9 +1,9 @@
 //! Sizes, durations and flags as people write them.
 
-use fleet::selector::Selector;
-use fleet::selector::Version;
-use fleet::value::{Map, Value};
 use fleet::waves::Size;
+use otelconfig::value::{Map, Value};
+use primitives::selector::Selector;
+use primitives::selector::Version;
 
 use super::reader::{Reader, join};
 
@@ -37,7 +37,7 @@ pub(super) fn limit(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Opti
 /// Milliseconds; none: it is not given, or a mistake, which refuses the manifest in the end.
 pub(super) fn duration(map: &Map, at: &str, key: &str, reader: &mut Reader) -> Option<u64> {
     let text = reader.optional(map, at, key)?;
-    match fleet::duration::parse(&text) {
+    match primitives::duration::parse(&text) {
         Ok(duration) => u64::try_from(duration.as_nanos().div_ceil(1_000_000)).ok(),
         Err(error) => {
             reader.mistake(join(at, key), format!("is `{text}`: {error}"));

@@ -3,11 +3,13 @@
 mod pattern;
 mod rules;
 
-use fleet::family::check_name;
-use fleet::overlay::Overlay;
-use fleet::selector::Version;
-use fleet::sensitive::{self, DEFAULT_RELEASE, FIRST_RELEASE, PATTERNS_MAX, Pattern, Sensitive};
-use fleet::value::{Map, Value};
+use otelconfig::family::check_name;
+use otelconfig::overlay::Overlay;
+use otelconfig::sensitive::{
+    self, DEFAULT_RELEASE, FIRST_RELEASE, PATTERNS_MAX, Pattern, Sensitive,
+};
+use otelconfig::value::{Map, Value};
+use primitives::selector::Version;
 
 use super::Manifest;
 use super::fields::{map, text, texts};

@@ -1,8 +1,9 @@
 //! A family's settings in words: what it does by itself.
 
 use fleet::desired_state::OwnerChange;
-use fleet::value::Value;
-use fleet::{components, drift, versions};
+use fleet::{drift, versions};
+use otelconfig::components;
+use otelconfig::value::Value;
 
 use state::control::Settings;
 
@@ -113,8 +114,8 @@ mod tests {
             owner_change: OwnerChange::Auto,
             drift: drift::Policy::ReOffer,
             versions: versions::Policy {
-                from: fleet::selector::Version::parse("0.150.0"),
-                below: fleet::selector::Version::parse("0.160.0"),
+                from: primitives::selector::Version::parse("0.150.0"),
+                below: primitives::selector::Version::parse("0.160.0"),
                 behind_max: Some(2),
             },
             missing: components::Policy::Block,

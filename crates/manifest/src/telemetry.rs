@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::family::{ConfigFile, Role};
-use fleet::share::WHOLE;
-use fleet::telemetry::{FILE, INTERVALS_MS, Telemetry};
-use fleet::value::{Map, Value};
 use fleet::waves::Size;
+use otelconfig::family::{ConfigFile, Role};
+use otelconfig::telemetry::{FILE, INTERVALS_MS, Telemetry};
+use otelconfig::value::{Map, Value};
+use primitives::share::WHOLE;
 
 use super::config_files::CONTENT_TYPE;
 use super::reader::{Reader, join};

@@ -1,10 +1,10 @@
-use fleet::components;
 use fleet::desired_state::OwnerChange;
 use fleet::drift;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop};
-use fleet::selector::Version;
 use fleet::versions;
 use fleet::waves::Size;
+use otelconfig::components;
+use primitives::selector::Version;
 
 use super::*;
 use state::control::{plan_spec, plan_to_store};

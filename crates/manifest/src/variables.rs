@@ -8,13 +8,13 @@ mod upload;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::family::{ConfigMap, Role};
-use fleet::value::{Map, Value};
-use fleet::variables::{
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::value::{Map, Value};
+use otelconfig::variables::{
     DEFAULT_KEY, ROWS_MAX, Reference, Values, Variables, is_name, may_refer, references, row_name,
     row_names,
 };
-use fleet::wording::thousands;
+use primitives::wording::thousands;
 use proto::{api, store};
 use state::control::variables::Template;
 

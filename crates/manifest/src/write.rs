@@ -6,15 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use fleet::budget::Budget;
-use fleet::components;
 use fleet::desired_state::OwnerChange;
 use fleet::drift;
-use fleet::family::{ConfigMap, Role};
-use fleet::host::LocalConfig;
 use fleet::rollout::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
-use fleet::validate::{Policy, Rule};
-use fleet::value::{Map, Value};
 use fleet::waves::Size;
+use otelconfig::components;
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::host::LocalConfig;
+use otelconfig::validate::{Policy, Rule};
+use otelconfig::value::{Map, Value};
 
 use super::config_files::CONFIG_NAME;
 use super::fields::{map, text, texts};
@@ -110,10 +110,10 @@ fn family(spec: &FamilySpec, mut files: Beside<'_>) -> Map {
         .cloned()
         .map(|mut authored| {
             if settings.telemetry.is_some() {
-                authored.config.remove(fleet::telemetry::FILE);
+                authored.config.remove(otelconfig::telemetry::FILE);
             }
             if settings.durability.is_some() {
-                authored.config.remove(fleet::durability::FILE);
+                authored.config.remove(otelconfig::durability::FILE);
             }
             role(name, &authored, files.as_deref_mut())
         })

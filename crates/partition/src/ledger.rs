@@ -9,7 +9,8 @@ use prost::Message;
 use proto::store::{Act, Conflict, Entry, Outcome, StaleEpoch, outcome};
 
 pub use crate::runtime::now_ms;
-pub use fleet::{audit, digest};
+pub use fleet::audit;
+pub use primitives::digest;
 pub use state::ledger::{
     Key, Mirror, delete, delete_any, entry, once, put, put_any, record, table,
 };

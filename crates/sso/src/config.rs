@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use fleet::family::check_name;
 use fleet::governance::grants::Grant;
+use otelconfig::family::check_name;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 

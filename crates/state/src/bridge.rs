@@ -3,13 +3,13 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 
-use fleet::bridge::{
+use fleet::desired_state::{Desired, Reason, Snapshot, SnapshotRole};
+use otelconfig::bridge::{
     FIRST_THAT_CHECKS_LABELS, Managed, Obstacle, SERVICE, Sender, holds_specs, is_key, is_reporting,
 };
-use fleet::desired_state::{Desired, Reason, Snapshot, SnapshotRole};
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::selector::{Facts, Version};
+use otelconfig::family::ConfigMap;
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Version};
 use proto::opamp::{AgentCapabilities, AgentConfigObject, AgentToServer, ComponentHealth};
 use proto::store;
 use proto::yaml::Budget;

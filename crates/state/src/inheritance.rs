@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use fleet::churn::Identity;
 use fleet::desired_state::{Desired, Snapshot, SnapshotFamily, matching};
-use fleet::family::stop_delivery;
 use fleet::governance::pin;
-use fleet::selector::Facts;
+use otelconfig::family::stop_delivery;
+use primitives::selector::Facts;
 use proto::store::{self, DeliveryState, Link};
 use proto::uid::Uid;
 

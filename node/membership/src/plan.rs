@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use fleet::wording::plural;
+use primitives::wording::plural;
 use raft_ids::{GroupId, NodeId};
 use state::layout::group_name;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use fleet::wording::plural;
 use partition::ledger::{act, entry, put, table};
 use partition::runtime::{Instant, sleep};
+use primitives::wording::plural;
 use proto::store::{self, InitialVoters};
 use state::layout::{Layout, region_key};
 use tokio_util::sync::CancellationToken;

@@ -3,10 +3,10 @@
 //! The region's partition indexes are never reused, and no node reads, starts or routes to them again. An old node that
 //! returns therefore has nothing to contribute, whatever its disk holds.
 
-use fleet::wording::plural;
 use membership::{NodeId, Topology, registry};
 use partition::control::Documents;
 use partition::ledger::{act, put, table};
+use primitives::wording::plural;
 use proto::api::AbandonRegionResponse;
 use proto::store::{ClusterNode, Entry};
 use state::layout::{Layout, Region, partition_name, region_key};

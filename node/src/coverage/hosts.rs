@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use fleet::coverage::{Host, normalise};
-use fleet::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 use proto::api::{HostListFile, HostListFormat};
 use proto::operator::HOST_LIST_BYTES_MAX;
 

@@ -10,8 +10,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use fleet::audit;
-use fleet::digest::Digest;
 use partition::ledger::{LogError, Mirror, ProposeError, ReadMark, record, table, version_of};
+use primitives::digest::Digest;
 use prost::Message;
 use proto::store::{ActRecord, Entry, Outcome, outcome};
 use raft::{Fatal, Group, GroupId, NodeId, ReadError};

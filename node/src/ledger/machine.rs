@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fleet::audit;
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::store::{ActRecord, AuditCheckpoint, Entry, Outcome};
 use raft::{Batch, Fatal, StateMachine, View, ViewSource};

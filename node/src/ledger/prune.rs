@@ -103,7 +103,7 @@ fn is_recorded(chain: &str, view: &raft::View, checkpoint: Head) -> Result<bool,
 
 #[cfg(test)]
 mod tests {
-    use fleet::digest::Digest;
+    use primitives::digest::Digest;
     use prost::Message;
     use std::sync::Arc;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use control::leaks::Counts;
-use fleet::sensitive::status::Status;
+use otelconfig::sensitive::status::Status;
 
 use super::Printer;
 use crate::local::Node;

@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use control::approvals::still_missing;
 use control::survey::{self, Group, GroupKey};
-use fleet::gaps::Cause;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
-use fleet::wording::{plural, thousands};
+use otelconfig::gaps::Cause;
 use partition::client::Info;
 use partition::ledger::{Fatal, act, entry, now_ms, put, table};
+use primitives::wording::{plural, thousands};
 use proto::api::{CoverageGap, EventType, GapKind};
 use proto::operator::type_name;
 use proto::store::{self, RolloutState};

@@ -1,7 +1,7 @@
 //! Events, and the request bodies that carry them.
 
 use control::certificate::timestamp;
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use proto::api::{EventType, WebhookFormat};
 use proto::operator::type_name;
 use serde_json::{Value, json};

@@ -1,10 +1,10 @@
 //! Finds the matches that overlays should have masked.
 
 use control::leaks::{Counts, Leaks};
-use fleet::gaps::Cause;
-use fleet::overlay::qualified;
-use fleet::sensitive::status::Status;
-use fleet::wording::{plural, thousands};
+use otelconfig::gaps::Cause;
+use otelconfig::overlay::qualified;
+use otelconfig::sensitive::status::Status;
+use primitives::wording::{plural, thousands};
 use serde_json::json;
 
 use super::event::{Condition, key, one_line};

@@ -1,6 +1,6 @@
 //! Finds the roles whose agents lose data. Nothing here comes from a collector's log.
 
-use fleet::wording::plural;
+use primitives::wording::plural;
 use serde_json::json;
 
 use super::event::{Condition, key, one_line};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 
 /// Room for some ten thousand passed tests.
 const BYTES_MAX: usize = 4 << 20;

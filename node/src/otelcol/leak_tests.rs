@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use control::leak_tests::{Collectors, LeakTester};
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::leak_test::LeakTest;
 use futures::future::BoxFuture;
 use leaktest::Rig;
+use otelconfig::family::ConfigMap;
+use otelconfig::leak_test::LeakTest;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::api::LeakTestResult;
 use tokio::sync::Mutex;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use fleet::digest::Digest;
 use leaktest::{Candidate, Collector, Outcome};
+use primitives::digest::Digest;
 use prost::Message;
 use proto::api::{Readiness, StableConfig, TestedBinary};
 

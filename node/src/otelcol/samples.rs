@@ -1,7 +1,7 @@
 //! Sends an editor's sample data through a config, in one of this server's collectors.
 
-use fleet::family::ConfigMap;
 use leaktest::{Input, Rig, SampleError};
+use otelconfig::family::ConfigMap;
 use proto::api::RunSampleResponse;
 use tonic::Status;
 

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use fleet::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind, Rates};
-use fleet::value::Value;
+use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, Silence, why_ignored, why_silent};
+use otelconfig::value::Value;
 use partition::client::Query;
 use partition::client::agents::merged_effective;
 use partition::ledger::now_ms;

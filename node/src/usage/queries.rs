@@ -2,12 +2,12 @@
 
 use std::collections::BinaryHeap;
 
-use fleet::selector::Selector;
 use fleet::usage::Usage;
 use fleet::usage::series::Series;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{Partition, Usages};
+use primitives::selector::Selector;
 use proto::api::UsageMetric;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -23,7 +23,7 @@ pub struct Scope {
 
 impl Scope {
     pub(super) fn includes(&self, row: &Row) -> bool {
-        let is_owned = || fleet::family::names_owner(&self.family, row.owner());
+        let is_owned = || otelconfig::family::names_owner(&self.family, row.owner());
         !row.alias
             && (self.family.is_empty() || is_owned())
             && self.selector.as_ref().is_none_or(|s| s.matches(row))

@@ -7,9 +7,9 @@ use std::fmt::Write;
 use std::ops::Range;
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::memo::Memo;
-use fleet::value::Value;
+use otelconfig::value::Value;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 
 use super::{DEPTH_MAX, Limits, Node, STORED, TEXT_BYTES_MAX, options, parse_whole, single};
 

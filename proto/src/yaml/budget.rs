@@ -2,7 +2,7 @@
 //!
 //! They can change between releases, so stored text is read with [`super::parse`] instead.
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 
 use super::{DEPTH_MAX, Error, Limits, REPLAYED_MAX, documents, single};
 

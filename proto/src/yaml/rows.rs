@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 

@@ -1,6 +1,6 @@
 //! Shared by the `selector` fuzz target and the test that replays its corpus.
 
-use fleet::selector::Selector;
+use primitives::selector::Selector;
 
 pub fn check(text: &str) {
     if let Ok(selector) = Selector::parse(text) {

@@ -5,8 +5,8 @@
 
 use std::sync::Arc;
 
-use fleet::digest::Digest;
 use fleet::offer::Reported;
+use primitives::digest::Digest;
 use proto::opamp::{ServerToAgent, ServerToAgentFlags};
 
 use crate::families::{FAMILIES, OVERLAY_FAMILIES};

@@ -1,8 +1,8 @@
 //! The families and agent IDs of every world.
 
 use fleet::desired_state::OwnerChange;
-use fleet::digest::Digest;
-use fleet::family::{ConfigFile, ConfigMap, delivery_hash};
+use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
+use primitives::digest::Digest;
 use proto::uid::Uid;
 
 /// Name, precedence and whom its only role claims: both want who is labelled so.

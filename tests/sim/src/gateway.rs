@@ -355,7 +355,7 @@ impl Gateway {
             let mut files = offer.config.iter().flat_map(|map| map.config_map.values());
             let hash = match files.all(|file| file.body.is_empty()) {
                 true => crate::families::empty(),
-                false => fleet::digest::Digest::from_slice(&offer.config_hash)?,
+                false => primitives::digest::Digest::from_slice(&offer.config_hash)?,
             };
             self.cluster.watch.note(Fact::Written {
                 gateway: self.id,

@@ -259,7 +259,7 @@ impl Documents for Applying<'_> {
 
 /// As the checker verifies it: from the stored bytes alone.
 fn link(stored: &ActRecord) -> audit::Entry {
-    let digest = |bytes: &[u8]| fleet::digest::Digest::from_slice(bytes).expect("32 bytes");
+    let digest = |bytes: &[u8]| primitives::digest::Digest::from_slice(bytes).expect("32 bytes");
     audit::Entry {
         seq: stored.seq,
         prev: digest(&stored.prev),

@@ -1,7 +1,7 @@
 //! What an agent says: a message of OpAMP, and beside it what only the checker needs to know.
 
-use fleet::digest::Digest;
 use fleet::offer::Reported;
+use primitives::digest::Digest;
 use prost::Message as _;
 use proto::opamp::{
     AgentCapabilities, AgentDescription, AgentToServer, AnyValue, ComponentHealth, KeyValue,

@@ -8,11 +8,11 @@ use control::Context;
 use control::controller::{Verb, VerbError};
 use control::ops::{self, Caller, Error};
 use fleet::desired_state::OwnerChange;
-use fleet::digest::Digest;
 use fleet::governance::actor::Role;
 use fleet::rollout::State;
 use partition::control::{Settings, revision_key, settings_in_force, settings_to_store};
 use partition::ledger::{ProposeError, entry, once, put, put_any, table};
+use primitives::digest::Digest;
 use proto::api;
 use proto::store::{self, RevisionState};
 

@@ -4,10 +4,10 @@
 
 use std::path::Path;
 
-use fleet::digest::Digest;
 use node::Node;
 use partition::control::{Documents, files};
 use partition::ledger::{entry, now_ms, put_any, table};
+use primitives::digest::Digest;
 use proto::store::{Family, Revision, RevisionState, Rollout, Write};
 
 const FAMILIES_PER_ENTRY: usize = 50;

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use fleet::family::{ConfigFile, ConfigMap, delivery_hash};
-use fleet::selector::Selector;
 use node::{Config, Node};
+use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
 use partition::ledger::{entry, now_ms, put, table};
 use partition::{self, control};
+use primitives::selector::Selector;
 use proto::opamp::AgentCapabilities;
 use proto::store;
 use proto::uid::Uid;
@@ -164,7 +164,7 @@ pub fn agent(i: usize, delivery: Option<store::Delivery>) -> store::Agent {
 
 /// The family with revisions 1, which is stable, and 2.
 pub async fn family(node: &Node) {
-    let role = |name: &str, after: &[&str], revision: u64| fleet::family::Role {
+    let role = |name: &str, after: &[&str], revision: u64| otelconfig::family::Role {
         name: name.into(),
         selector: Selector::parse(&format!("role = {name}, env in (prod, staging)"))
             .expect("a selector"),

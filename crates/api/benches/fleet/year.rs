@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use fleet::sensitive::gap::Gap;
 use fleet::usage::counts::{Matches, Subject};
 use node::Node;
+use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
 use partition::ledger::{entry, now_ms, put_any, table};
 use proto::store::{

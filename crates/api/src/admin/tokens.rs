@@ -75,7 +75,7 @@ fn kind_and_role(
 ) -> Result<(String, String), Status> {
     let invalid = |message: String| Err(Status::invalid_argument(message));
     let (name, kind) = (&request.name, request.kind.as_str());
-    if let Err(error) = fleet::family::check_name("token", name) {
+    if let Err(error) = otelconfig::family::check_name("token", name) {
         return invalid(error.to_string());
     }
     if kind != "agent" && is_reserved(name) {

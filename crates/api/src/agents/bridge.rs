@@ -3,7 +3,7 @@
 //! A bridge reports each `OpenTelemetryCollector` resource under `namespace/name`, both in its health tree and in its
 //! effective config. Collectors that connect through the bridge's proxy add entries named by uid, which are not resources.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 use proto::api;
 
 /// The health tree decides which collectors exist, because a bridge sends it more often than its effective config.
@@ -35,7 +35,7 @@ pub(super) fn collectors(bridge: &api::AgentDetail) -> Vec<api::BridgedCollector
             version: text(&["status", "version"]).unwrap_or_default().to_owned(),
             managed: resource
                 .as_ref()
-                .is_some_and(|it| !fleet::bridge::is_reporting(it)),
+                .is_some_and(|it| !otelconfig::bridge::is_reporting(it)),
         })
     };
     reported.into_iter().filter_map(collector).collect()

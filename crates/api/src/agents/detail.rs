@@ -76,7 +76,7 @@ impl Api {
             .client(partition)
             .query(&GetRow(uid))?
             .ok_or_else(|| no_agent(uid))?;
-        let matches = |role: &fleet::family::Role| {
+        let matches = |role: &otelconfig::family::Role| {
             let found = role.selector.explain(&row);
             api::RoleMatch {
                 role: role.name.clone(),

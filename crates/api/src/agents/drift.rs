@@ -4,19 +4,19 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use control::drift::{Norms, Seen};
-use fleet::consistency::{Content, Difference, Layer, content};
 use fleet::desired_state::{Desired, RevisionNumber};
-use fleet::digest::Digest;
 use fleet::drift::{Drift, Subject, drift};
-use fleet::family::{ConfigMap, delivery_hash};
 use fleet::offer::State;
 use fleet::reasons::AgentCondition;
-use fleet::redact::redact;
-use fleet::value::Value;
 use fleet::waves::group_of;
+use otelconfig::consistency::{Content, Difference, Layer, content};
+use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::redact::redact;
+use otelconfig::value::Value;
 use partition::control::config_map;
 use partition::control::variables::Template;
 use partition::{delivered_config, merged_config, unstable_keys};
+use primitives::digest::Digest;
 use proto::{api, store};
 use state::inventory::{Delivery, Row};
 
@@ -186,7 +186,7 @@ fn merged(effective: &[api::ConfigFile]) -> Option<Value> {
         Some((file.name.clone(), value))
     };
     let files: Option<BTreeMap<String, Value>> = effective.iter().map(parse).collect();
-    fleet::merge::merge(&files?).ok()
+    otelconfig::merge::merge(&files?).ok()
 }
 
 /// A one-line summary, without the `kind: ` prefix.

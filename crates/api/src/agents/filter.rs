@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::{KINDS, Norms};
 use fleet::desired_state::Condition;
-use fleet::family::names_owner;
-use fleet::selector::Selector;
 use fleet::versions::is_unvalidated;
+use otelconfig::family::names_owner;
 use partition::is_failing;
+use primitives::selector::Selector;
 use proto::store::Link;
 use state::catalog::{Catalog, Cohort, FLAGS, Selection};
 use tonic::Status;

@@ -3,10 +3,10 @@
 mod queries;
 
 use fleet::flows::{self, Cohort, Edge, Gateways, Node, Place, Traffic};
-use fleet::model::SIGNALS;
-use fleet::search::Peer;
-use fleet::wording::thousands;
 use foldhash::HashMap;
+use otelconfig::model::SIGNALS;
+use otelconfig::search::Peer;
+use primitives::wording::thousands;
 use proto::api::{self, FlowNodeKind};
 use tonic::Status;
 

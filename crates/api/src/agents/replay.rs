@@ -8,7 +8,7 @@ mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::family::stop_delivery;
+use otelconfig::family::stop_delivery;
 use partition::client::Located;
 use partition::ledger::now_ms;
 use partition::state_name;

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
-use fleet::search::{Search, Topology};
+use otelconfig::search::{Search, Topology};
 use partition::Partition;
 use partition::client::configs;
 use proto::api;

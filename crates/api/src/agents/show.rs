@@ -3,7 +3,6 @@
 use control::typed;
 use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
-use fleet::selector::Facts;
 use fleet::usage::loss::LOSING_INTERVALS;
 use partition::client::Query;
 use partition::ledger::now_ms;
@@ -11,6 +10,7 @@ use partition::{
     Partition, StateContext, assignment_of, desired_of, doubt_condition, excluded_condition,
     state_of,
 };
+use primitives::selector::Facts;
 use proto::api;
 use proto::opamp::AgentCapabilities;
 use proto::store::Link;

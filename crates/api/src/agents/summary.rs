@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use control::typed;
-use fleet::selector::Version;
 use partition::client::agents::{Tallies, Tally};
+use primitives::selector::Version;
 use proto::api::{self, fleet_summary};
 use proto::store::Link;
 

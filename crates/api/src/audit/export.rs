@@ -174,7 +174,7 @@ fn verified(ledger: &dyn GroupClient) -> Result<api::VerifyAuditResponse, StoreE
 #[cfg(test)]
 mod tests {
     use fleet::audit::{Entry, Head, Record, Verifier, append};
-    use fleet::digest::Digest;
+    use primitives::digest::Digest;
 
     use node::client::is_wanted;
     use proto::store;

@@ -7,9 +7,7 @@ mod status;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use fleet::digest::Digest;
 use fleet::governance::actor::Act;
-use fleet::wording::plural;
 use membership::observe::{self, Observed};
 use membership::{GroupState, Topology, plan, reconcile, registry};
 use node::Node;
@@ -17,6 +15,8 @@ use node::backup::{self, send};
 use node::cluster::{abandon, lost_members};
 use partition::control::IDENTITY_KEY;
 use partition::ledger::{act, entry, now_ms, once, put, table};
+use primitives::digest::Digest;
+use primitives::wording::plural;
 use proto::api::cluster_service_server::ClusterService;
 use proto::api::{
     AbandonRegionRequest, AbandonRegionResponse, ApplyPlanRequest, BackupHeader, BackupPart,

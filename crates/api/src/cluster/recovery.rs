@@ -1,6 +1,6 @@
 //! Decides from a cluster's status which nodes are safe to remove, and how to recover from a lost quorum. No I/O.
 
-use fleet::wording::plural;
+use primitives::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterNode, ClusterRegion};
 use state::layout::{Layout, Region};
 use tonic::Status;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::wording::plural;
 use membership::{CONTROL, NodeId, Topology, group_of};
+use primitives::wording::plural;
 use proto::api::{Cluster, ClusterGroup, ClusterRegion};
 use state::layout::{Layout, REGIONS_MAX, Region, partition_name};
 

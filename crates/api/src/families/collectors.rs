@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use control::checks;
 use control::leak_tests::Distributions;
 use control::ops::validation::{Findings, not_checked};
-use fleet::collector::Collector;
-use fleet::digest::Digest;
-use fleet::family::{ConfigMap, Role, delivery_hash};
-use fleet::variables::row_name;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict, Versions};
+use otelconfig::collector::Collector;
+use otelconfig::family::{ConfigMap, Role, delivery_hash};
+use otelconfig::variables::row_name;
 use partition::control::Documents;
+use primitives::digest::Digest;
 use proto::api::FindingKind;
 use state::control::config_map;
 use state::control::variables::{self, Rendering, renderings};
@@ -189,7 +189,7 @@ fn new_renderings<'a>(
     {
         // Configs are validated as they are written, without overlays.
         let mut config = config_map(&stable.config);
-        config.remove(fleet::overlay::FILE);
+        config.remove(otelconfig::overlay::FILE);
         known.extend(renderings(&config, Some(&variables)).map(|it| delivery_hash(&it.config)));
     }
     let is_new =

@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use control::ops::{NotFound, lookup};
 use control::{checks, typed};
-use fleet::diff::{Change, EffectKind, Kind, masked_effects};
-use fleet::value::{Path, Value};
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
+use otelconfig::diff::{Change, EffectKind, Kind, masked_effects};
+use otelconfig::value::{Path, Value};
 use partition::control::files;
 use partition::control::masks;
 use partition::control::variables::{self, Merged};
@@ -186,7 +186,7 @@ fn role_diff(
             // A new role without a baseline adds none.
             merged.filter(|merged| merged.as_map().is_none_or(|map| !map.is_empty()))
         });
-        let diff = fleet::diff::diff(&old.unwrap_or(Value::Null), &new.unwrap_or(Value::Null));
+        let diff = otelconfig::diff::diff(&old.unwrap_or(Value::Null), &new.unwrap_or(Value::Null));
         changes.extend(diff.changes().iter().map(|change| Change {
             path: root.join(&change.path),
             ..change.clone()

@@ -38,7 +38,7 @@ impl Api {
     /// The family and the reason, for each role that none of the server's binaries stands for.
     fn unvalidated(&self, families: &[FamilySpec]) -> Vec<(String, String)> {
         let has_default = !self.node.otelcol.of(&Default::default()).is_empty();
-        let has_binary = |role: &fleet::family::Role| {
+        let has_binary = |role: &otelconfig::family::Role| {
             let replies = self
                 .node
                 .gather(&Distributions(vec![role.selector.clone()]));

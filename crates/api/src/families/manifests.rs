@@ -74,7 +74,7 @@ fn export_overlay<'d>(
     name: &str,
     version: u64,
 ) -> Result<(Manifest, &'d proto::store::Family), NotFound> {
-    let name = fleet::overlay::qualified(name);
+    let name = otelconfig::overlay::qualified(name);
     let version = lookup::revision(documents, &name, version)?.number;
     let manifest = manifest::overlay_manifest(documents, &name, version);
     let head = lookup::head(documents, &name)?;

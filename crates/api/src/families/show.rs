@@ -8,22 +8,22 @@ use control::ops::lookup;
 use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, history, typed};
-use fleet::family::delivery_hash;
-use fleet::host::LocalConfig;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
-use fleet::share::WHOLE;
 use fleet::waves::Size;
 use manifest::{
     drift_name, duration_text, missing_name, owner_change_name, policy_text, settings_text,
     size_text, versions_text,
 };
+use otelconfig::family::delivery_hash;
+use otelconfig::host::LocalConfig;
 use partition::client::agents::{CountMatching, Tally};
 use partition::control::{
     BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, settings,
     settings_in_force,
 };
 use partition::is_failing;
+use primitives::share::WHOLE;
 use proto::api;
 use proto::store::{self, RevisionState};
 use state::partition::allocation::Load;
@@ -81,7 +81,7 @@ impl Api {
     fn revision_view(&self, stored: &store::Revision) -> api::Revision {
         let roles = stored.roles.iter().map(|r| {
             let config = partition::control::config_map(&r.config);
-            let selector = fleet::selector::Selector::parse(&r.selector).ok();
+            let selector = primitives::selector::Selector::parse(&r.selector).ok();
             let matched = selector.map_or(0, |selector| {
                 self.node.gather(&CountMatching(selector)).sum()
             });
@@ -287,7 +287,10 @@ pub(super) fn source(documents: &Documents, source: &store::Source) -> api::Sour
         budget: budget.is_some_and(|it| it.value.source == source.name),
         appliers: source.appliers.clone(),
         overlays: overlays
-            .map(|(name, _)| name.trim_start_matches(fleet::overlay::PREFIX).to_owned())
+            .map(|(name, _)| {
+                name.trim_start_matches(otelconfig::overlay::PREFIX)
+                    .to_owned()
+            })
             .collect(),
         policies: policies.map(|(name, _)| name.clone()).collect(),
     }

@@ -2,9 +2,9 @@
 
 use control::overlays::progress::{Progress, is_urgent, listed, results};
 use fleet::bucket::{Bucket, Counts};
-use fleet::overlay::stages::{self, Status};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;
+use otelconfig::overlay::stages::{self, Status};
 use partition::control::{Documents, rollout_state};
 use proto::api::{self, FamilyStatus};
 use proto::store::{self, OverlayFamily};

@@ -8,10 +8,10 @@ use control::packages;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
-use fleet::selector::{Facts, Selector};
 use manifest::Manifest;
 use partition::client::agents::GetRow;
 use partition::control::{Documents, rollout_state};
+use primitives::selector::{Facts, Selector};
 use proto::{api, store};
 use tonic::{Code, Status};
 

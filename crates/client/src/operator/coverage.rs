@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args, Subcommand, ValueEnum};
-use fleet::wording::thousands;
+use primitives::wording::thousands;
 use proto::api::{self, GapKind};
 use proto::operator::HOST_LIST_BYTES_MAX;
 

@@ -182,7 +182,7 @@ async fn store(
 fn check_same_object(object: &Object, yaml: &str) -> Result<(), Failure> {
     let documents = proto::yaml::parse_all(yaml)
         .map_err(|error| Failure::usage(clean(&format!("the edit is not valid YAML: {error}"))))?;
-    let is_same = |document: &fleet::value::Value| {
+    let is_same = |document: &otelconfig::value::Value| {
         let text = |path: &[&str]| document.at(path).and_then(|value| value.as_str());
         text(&["kind"]).is_some_and(|kind| kind.eq_ignore_ascii_case(object.kind.name()))
             && text(&["metadata", "name"]) == Some(&object.name)

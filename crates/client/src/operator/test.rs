@@ -6,9 +6,9 @@ mod objects;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use fleet::family::delivery_hash;
-use fleet::leak_test::LeakTest;
 use leaktest::{Collector, Rig};
+use otelconfig::family::delivery_hash;
+use otelconfig::leak_test::LeakTest;
 use proto::api::{LeakTestResult, TestOutcome};
 
 use super::manifests;

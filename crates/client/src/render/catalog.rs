@@ -1,6 +1,6 @@
 //! The output of `muster agents diff`.
 
-use fleet::wording::plural;
+use primitives::wording::plural;
 use proto::api::{self, CatalogChangeKind, CatalogEntry};
 
 use crate::render::Style;

@@ -1,11 +1,11 @@
 //! The output of `muster rollout certificate` and `rollout verify`.
 
-use fleet::wording::{plural, thousands};
 use formats::certificate::document::{Line, Statement};
 use formats::certificate::overlay::{
     EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED, UPDATED,
 };
 use formats::certificate::period;
+use primitives::wording::{plural, thousands};
 use proto::api;
 use serde::Serialize;
 

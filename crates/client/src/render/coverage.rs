@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use fleet::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 use proto::api::{self, GapKind, HostListFormat};
 
 use crate::render::Style;

@@ -1,7 +1,7 @@
 //! The output of `muster leaks`.
 
-use fleet::wording::{duration, percent};
 use formats::certificate::period::METHOD;
+use primitives::wording::{duration, percent};
 use proto::api::{self, LeakStatus};
 
 use crate::render::table::table;

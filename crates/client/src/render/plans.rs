@@ -41,7 +41,7 @@ pub fn plan(plan: &api::Plan, style: &Style) -> String {
     }
     text += &format!("\nroles are updated {}\n", roles(plan.interleave));
     if plan.drain_timeout_ms > 0 {
-        let timeout = fleet::duration::duration_text(plan.drain_timeout_ms);
+        let timeout = primitives::duration::duration_text(plan.drain_timeout_ms);
         text += &format!("an offer waits up to {timeout} for a backlog to drain\n");
     }
     for (index, wave) in waves(plan).iter().enumerate() {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, UNIX_EPOCH};
 
-pub use fleet::wording::{plural, thousands};
+pub use primitives::wording::{plural, thousands};
 
 /// A duration rounded down to one unit, such as `45s`, `3m`, `5h` or `12d`.
 pub fn age(ms: u64) -> String {

@@ -1,8 +1,8 @@
 //! What a completed rollout did not verify, and what operators overrode.
 
 use fleet::bucket::Bucket;
-use fleet::wording::plural;
 use formats::certificate::document::Caveat;
+use primitives::wording::plural;
 use proto::api;
 use proto::store;
 

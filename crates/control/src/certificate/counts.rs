@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use fleet::sensitive::status::Status;
 use formats::certificate::document::{AgentCounts, Caveat, Kind, Line};
 use formats::certificate::overlay::{Counts, LAST_MATCH, Records};
+use otelconfig::sensitive::status::Status;
 use partition::control::Documents;
 use proto::store;
 

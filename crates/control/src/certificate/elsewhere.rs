@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::gaps::Cause;
-use fleet::selector::Facts;
-use fleet::sensitive::status::Status;
-use fleet::wording::plural;
 use formats::certificate::document::{Caveat, Kind, Line};
+use otelconfig::gaps::Cause;
+use otelconfig::sensitive::status::Status;
+use primitives::selector::Facts;
+use primitives::wording::plural;
 use state::inventory::Row;
 
 /// The status of a member whose effective config has the overlay.

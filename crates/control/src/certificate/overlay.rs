@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::redact::redact_text;
-use fleet::wording::plural;
 use formats::certificate::document::{Caveat, Kind, Line, Role, Statement};
 use formats::certificate::overlay::{
     EXCLUDED, FAILED, Family, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED,
     Test, TestedConfig, UPDATED,
 };
+use otelconfig::redact::redact_text;
 use partition::control::Documents;
 use partition::control::files;
 use partition::ledger::{Fatal, now_ms, table};
+use primitives::wording::plural;
 use prost::Message;
 use proto::api::{LeakTestResult, TestOutcome};
 use proto::store;
@@ -55,7 +55,7 @@ pub(super) fn complete(
     found.extend(family_caveats(&overlay, planned));
     found.extend(super::elsewhere::caveat(lines));
     found.extend(leaks.into_iter().flat_map(counts::caveats));
-    let exceptions = fleet::exception::live(&spec.exceptions, now_ms());
+    let exceptions = otelconfig::exception::live(&spec.exceptions, now_ms());
     found.extend(
         exceptions
             .iter()
@@ -101,7 +101,7 @@ fn role(role: &store::Role) -> Role {
 fn families(
     documents: &Documents,
     rollout: &store::Rollout,
-    spec: &fleet::overlay::Overlay,
+    spec: &otelconfig::overlay::Overlay,
     lines: &[Line],
 ) -> Vec<Family> {
     let planned = rollout.overlay.iter().flat_map(|it| &it.families);

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::overlay::{Overlay, qualified};
-use fleet::sensitive::status::Status;
-use fleet::wording::percent;
 use formats::certificate::document::Caveat;
 use formats::certificate::overlay::SKIPPED;
 use formats::certificate::period::{Agent, Gap, Interval, METHOD, Records, Statement, Version};
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::status::Status;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
+use primitives::wording::percent;
 use proto::api;
 use proto::store::{Rollout, RolloutState};
 use state::control::history::RolloutSummary;

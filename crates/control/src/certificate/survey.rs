@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use fleet::gaps::{Cause, Situation, Verdict, cause};
-use fleet::overlay::Overlay;
 use formats::certificate::document::{Kind, Line};
+use otelconfig::gaps::{Cause, Situation, Verdict, cause};
+use otelconfig::overlay::Overlay;
 use partition::Partition;
 use partition::client::{Query, StoreError};
 use partition::control::Documents;

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use fleet::digest::Digest;
-use fleet::family::Role;
-use fleet::host::{Local, LocalConfig};
-use fleet::selector::Selector;
-use fleet::validate::{self, Severity, validate};
-use fleet::value::Value;
-use fleet::variables::Variables;
 use manifest::checks::{by_row, told};
+use otelconfig::family::Role;
+use otelconfig::host::{Local, LocalConfig};
+use otelconfig::validate::{self, Severity, validate};
+use otelconfig::value::Value;
+use otelconfig::variables::Variables;
+use primitives::digest::Digest;
+use primitives::selector::Selector;
 use proto::api::Finding;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -151,7 +151,7 @@ fn on_host(
     config: (&Value, LocalConfig),
     effective: Option<Value>,
 ) -> Option<Local> {
-    Some(fleet::host::check(
+    Some(otelconfig::host::check(
         config,
         &delivered(cx, row)?,
         &effective?,

@@ -2,16 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::digest::Digest;
-use fleet::family::Role;
-use fleet::host::{LocalConfig, PORTS_ATTRIBUTE};
-use fleet::selector::{Facts, Selector};
-use fleet::validate;
-use fleet::value::{Path, Value};
-use fleet::variables::Variables;
 use manifest::checks::{by_row, told};
+use otelconfig::family::Role;
+use otelconfig::host::{LocalConfig, PORTS_ATTRIBUTE};
+use otelconfig::validate;
+use otelconfig::value::{Path, Value};
+use otelconfig::variables::Variables;
 use partition::Partition;
 use partition::client::Query;
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Selector};
 use proto::api::Finding;
 use proto::store::Link;
 use state::control::variables::Merged;
@@ -38,7 +38,7 @@ pub fn closed_ports(cx: &Context, roles: &[Role], variables: Option<&Variables>)
         let found = by_row(&role.config, variables, |values| {
             let config = (&merged.with(values), LocalConfig::of(&role.config));
             let closed = |it: &Host| {
-                fleet::host::closed_ports(&it.ports, config, &it.delivered, &it.effective)
+                otelconfig::host::closed_ports(&it.ports, config, &it.delivered, &it.effective)
             };
             let ports: BTreeSet<u16> = hosts.iter().flat_map(closed).collect();
             ports.into_iter().map(error).collect()

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::evidence::{self, Agent, CONTROL_MAX, MEMBERS_MAX, Progress, Report};
 use fleet::rollout::{Check, Finding, Rollout, State};
-use fleet::telemetry::{DEFAULT_INTERVAL_MS, Telemetry};
+use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, Telemetry};
 use prost::Message;
 use proto::store::SampledAgent;
 use proto::{api, store};

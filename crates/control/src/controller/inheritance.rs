@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use fleet::desired_state::PinTarget;
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 
 use proto::cluster::PartitionSummary;
 use proto::edge::notice;

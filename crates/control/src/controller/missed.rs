@@ -4,8 +4,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use fleet::family::Role;
 use futures::StreamExt;
+use otelconfig::family::Role;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use fleet::family::stop_delivery;
 use futures::StreamExt;
+use otelconfig::family::stop_delivery;
 use partition::client::Query;
 use partition::ledger::{act, now_ms};
 use partition::runtime::Instant;

@@ -1,12 +1,12 @@
 //! Turns the steps of a plan into one entry of the control group.
 
 use fleet::bucket::{Bucket, Counts};
-use fleet::collector::INSTALL_ERROR;
 use fleet::desired_state::Scope;
 use fleet::offer::Failure;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{Observed, RollbackCounts, State, Step};
-use fleet::wording::plural;
+use otelconfig::collector::INSTALL_ERROR;
+use primitives::wording::plural;
 use proto::api::Reason;
 use proto::store::{self, RevisionState};
 

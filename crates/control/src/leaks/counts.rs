@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::sensitive::Sensitive;
-use fleet::sensitive::status::Status;
 use fleet::usage::counts::{SIGNALS, Subject};
+use otelconfig::sensitive::Sensitive;
+use otelconfig::sensitive::status::Status;
 use proto::api::{self, LeakStatus};
 use proto::store::{LeakRow, LeakRowKind};
 use serde::{Deserialize, Serialize};

@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use fleet::overlay::qualified;
-use fleet::sensitive::gap::Gap;
-use fleet::wording::plural;
+use otelconfig::overlay::qualified;
+use otelconfig::sensitive::gap::Gap;
 use partition::control::Documents;
+use primitives::wording::plural;
 use proto::api;
 use serde::{Deserialize, Serialize};
 use state::layout::{DEFAULT_REGION, stored_region};

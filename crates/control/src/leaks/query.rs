@@ -4,11 +4,11 @@ mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::exception::Exception;
-use fleet::overlay::Overlay;
-use fleet::sensitive::status::Status;
 use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
+use otelconfig::exception::Exception;
+use otelconfig::overlay::Overlay;
+use otelconfig::sensitive::status::Status;
 use partition::client::Query;
 use partition::ledger::Fatal;
 use partition::{Partition, chain};
@@ -303,7 +303,7 @@ impl Reader<'_> {
 /// The pattern and the signal of each kind of match.
 pub(crate) fn kinds<'a>(
     step: &Step,
-    counter: &'a fleet::sensitive::Sensitive,
+    counter: &'a otelconfig::sensitive::Sensitive,
 ) -> Vec<(&'a str, &'static str)> {
     let named = |(signal, pattern): (u8, Option<u8>)| {
         Some((

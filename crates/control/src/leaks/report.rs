@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use fleet::sensitive::Sensitive;
-use fleet::sensitive::status::Status;
+use otelconfig::sensitive::Sensitive;
+use otelconfig::sensitive::status::Status;
 use proto::api;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};

@@ -1,8 +1,8 @@
 //! Which agents and which period a report covers.
 
 use fleet::governance::grants::TEAM_LABEL;
-use fleet::selector::{Selector, Term};
 use fleet::usage::counts::KEPT_MS;
+use primitives::selector::{Selector, Term};
 use serde::{Deserialize, Serialize};
 use state::leaks::buckets::Bucket;
 use state::leaks::rows::ANY;

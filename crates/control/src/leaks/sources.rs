@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use fleet::sensitive::Sensitive;
 use fleet::usage::counts::{SIGNALS, Step, Subject};
+use otelconfig::sensitive::Sensitive;
 use proto::api;
 use serde::{Deserialize, Serialize};
 

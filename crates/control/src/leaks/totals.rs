@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use fleet::sensitive::gap::Gap;
+use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
 use partition::client::Query;
 use partition::ledger::{Fatal, View, now_ms, table};

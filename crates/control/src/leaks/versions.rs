@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::gaps::{Demand, Verdict};
-use fleet::overlay::{Overlay, qualified};
-use fleet::sensitive::Sensitive;
+use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::Sensitive;
 use partition::control::Documents;
 use proto::store::Match;
 use state::control::history::RolloutSummary;

@@ -1,10 +1,10 @@
 //! Starts the rollouts that follow from `apply --activate`.
 
 use fleet::source::{Kind, check_activation};
-use fleet::wording::plural;
 use partition::chain;
 use partition::control::{Documents, plan_spec, rollout_state};
 use partition::runtime::block_in_place;
+use primitives::wording::plural;
 use proto::api::{ApplyRequest, Finding, FindingKind, PreviewResponse, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 
@@ -114,7 +114,7 @@ pub(super) fn order(outcome: &Outcome, plan: &str, idempotency_key: &str) -> Sta
 /// As a rollout names it.
 pub(super) fn name_of(outcome: &Outcome) -> String {
     match outcome.kind.as_str() {
-        "Overlay" => fleet::overlay::qualified(&outcome.name),
+        "Overlay" => otelconfig::overlay::qualified(&outcome.name),
         _ => outcome.name.clone(),
     }
 }

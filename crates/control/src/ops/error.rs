@@ -5,13 +5,13 @@
 
 use std::fmt;
 
-use fleet::digest::Digest;
 use fleet::governance::{actor, approval, freeze, pin, supersede, urgent};
 use fleet::membership::ReachExceeded;
 use fleet::revisions::{NoRollbackTarget, NotForward};
 use fleet::source;
 use partition::client::Unreadable;
 use partition::ledger::{Fatal, ProposeError, ReadError};
+use primitives::digest::Digest;
 use proto::store;
 use state::layout::Region;
 
@@ -81,7 +81,7 @@ pub enum NotFound {
     Budget,
     #[error("there is no {}: list the existing objects with `muster families list` and `muster plans list`", .0.join(", no "))]
     Objects(Vec<String>),
-    #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(fleet::overlay::PREFIX))]
+    #[error("there is no overlay `{}`: list them with `muster overlays list`", .0.trim_start_matches(otelconfig::overlay::PREFIX))]
     Overlay(String),
     #[error("the overlay does not select family {0}, and the family does not have it")]
     InOverlay(String),
@@ -143,7 +143,7 @@ pub enum Invalid {
     #[error("preview {0} is for family {1}, not {2}")]
     PreviewFamily(String, String, String),
     #[error(transparent)]
-    Name(#[from] fleet::family::Error),
+    Name(#[from] otelconfig::family::Error),
     #[error(transparent)]
     Freeze(#[from] freeze::Error),
     #[error(transparent)]

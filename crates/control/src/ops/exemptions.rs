@@ -1,10 +1,10 @@
 //! Keeps a team's role from bringing further agents under an exception, or into a family that is excluded from masking.
 
-use fleet::exception::Exception;
-use fleet::selector::Selector;
+use otelconfig::exception::Exception;
 use partition::control::Documents;
 use partition::control::overlays::exceptions;
 use partition::ledger::now_ms;
+use primitives::selector::Selector;
 use proto::store;
 
 use super::error::Denied;

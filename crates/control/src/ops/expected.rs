@@ -31,7 +31,9 @@ fn check_revisions(
             Manifest::Family(spec) if spec.name == *name => {
                 Some(validation::is_needed(documents, spec))
             }
-            Manifest::Overlay { spec, .. } if fleet::overlay::qualified(&spec.name) == *name => {
+            Manifest::Overlay { spec, .. }
+                if otelconfig::overlay::qualified(&spec.name) == *name =>
+            {
                 Some(
                     documents
                         .overlay(name, latest)

@@ -2,8 +2,8 @@
 
 use std::num::NonZero;
 
-use fleet::family::check_name;
 use fleet::governance::freeze::NO_END_MS;
+use otelconfig::family::check_name;
 use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{EndFreezeRequest, SetFreezeRequest};
 use proto::store::Freeze;

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use fleet::digest::Digest;
-use fleet::overlay::{PREFIX, qualified};
 use fleet::source::{Kind, Object, Stored};
 use manifest::{FamilySpec, Manifest, overlay_manifest, settings_text, spec_of};
+use otelconfig::overlay::{PREFIX, qualified};
 use partition::control::overlays::{authored_hash, fleet_policy};
 use partition::control::{BUDGET_KEY, Documents, digest, plan_spec, rollout_state, settings};
 use partition::ledger::{now_ms, put, table};
+use primitives::digest::Digest;
 use proto::store;
 
 use super::transaction::Transaction;

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use fleet::exception::Exception;
-use fleet::family::Role;
-use fleet::overlay::stages::Status;
-use fleet::overlay::{Overlay, qualified};
-use fleet::policy::FleetPolicy;
-use fleet::sensitive::masks;
 use manifest::{FamilySpec, Manifest};
+use otelconfig::exception::Exception;
+use otelconfig::family::Role;
+use otelconfig::overlay::stages::Status;
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::policy::FleetPolicy;
+use otelconfig::sensitive::masks;
 use partition::control::Documents;
 use partition::control::overlays::{fleet_policy_to_store, overlay_to_store, version_in};
 use partition::ledger::{now_ms, once};
@@ -271,7 +271,7 @@ pub(super) fn unknown_patterns(
     let warning = |(_, name)| {
         let message = format!(
             "no overlay in use has the pattern `{name}`; the built-in ones are {}",
-            fleet::sensitive::built_in_names().join(", ")
+            otelconfig::sensitive::built_in_names().join(", ")
         );
         checks::warning(FindingKind::Policy, "", message)
     };

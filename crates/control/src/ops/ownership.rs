@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 
 use fleet::desired_state::overrides::{self, Override, OverrideError};
 use fleet::desired_state::{Condition, Reason, Snapshot};
-use fleet::digest::Digest;
 use fleet::reasons::Waiting;
-use fleet::variables::row_name;
+use otelconfig::variables::row_name;
 use partition::client::agents::GetRecord;
 use partition::client::{Located, Query, register};
 use partition::control::Documents;
 use partition::{Partition, assignment_of, assignments_of, desired_of};
+use primitives::digest::Digest;
 use prost::Message;
 use proto::store;
 use proto::uid::Uid;

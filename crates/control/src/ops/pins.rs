@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZero;
 
 use fleet::desired_state::{PinTarget, RevisionNumber};
-use fleet::family::check_name;
 use fleet::governance::grants::{TEAM_LABEL, is_confined, team_term};
 use fleet::governance::pin;
-use fleet::selector::{Facts, Selector};
+use otelconfig::family::check_name;
 use partition::client::Located;
 use partition::client::agents::GetRow;
 use partition::control::{self, Documents};
 use partition::ledger::{delete_any, now_ms, once, table};
+use primitives::selector::{Facts, Selector};
 use proto::api::{RemovePinRequest, SetPinRequest};
 use proto::store::Pin;
 use proto::uid::Uid;

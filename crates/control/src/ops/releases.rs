@@ -1,8 +1,8 @@
 //! Refuses a feature while a node runs a release that lacks it. As the leader, that node would ignore the feature's fields,
 //! and drop them from the documents that it rewrites.
 
-use fleet::host::LocalConfig;
 use manifest::Manifest;
+use otelconfig::host::LocalConfig;
 use partition::control::Documents;
 
 use super::error::{Refused, Result};

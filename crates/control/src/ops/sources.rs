@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::family::check_name;
 use fleet::governance::grants::is_named;
 use fleet::source::{self, Kind, Object};
-use fleet::wording::plural;
+use otelconfig::family::check_name;
 use partition::control::{BUDGET_KEY, Documents, built_in_plan};
 use partition::ledger::{now_ms, once};
+use primitives::wording::plural;
 use proto::api::{AdoptRequest, ApplyRequest, DeleteSourceRequest, SetSourceRequest};
 use proto::store;
 

@@ -4,8 +4,6 @@
 use std::collections::BTreeMap;
 
 use fleet::rollout::{PlanSpec, UNREADABLE};
-use fleet::selector::Selector;
-use fleet::wording::plural;
 use manifest::text_diff::{invisible_change, normalized};
 use manifest::{FamilySpec, Manifest, spec_of};
 use partition::client::{Unreadable, track};
@@ -14,6 +12,8 @@ use partition::control::variables;
 use partition::control::{Documents, is_draft, policy_to_store, role_to_store, settings_to_store};
 use partition::ledger::once;
 use partition::runtime::unblock;
+use primitives::selector::Selector;
+use primitives::wording::plural;
 use proto::api::{self, Finding, FindingKind};
 use proto::store;
 

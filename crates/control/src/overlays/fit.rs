@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use fleet::components::Policy;
-use fleet::overlay::{Overlay, qualified};
 use fleet::rollout::{PlanSpec, WaveSpec};
-use fleet::selector::Version;
-use fleet::sensitive::Sensitive;
 use fleet::waves::Size;
-use fleet::wording::plural;
+use otelconfig::components::Policy;
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::Sensitive;
 use partition::control::{Documents, revision_settings};
 use partition::ledger::entry;
+use primitives::selector::Version;
+use primitives::wording::plural;
 use prost::Message;
 use proto::api::{Finding, FindingKind, LeakTestResult};
 use proto::store;

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::exception::{self, Exception};
 use fleet::membership::reach_limit;
-use fleet::overlay::{Overlay, stages};
 use fleet::rollout::PlanSpec;
-use fleet::selector::Version;
-use fleet::sensitive::branch;
-use fleet::value::Value;
+use otelconfig::exception::{self, Exception};
+use otelconfig::overlay::{Overlay, stages};
+use otelconfig::sensitive::branch;
+use otelconfig::value::Value;
 use partition::control::{Documents, config_map, digest, plan_to_store, rollout_state, variables};
 use partition::ledger::now_ms;
 use partition::merged_config;
+use primitives::digest::Digest;
+use primitives::selector::Version;
 use prost::Message;
 use proto::api::{self, FamilyPreview, FindingKind};
 use proto::store::{self, OverlayFamily};
@@ -243,9 +243,9 @@ pub fn redacted_manifest(documents: &Documents, name: &str, version: u64) -> Str
         && spec.sensitive.is_none()
     {
         let parsed = proto::yaml::parse(&spec.config).unwrap_or_default();
-        let redacted = fleet::redact::redact(&parsed);
+        let redacted = otelconfig::redact::redact(&parsed);
         // Parsing drops comments, which can hold secrets too.
-        if redacted != parsed || fleet::redact::redact_text(&spec.config) != spec.config {
+        if redacted != parsed || otelconfig::redact::redact_text(&spec.config) != spec.config {
             spec.config = proto::yaml::to_yaml(&redacted);
         }
     }
@@ -386,7 +386,8 @@ impl Candidate {
             return;
         };
         let roles = stable.roles.iter().zip(&composed.roles);
-        let found = roles.flat_map(|(old, new)| fleet::diff::effects(&merged(old), &merged(new)));
+        let found =
+            roles.flat_map(|(old, new)| otelconfig::diff::effects(&merged(old), &merged(new)));
         all.add("", &found.collect::<Vec<_>>(), self.shown.changed);
     }
 
@@ -453,7 +454,7 @@ fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api
         .filter(|(old, new)| old.config != new.config);
     let changes = |(old, new): (&store::Role, &store::Role)| api::RoleChanges {
         role: new.name.clone(),
-        changes: fleet::diff::diff(&service(old), &service(new))
+        changes: otelconfig::diff::diff(&service(old), &service(new))
             .changes()
             .iter()
             .map(typed::change)

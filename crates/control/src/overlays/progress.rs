@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::{Bucket, Counts};
-use fleet::overlay::Overlay;
-use fleet::overlay::stages::{self, Status};
 use fleet::reasons::Waiting;
 use fleet::rollout::State;
+use otelconfig::overlay::Overlay;
+use otelconfig::overlay::stages::{self, Status};
 use partition::control::overlays::version_in;
 use partition::control::{Documents, rollout_state};
 use prost::Message;
@@ -160,7 +160,7 @@ impl<'d> Progress<'d> {
             Waiting::Freeze { name, .. } => format!("freeze `{name}` holds it"),
             Waiting::Approvals { done, needed, .. } => format!(
                 "it requires {}, and version {} has {done} for this plan",
-                fleet::wording::plural(needed, "approval"),
+                primitives::wording::plural(needed, "approval"),
                 self.parent.to
             ),
             other => other.to_string(),

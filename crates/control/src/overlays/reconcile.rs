@@ -1,8 +1,8 @@
 //! Moves an overlay's rollout: starts a child for each family that lacks the version, stage by stage.
 
-use fleet::overlay::stages::{self, Status};
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{PlanSpec, State, rollback_plan};
+use otelconfig::overlay::stages::{self, Status};
 use partition::control::files;
 use partition::control::{Doc, Documents, plan_to_store, revision_key, rollout_state};
 use partition::ledger::{ProposeError, act, entry, now_ms, put, table};

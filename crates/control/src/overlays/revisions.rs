@@ -3,16 +3,16 @@
 //! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
 //! other overlays, because it is older, is composed again under a new number when its rollout starts.
 
-use fleet::digest::Digest;
-use fleet::family::Role;
-use fleet::overlay::{Overlay, PREFIX};
-use fleet::redact::literal_secrets;
-use fleet::telemetry::hides_counts;
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
+use otelconfig::family::Role;
+use otelconfig::overlay::{Overlay, PREFIX};
+use otelconfig::redact::literal_secrets;
+use otelconfig::telemetry::hides_counts;
 use partition::control::overlays::{authored_hash, uses};
 use partition::control::{Documents, is_draft, role, role_to_store};
 use partition::ledger::now_ms;
 use partition::merged_config;
+use primitives::digest::Digest;
 use proto::api::{self, FindingKind};
 use proto::store::{self, OverlayUse, RevisionState};
 

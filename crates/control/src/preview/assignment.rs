@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::collector::Need;
-use fleet::family::order;
-use fleet::redact::redact_text;
 use fleet::rollout::{Direction, HeldByPins, OutOfOrder, PlanSpec, Role, Rollout, State, WaveSpec};
 use fleet::waves::{self, Assigned, Groups};
+use otelconfig::collector::Need;
+use otelconfig::family::order;
+use otelconfig::redact::redact_text;
 use proto::uid::Uid;
 use proto::{api, store};
 
@@ -231,12 +231,12 @@ fn planned(
     (back, mut after): (bool, BTreeMap<String, Vec<String>>),
     (assigned, continue_at): (&[Assigned], &[u32]),
 ) -> Rollout {
-    let mut roles: Vec<fleet::family::Role> = revision.roles.iter().filter_map(role).collect();
+    let mut roles: Vec<otelconfig::family::Role> = revision.roles.iter().filter_map(role).collect();
     for role in &mut roles {
         role.after = after.remove(&role.name).unwrap_or_default();
     }
     let ordered = order(&revision.family, &roles).unwrap_or_else(|_| roles.iter().collect());
-    let entered = |role: &fleet::family::Role| {
+    let entered = |role: &otelconfig::family::Role| {
         let index = revision.roles.iter().position(|r| r.name == role.name);
         let assigned = index.and_then(|index| assigned.get(index));
         let (wave_ends, wave_specs) = assigned
@@ -386,8 +386,8 @@ mod tests {
         };
         let wave = |(at, zone): (usize, &Option<&str>)| WaveSpec {
             size: match at + 1 == zones.len() {
-                true => Size::Percent(fleet::share::WHOLE),
-                false => Size::Percent(fleet::share::WHOLE / 2),
+                true => Size::Percent(primitives::share::WHOLE),
+                false => Size::Percent(primitives::share::WHOLE / 2),
             },
             zone: zone.map(str::to_owned),
             ..WaveSpec::default()

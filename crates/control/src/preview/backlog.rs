@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::duration::duration_text;
 use fleet::rollout::PlanSpec;
-use fleet::wording::plural;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{Candidate, Partition};
+use primitives::digest::Digest;
+use primitives::duration::duration_text;
+use primitives::wording::plural;
 use proto::api::{FamilyPreview, Finding, FindingKind};
 use proto::store::Link;
 use proto::uid::Uid;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fleet::family::Role;
-use fleet::wording::plural;
+use otelconfig::family::Role;
+use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 
 use super::Inputs;

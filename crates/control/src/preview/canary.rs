@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use fleet::rollout::{Check, PlanSpec};
-use fleet::wording::plural;
+use primitives::wording::plural;
 use proto::api::{BeforeCanary, Finding, FindingKind};
 
 use crate::checks::warning;

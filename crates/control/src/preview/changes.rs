@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::consistency::{Difference, Origin, Sort, content};
-use fleet::diff::{Change, Kind, diff, masked_effects, redact_changes};
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::host::{self, LocalConfig, Overlap, Removal};
-use fleet::value::{Map, Value};
-use fleet::variables::{Mask, Values};
+use otelconfig::consistency::{Difference, Origin, Sort, content};
+use otelconfig::diff::{Change, Kind, diff, masked_effects, redact_changes};
+use otelconfig::family::ConfigMap;
+use otelconfig::host::{self, LocalConfig, Overlap, Removal};
+use otelconfig::value::{Map, Value};
+use otelconfig::variables::{Mask, Values};
 use partition::control::variables::{Merged, Rendered};
+use primitives::digest::Digest;
 use proto::api;
 use proto::uid::Uid;
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use fleet::family::Role;
 use fleet::rollout::{Check, PlanSpec};
-use fleet::validate::Policy;
-use fleet::wording::plural;
 use manifest::settings_change;
+use otelconfig::family::Role;
+use otelconfig::validate::Policy;
 use partition::client::Query;
 use partition::control::{Settings, is_draft, policy, variables};
 use partition::{Candidate, Partition};
+use primitives::wording::plural;
 use proto::api::{Finding, FindingKind, PreviewResponse};
 use proto::uid::Uid;
 

@@ -6,12 +6,12 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::consistency::{Consistency, compare};
-use fleet::digest::Digest;
-use fleet::host::LocalConfig;
-use fleet::value::Value;
-use fleet::variables::Mask;
+use otelconfig::consistency::{Consistency, compare};
+use otelconfig::host::LocalConfig;
+use otelconfig::value::Value;
+use otelconfig::variables::Mask;
 use partition::control::files;
+use primitives::digest::Digest;
 use proto::api;
 use proto::store;
 use proto::uid::Uid;
@@ -428,7 +428,7 @@ impl<'a> Comparer<'a> {
         }
         let parsed = self
             .parse(bodies)?
-            .map(|it| Arc::new(fleet::import::without_disabled_protocols(&it)));
+            .map(|it| Arc::new(otelconfig::import::without_disabled_protocols(&it)));
         self.parsed.insert(bodies.clone(), parsed.clone());
         Ok(parsed)
     }
@@ -452,7 +452,7 @@ impl<'a> Comparer<'a> {
             let name = resource_key(&parsed).unwrap_or_else(|| format!("{i:04}"));
             files.insert(name, parsed);
         }
-        Ok(fleet::merge::merge(&files).ok())
+        Ok(otelconfig::merge::merge(&files).ok())
     }
 
     /// `None` if the revision is no longer stored.

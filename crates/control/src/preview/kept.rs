@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::membership::reach_limit;
-use fleet::wording::plural;
+use primitives::wording::plural;
 use prost::Message;
 use proto::{api, store};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fleet::host::{Overlap, Removal};
-use fleet::wording::plural;
+use otelconfig::host::{Overlap, Removal};
+use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 
 use crate::checks::warning;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use fleet::rollout::{Direction, Rollout};
-use fleet::wording::plural;
 use partition::Candidate;
+use primitives::wording::plural;
 use proto::api::FindingKind;
 use proto::uid::Uid;
 use proto::{api, store};

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::collector::Need;
-use fleet::components::{self, Used};
+use otelconfig::collector::Need;
+use otelconfig::components::{self, Used};
 use proto::store;
 
 use crate::Context;
@@ -56,7 +56,7 @@ fn leave_out(
             candidate.absent_from = candidate.role.take();
             candidate.conflict = None;
             // Adoption replaces every pod that only reported, so advice for those would mislead.
-            (candidate.left_out).take_if(|why| why == fleet::gaps::REPORT_ONLY);
+            (candidate.left_out).take_if(|why| why == otelconfig::gaps::REPORT_ONLY);
             candidate.left_out.get_or_insert_with(|| ABSENT.to_owned());
         }
         let Some(role) = candidate.role else {

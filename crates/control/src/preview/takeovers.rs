@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::churn::Identity;
-use fleet::wording::plural;
 use partition::client::Query;
 use partition::{Candidate, Partition};
+use primitives::wording::plural;
 use proto::api::{self, FindingKind};
 use proto::uid::Uid;
 

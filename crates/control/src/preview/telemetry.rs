@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use fleet::rollout::{Check, PlanSpec};
-use fleet::selector::Facts;
-use fleet::telemetry::{READY_ATTRIBUTE, Telemetry};
-use fleet::wording::plural;
+use otelconfig::telemetry::{READY_ATTRIBUTE, Telemetry};
+use primitives::selector::Facts;
+use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 use proto::uid::Uid;
 

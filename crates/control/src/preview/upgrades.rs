@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::collector::Need;
-use fleet::redact::redact_text;
-use fleet::wording::plural;
+use otelconfig::collector::Need;
+use otelconfig::redact::redact_text;
 use partition::client::Located;
 use partition::client::agents::GetRow;
+use primitives::wording::plural;
 use proto::api::{Effect, EffectKind, FindingKind, PreviewResponse};
 
 use super::{EXAMPLES, Inputs, located};

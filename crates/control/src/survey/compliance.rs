@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use fleet::exception::{self, Exception};
-use fleet::gaps::{Cause, Demand, Situation, Verdict, cause};
-use fleet::overlay::qualified;
-use fleet::selector::Selector;
-use fleet::sensitive::Sensitive;
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
-use fleet::wording::{plural, thousands};
+use otelconfig::exception::{self, Exception};
+use otelconfig::gaps::{Cause, Demand, Situation, Verdict, cause};
+use otelconfig::overlay::qualified;
+use otelconfig::sensitive::Sensitive;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::Documents;
 use partition::ledger::now_ms;
+use primitives::selector::Selector;
+use primitives::wording::{plural, thousands};
 use proto::api;
 use proto::store::{self, Link, MatchSpan, RolloutState};
 use proto::uid::Uid;

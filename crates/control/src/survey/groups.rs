@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use fleet::gaps::Cause;
+use otelconfig::gaps::Cause;
 use proto::api::{self, GapCause};
 use serde::{Deserialize, Serialize};
 use state::inventory::Row;

@@ -2,23 +2,23 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::components::{Used, unmet};
 use fleet::desired_state::{Condition, Snapshot};
-use fleet::digest::Digest;
-use fleet::family::delivery_hash;
-use fleet::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
 use fleet::governance::pin;
-use fleet::model::{Config, Kind};
-use fleet::overlay::{Overlay, qualified};
-use fleet::selector::{Facts, Version};
-use fleet::sensitive::branch;
-use fleet::telemetry::{
+use otelconfig::components::{Used, unmet};
+use otelconfig::family::delivery_hash;
+use otelconfig::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
+use otelconfig::model::{Config, Kind};
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::branch;
+use otelconfig::telemetry::{
     READY_ATTRIBUTE, Silence, hides_counts, is_before, lists_readers, why_silent,
 };
-use fleet::value::Value;
+use otelconfig::value::Value;
 use partition::client::Query;
 use partition::control::{Documents, settings};
 use partition::{Partition, desired_of, merged_config};
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Version};
 use proto::api;
 use proto::store::{self, Link, Match};
 use serde::{Deserialize, Serialize};
@@ -293,7 +293,7 @@ impl Survey {
     fn without_family(&self, row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
         match self.knows_report_only && row.is_report_only() {
             true if *verdict <= Verdict::Met => None,
-            true => Some((Cause::ReportOnly, fleet::gaps::REPORT_ONLY.to_owned())),
+            true => Some((Cause::ReportOnly, otelconfig::gaps::REPORT_ONLY.to_owned())),
             false => Some((Cause::Unassigned, "no active family manages it".to_owned())),
         }
     }

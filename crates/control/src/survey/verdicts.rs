@@ -4,11 +4,11 @@ use std::borrow::Borrow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use fleet::digest::Digest;
-use fleet::gaps::{Demand, Verdict};
-use fleet::value::Value;
+use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::value::Value;
 use partition::Partition;
 use partition::client::configs;
+use primitives::digest::Digest;
 use proto::uid::Uid;
 use state::inventory::{Columns, Row};
 

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::diff::{Effect, EffectKind};
-use fleet::wording::plural;
+use otelconfig::diff::{Effect, EffectKind};
+use primitives::wording::plural;
 use proto::api;
 
 const EFFECTS_MAX: usize = 100;
@@ -177,7 +177,7 @@ mod tests {
             kind,
             subject: subject.to_owned(),
             signals: ["logs".to_owned()].into(),
-            path: fleet::value::Path::of(["exporters", "otlp", "endpoint"]),
+            path: otelconfig::value::Path::of(["exporters", "otlp", "endpoint"]),
         }
     }
 

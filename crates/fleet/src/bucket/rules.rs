@@ -1,11 +1,11 @@
 //! The rules that give a rollout's member its status, in order. The first rule that applies decides.
 
 use super::Bucket;
-use crate::consistency::Consistency;
 use crate::desired_state::Epoch;
-use crate::digest::Digest;
 use crate::membership::Exclusion;
 use crate::offer::{Failure, Reported, State, failure_of};
+use otelconfig::consistency::Consistency;
+use primitives::digest::Digest;
 
 /// An agent that was healthy before its offer fails once it has been unhealthy for this long.
 pub const UNHEALTHY_AFTER_MS: u64 = 30_000;

@@ -1,11 +1,11 @@
 //! Member status, case by case.
 
 use super::*;
-use crate::consistency::Consistency;
 use crate::desired_state::Epoch;
-use crate::digest::Digest;
 use crate::membership::Exclusion;
 use crate::offer::{Reported, State};
+use otelconfig::consistency::Consistency;
+use primitives::digest::Digest;
 
 fn hash(name: &str) -> Digest {
     Digest::of("test", &[name.as_bytes()])

@@ -1,7 +1,7 @@
 //! What stays the same when a pod is replaced.
 
-use crate::digest::Digest;
-use crate::selector::Facts;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 /// Most attributes that a family's `identity` can name.
 pub const IDENTITY_KEYS_MAX: usize = 8;

@@ -1,8 +1,8 @@
 use super::*;
-use crate::digest::Digest;
 use crate::rollout::{Direction, Role, Rollout, State, WaveSpec, default_plan};
-use crate::selector::Facts;
 use crate::waves::Size;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 const START: u64 = 1_000_000;
 

@@ -3,11 +3,11 @@
 use super::{
     Assignment, Condition, Epoch, Owner, RevisionNumber, Snapshot, SnapshotRole, SnapshotRollout,
 };
-use crate::collector::Need;
-use crate::components::{Available, unmet};
-use crate::digest::Digest;
-use crate::family::stop_delivery;
-use crate::selector::Facts;
+use otelconfig::collector::Need;
+use otelconfig::components::{Available, unmet};
+use otelconfig::family::stop_delivery;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 /// The agent that a decision is about. `owner`, `delivery`, `revision` and `offered_by` describe its last authorised
 /// offer. The rules take that for what it runs, whatever it reports.

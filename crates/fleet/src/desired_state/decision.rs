@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::RevisionNumber;
-use crate::digest::Digest;
+use primitives::digest::Digest;
 
 /// What an agent should run, and why. `S` is `&str` in the result of [`super::desired_borrowed`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::digest::Digest;
-use crate::selector::Facts;
-use crate::variables::DEFAULT_KEY;
 use crate::waves::group_of;
+use otelconfig::variables::DEFAULT_KEY;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Deliveries {
@@ -40,7 +40,7 @@ impl Rows {
         }
     }
 
-    /// See [`crate::variables::Variables::by`].
+    /// See [`otelconfig::variables::Variables::by`].
     pub fn by(&self) -> &str {
         &self.by
     }

@@ -4,7 +4,7 @@
 
 use super::rules::{Case, Claims, Member, Outcome, first_match};
 use super::{Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, Subject, matching};
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 pub fn desired<F: Facts>(agent: &Subject<'_, F>, snapshot: &Snapshot) -> Desired {
     desired_borrowed(agent, snapshot).named()

@@ -1,7 +1,7 @@
 //! What differs between two snapshots, so that a step of one family's rollout does not re-evaluate every agent.
 
 use super::{Families, Snapshot, SnapshotFamily};
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 /// The rules read only the families that own an agent, are granted it, list it in a rollout, lend it to a rollout or
 /// select it. An agent for which none of these has changed has the same desired state in both snapshots.

@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PinTarget, Rows, Snapshot};
-use crate::collector::{ARCH_KEY, OS_KEY, platform_name};
-use crate::selector::{Term, Test};
+use otelconfig::collector::{ARCH_KEY, OS_KEY, platform_name};
+use primitives::selector::{Term, Test};
 
 /// The selector terms, variable tables and packages that read one key.
 #[derive(Default)]

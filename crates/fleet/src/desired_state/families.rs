@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, OnceLock};
 
 use super::SnapshotFamily;
-use crate::selector::{Facts, Term, Test};
+use primitives::selector::{Facts, Term, Test};
 
 /// Highest precedence first. The indexes are built on first use.
 #[derive(Clone, Debug, Default)]

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::{
     Approvals, Condition, Deliveries, Epoch, Owner, RevisionNumber, Rows, SnapshotRollout,
 };
-use crate::collector::{Collector, Need};
-use crate::components::Used;
-use crate::digest::Digest;
-use crate::selector::{Facts, Selector};
+use otelconfig::collector::{Collector, Need};
+use otelconfig::components::Used;
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Selector};
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct SnapshotFamily {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Epoch, Owner, RevisionNumber, Snapshot, SnapshotFamily, SnapshotRole, Subject};
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 /// Roles are named as in the target revision.
 #[derive(Clone, Debug, PartialEq)]

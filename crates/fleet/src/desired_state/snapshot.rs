@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::{Assignment, Claim, Families, Owner, Ownership, SnapshotFamily, SnapshotRollout};
-use crate::digest::Digest;
-use crate::selector::{Facts, Selector};
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Selector};
 
 /// Enough for a thousand changes a second for 8,900 years.
 const COUNTER_BITS: u32 = 48;

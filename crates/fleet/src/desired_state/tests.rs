@@ -6,10 +6,10 @@ use std::sync::Arc;
 use super::*;
 use proptest::prelude::*;
 
-use crate::components::{Available, Used};
-use crate::digest::Digest;
-use crate::family::stop_delivery;
-use crate::selector::Selector;
+use otelconfig::components::{Available, Used};
+use otelconfig::family::stop_delivery;
+use primitives::digest::Digest;
+use primitives::selector::Selector;
 
 mod moves;
 mod overrides;

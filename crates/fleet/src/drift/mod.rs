@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::consistency::{Content, Difference};
 use crate::desired_state::RevisionNumber;
-use crate::digest::Digest;
 use crate::offer::{Reported, State};
 use crate::versions::Violation;
+use otelconfig::consistency::{Content, Difference};
+use primitives::digest::Digest;
 
 /// One way in which an agent is not what it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]

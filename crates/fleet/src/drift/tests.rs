@@ -1,9 +1,9 @@
 //! Drift, kind by kind.
 
 use super::*;
-use crate::consistency::{Layer, content};
-use crate::selector::Version;
-use crate::value::testing::flow;
+use crate::testing::flow;
+use otelconfig::consistency::{Layer, content};
+use primitives::selector::Version;
 
 fn hash(text: &str) -> Digest {
     Digest::of("test", &[text.as_bytes()])

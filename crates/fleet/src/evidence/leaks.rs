@@ -7,7 +7,7 @@ use crate::reasons::Waiting;
 use crate::rollout::CheckResult;
 use crate::usage::counts::Step;
 use crate::usage::series::Series;
-use crate::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 
 /// What the members of a wave, or some of them, have counted since their update.
 #[derive(Clone, Debug, Default, serde::Serialize, serde::Deserialize)]

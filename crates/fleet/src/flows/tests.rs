@@ -1,8 +1,8 @@
 use super::*;
-use crate::search::Topology;
+use crate::testing::flow;
 use crate::usage::components::{Counters, Layouts, Signal};
 use crate::usage::series::{Export, Series, Totals};
-use crate::value::testing::flow;
+use otelconfig::search::Topology;
 
 /// One agent that receives logs over OTLP and gives them to every exporter, at `rate` if it has metrics.
 fn agent(role: &str, exporters: &str, rate: Option<u64>) -> Cohort {

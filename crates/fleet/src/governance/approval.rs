@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::grants::{is_same_person, person};
-use crate::digest::Digest;
 use crate::reasons::Waiting;
+use primitives::digest::Digest;
 
 /// Somebody's yes.
 #[derive(Clone, Debug, PartialEq, Eq)]

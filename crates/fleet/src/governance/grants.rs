@@ -5,8 +5,8 @@ use std::fmt;
 use std::str::FromStr;
 
 use super::actor::{Act, Role};
-use crate::family::check_name;
-use crate::selector::Selector;
+use otelconfig::family::check_name;
+use primitives::selector::Selector;
 
 /// The trusted label that names an agent's team.
 pub const TEAM_LABEL: &str = "team";

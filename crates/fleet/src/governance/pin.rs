@@ -4,7 +4,7 @@
 //! holds: bringing many agents to a revision is a rollout's work, with waves and a gate.
 
 use crate::desired_state::{PinTarget, RevisionNumber, SnapshotPin};
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 /// Longest life of a pin: a held agent gets no security fix, so somebody has to look at it four times a year.
 pub const LIFE_MS_MAX: u64 = 90 * 24 * 3_600_000;
@@ -105,7 +105,7 @@ pub fn of<'p>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::selector::Selector;
+    use primitives::selector::Selector;
     use std::collections::BTreeMap;
 
     fn pin() -> Pin {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::value::testing::{list, map, names};
+use crate::testing::{list, map, names};
 
 fn exporters(id: &str, settings: Value) -> Exporters {
     let pipelines = map([("logs", map([("exporters", names([id, "debug", "count"]))]))]);

@@ -78,7 +78,7 @@ impl From<Condition> for AgentCondition {
                 detail: components,
             },
             Condition::KeyChanged { family, role, key } => Self::OwnerChanging {
-                family: format!("{family}/{role}, {}", crate::variables::row_name(&key)),
+                family: format!("{family}/{role}, {}", otelconfig::variables::row_name(&key)),
             },
             Condition::NoRow { family, by, key } => {
                 let detail = match key {

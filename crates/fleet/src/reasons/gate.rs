@@ -5,7 +5,7 @@ use crate::evidence::{Example, Mean, Report, Symptom, Tally};
 use crate::rollout::WaveSpec;
 use crate::usage::loss::{Fault, Streak};
 use crate::waves::Size;
-use crate::wording::plural;
+use primitives::wording::plural;
 
 /// When a wave passes and when it stops. The default failure limit depends on whether it is the `first`.
 pub fn describe_gate(wave: &WaveSpec, first: bool) -> String {

@@ -22,7 +22,7 @@ pub(crate) use gate::{
 };
 pub use waiting::Waiting;
 
-use crate::wording::plural;
+use primitives::wording::plural;
 
 /// A reason with the part of the rollout that it concerns.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use crate::bucket::{self, Bucket, Counts};
 use crate::churn::{self, Refill};
 use crate::offer::Failure;
 use crate::reasons::{Cause, Waiting};
-use crate::share::WHOLE;
 use crate::waves::Size;
+use primitives::share::WHOLE;
 
 /// When a wave passes and when it stops.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,8 +4,8 @@
 //! void every stored approval. Only strings and numbers use `{:?}`.
 
 use super::{Check, CheckSpec, Gate, OnStop, PlanSpec, WaveSpec};
-use crate::digest::Digest;
 use crate::waves::Size;
+use primitives::digest::Digest;
 
 impl PlanSpec {
     /// Approvals are bound to this hash. It covers everything but the plan's name.

@@ -10,7 +10,7 @@ use super::{Role, Rollout, WaveSpec};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the plan interleaves roles, but wave {wave} of role {role} would go before {} of role {before} in its part of the fleet: give each wave a zone or selector that covers both its agents and their gateways, or remove `interleave`",
-    crate::wording::plural(*late, "member")
+    primitives::wording::plural(*late, "member")
 )]
 pub struct OutOfOrder {
     /// The role that would start too early.

@@ -1,7 +1,7 @@
 //! Refuses a rollout in which so many agents are pinned that it would prove nothing, or would break a dependent role.
 
 use super::{Direction, Role, Rollout};
-use crate::wording::plural;
+use primitives::wording::plural;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeldByPins {

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 
-use crate::duration::duration_text;
-use crate::wording::plural;
+use primitives::duration::duration_text;
+use primitives::wording::plural;
 
 use super::{PlanSpec, Role, Rollout};
 

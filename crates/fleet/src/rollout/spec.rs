@@ -5,9 +5,9 @@ use super::gate::Gate;
 use crate::desired_state::Scope;
 use crate::offer::Failure;
 use crate::reasons::Cause;
-use crate::selector::Selector;
-use crate::share::WHOLE;
 use crate::waves::{self, Size};
+use primitives::selector::Selector;
+use primitives::share::WHOLE;
 
 /// Keeps a plan short enough for an operator to follow.
 pub const WAVES_MAX: usize = 32;

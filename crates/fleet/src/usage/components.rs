@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::counts::Queued;
 use super::loss::Activity;
-use crate::model::Output;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
+use otelconfig::model::Output;
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
 pub const COMPONENTS_MAX: usize = 24;

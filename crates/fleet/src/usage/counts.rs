@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::sensitive::PATTERNS_MAX;
+use otelconfig::sensitive::PATTERNS_MAX;
 
 /// A step is dropped this long after its end.
 pub const KEPT_MS: u64 = 3_600_000;

@@ -2,8 +2,8 @@
 //!
 //! Time is watched only once an export covers it. Whatever no export explains becomes a gap.
 
-use crate::sensitive::gap::Gap;
 use crate::usage::counts::{Interval, Queued};
+use otelconfig::sensitive::gap::Gap;
 
 /// After a clean stop, a collector that starts within this time is taken to be the next one.
 const RESTART_MS: u64 = 30_000;

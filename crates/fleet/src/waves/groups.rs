@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Candidate, Size, WHOLE, share};
 use crate::churn::Agent;
-use crate::digest::Digest;
 use crate::rollout::WaveSpec;
-use crate::selector::{Facts, Selector, Test};
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Selector, Test};
 
 /// An index into [`Groups`]. Lower ones go first.
 pub type Group = u32;

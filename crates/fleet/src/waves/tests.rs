@@ -1,7 +1,7 @@
 //! Sizes and places, case by case.
 
 use super::*;
-use crate::selector::Selector;
+use primitives::selector::Selector;
 use proptest::prelude::*;
 
 /// For members without groups.

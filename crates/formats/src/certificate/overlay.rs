@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use fleet::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 use serde::{Deserialize, Serialize};
 
 use super::document::{Caveat, Role};

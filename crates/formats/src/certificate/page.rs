@@ -5,7 +5,7 @@ mod period;
 
 use std::fmt::{self, Write};
 
-use fleet::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 
 use super::document::{Document, Kind, Line, Statement};
 
@@ -292,7 +292,7 @@ fn roles(out: &mut String, statement: &Statement) -> fmt::Result {
             .then(|| (role.name.clone(), &role.delivery_hash));
         let row = |(key, hash): (&String, _)| {
             (
-                format!("{}, {}", role.name, fleet::variables::row_name(key)),
+                format!("{}, {}", role.name, otelconfig::variables::row_name(key)),
                 hash,
             )
         };

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::wording::{duration, plural, thousands};
+use primitives::wording::{duration, plural, thousands};
 use serde::{Deserialize, Serialize};
 
 use super::document::{Caveat, Invalid, leaf};

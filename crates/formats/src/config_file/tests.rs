@@ -1,6 +1,6 @@
 //! Import and rendering, on each kind of file.
 
-use fleet::overlay::Overlay;
+use otelconfig::overlay::Overlay;
 use proto::api::{RenderOverlaysRequest, RenderOverlaysResponse};
 
 use super::*;

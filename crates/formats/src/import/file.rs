@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use fleet::import::{Import, differences, remove_reporting};
-use fleet::model::PIPELINES;
-use fleet::sensitive::masks;
-use fleet::value::Value;
-use fleet::wording::plural;
+use otelconfig::import::{Import, differences, remove_reporting};
+use otelconfig::model::PIPELINES;
+use otelconfig::sensitive::masks;
+use otelconfig::value::Value;
+use primitives::wording::plural;
 use proto::api;
 
 use super::{replace_local_files, source, turn_telemetry_on};
@@ -47,7 +47,7 @@ pub fn from_files(
                 .to_owned(),
         );
     }
-    let secrets = fleet::redact::literal_secrets(&import.config).into_iter();
+    let secrets = otelconfig::redact::literal_secrets(&import.config).into_iter();
     import.warnings.extend(secrets.map(|path| {
         format!("{path} looks like a literal secret: use a reference such as ${{env:NAME}}")
     }));
@@ -85,7 +85,8 @@ fn config_text(text: &str, select: &str) -> Result<String, String> {
 
 fn without_musters_parts(text: &str, warnings: &mut Vec<String>) -> Result<String, String> {
     let file = ConfigFile::read(text, "")?;
-    let mut config = fleet::overlay::without(&file.unrendered(), &masks::generated(file.config()));
+    let mut config =
+        otelconfig::overlay::without(&file.unrendered(), &masks::generated(file.config()));
     if config != *file.config() {
         warnings.push(super::OVERLAYS_LEFT_OUT.to_owned());
         warnings.push("the file has rendered overlays, which would conflict with the family's: run `muster overlays render --remove` on it before a Supervisor reads it".to_owned());
@@ -108,17 +109,17 @@ fn merged(files: &[String]) -> Result<Value, String> {
         .enumerate()
         .map(|(at, it)| Ok((at.to_string(), proto::yaml::parse(it)?)));
     let parsed: Result<_, proto::yaml::Error> = parsed.collect();
-    fleet::merge::merge(&parsed.map_err(|it| it.to_string())?).map_err(|it| it.to_string())
+    otelconfig::merge::merge(&parsed.map_err(|it| it.to_string())?).map_err(|it| it.to_string())
 }
 
 fn compare(
     import: &mut Import,
     written: &Value,
-    agents: &[fleet::import::Source<'_>],
+    agents: &[otelconfig::import::Source<'_>],
     selected: u64,
 ) {
     let mut found: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    let written = &fleet::overlay::without(written, &masks::generated(written));
+    let written = &otelconfig::overlay::without(written, &masks::generated(written));
     let mut compared = 0;
     for (name, all) in agents
         .iter()

@@ -1,6 +1,6 @@
 //! Writes YAML for people. The bytes of `proto::yaml::to_yaml` are hashed, so its style cannot improve.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 
 /// A longer list gets a line for each item.
 const FLOW_BYTES_MAX: usize = 90;

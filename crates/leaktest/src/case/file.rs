@@ -1,6 +1,6 @@
 //! Reads case files: YAML documents of `kind: Test`.
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 
 use super::pattern::Pattern;
 use super::{Case, Expectation};

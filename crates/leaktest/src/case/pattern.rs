@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use fleet::leak_test::Signal::{self, Logs, Metrics, Traces};
-use fleet::value::{Map, Value};
+use otelconfig::leak_test::Signal::{self, Logs, Metrics, Traces};
+use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
 
 use crate::finder::Finder;

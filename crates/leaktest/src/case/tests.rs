@@ -1,5 +1,5 @@
-use fleet::family::ConfigFile;
-use fleet::leak_test::Signal;
+use otelconfig::family::ConfigFile;
+use otelconfig::leak_test::Signal;
 
 use super::*;
 

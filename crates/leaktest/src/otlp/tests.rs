@@ -116,7 +116,7 @@ fn what_the_collector_would_skip_is_an_error() {
 fn the_requests_of_leak_tests_are_valid() {
     let records = crate::records::Records { now_seconds: 1 };
     for probe in
-        fleet::leak_test::fields().flat_map(|it| records.probes(it, &["needle", "a needle"]))
+        otelconfig::leak_test::fields().flat_map(|it| records.probes(it, &["needle", "a needle"]))
     {
         let input = Input::parse(&probe.to_string()).unwrap();
         let found = record::records(&input.requests[0].1);

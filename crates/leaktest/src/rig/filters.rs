@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use fleet::leak_test::Signal;
-use fleet::model::type_of;
+use otelconfig::leak_test::Signal;
+use otelconfig::model::type_of;
 
 use super::{Ends, PIPELINES_MAX, Pipeline, Rig};
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 
 /// Each adds a record to about a third of a test's requests.
 const KEYS_MAX: usize = 64;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 
 use super::{Ends, Entry, Rig};
 

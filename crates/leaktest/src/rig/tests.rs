@@ -1,4 +1,4 @@
-use fleet::family::ConfigFile;
+use otelconfig::family::ConfigFile;
 
 use super::*;
 

@@ -5,10 +5,10 @@ use std::io::Write;
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::PathBuf;
 
-use fleet::family::ConfigMap;
-use fleet::merge;
-use fleet::model::Kind;
-use fleet::value::{Segment, Value};
+use otelconfig::family::ConfigMap;
+use otelconfig::merge;
+use otelconfig::model::Kind;
+use otelconfig::value::{Segment, Value};
 use tempfile::TempDir;
 
 use super::host;

@@ -56,7 +56,7 @@ pub(super) fn needed_gate(error: &str) -> Option<&str> {
         .into_iter()
         .flatten()
         .map(|it| it.trim_matches(|c: char| !c.is_ascii_alphanumeric()));
-    names.find(|it| it.contains('.') && fleet::family::is_feature_gate(it))
+    names.find(|it| it.contains('.') && otelconfig::family::is_feature_gate(it))
 }
 
 /// Whether the error says that the build has no such gate.

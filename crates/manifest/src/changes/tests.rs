@@ -140,7 +140,7 @@ fn a_plan_shows_its_changed_checks_without_their_secrets() {
             &format!("{{waves: [{{size: 1, gate: {{checks: [{checks}]}}}}, {{size: 100%}}]}}"),
         )
     };
-    let secret = fleet::digest::Digest::of("test", &[]).to_hex();
+    let secret = primitives::digest::Digest::of("test", &[]).to_hex();
     let before = plan(&format!(
         "converged, healthy, {{webhook: 'https://h/x?token={secret}'}}"
     ));

@@ -28,8 +28,9 @@ fn family(durability: &str) -> Result<FamilySpec, String> {
 
 #[test]
 fn an_unchanged_manifest_keeps_the_file_and_the_hash_of_release_0_4() {
-    let is_outdated =
-        |it: &FamilySpec| fleet::durability::why_outdated(&it.roles[0].config[FILE].body).is_some();
+    let is_outdated = |it: &FamilySpec| {
+        otelconfig::durability::why_outdated(&it.roles[0].config[FILE].body).is_some()
+    };
     let mut same = family("{directory: /data}").unwrap();
     assert!(!is_outdated(&same));
     let mut stored = same.clone();
@@ -131,6 +132,6 @@ fn an_overlays_exporter_is_protected_also_if_the_family_has_the_same() {
             merged.at(&["exporters", id, "sending_queue", "storage"]),
             Some(&text("file_storage/muster"))
         );
-        assert_eq!(fleet::restart::risks(&merged, &merged), []);
+        assert_eq!(otelconfig::restart::risks(&merged, &merged), []);
     }
 }

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use fleet::digest::Digest;
-use fleet::family::{ConfigFile, ConfigMap, Role, delivery_hash};
-use fleet::leak_test::Signal;
-use fleet::memo::Memo;
-use fleet::model::{Config, Kind, write};
-use fleet::overlay::{self, FILE, Insertion, Overlay};
-use fleet::sensitive::branch;
-use fleet::telemetry::{self, Telemetry};
-use fleet::value::{Map, Value};
+use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
+use otelconfig::leak_test::Signal;
+use otelconfig::model::{Config, Kind, write};
+use otelconfig::overlay::{self, FILE, Insertion, Overlay};
+use otelconfig::sensitive::branch;
+use otelconfig::telemetry::{self, Telemetry};
+use otelconfig::value::{Map, Value};
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use state::control::files;
 use state::partition::merged_config;
 
@@ -186,7 +186,7 @@ fn with_reader(generated: Map, authored: &Map) -> Map {
         .contains_key(Kind::Connector.section())
         .then(|| Telemetry::default().overlay(&Value::Map(authored.clone())));
     match reader {
-        Some(Ok(Value::Map(reader))) => fleet::merge::over(generated, &reader),
+        Some(Ok(Value::Map(reader))) => otelconfig::merge::over(generated, &reader),
         _ => generated,
     }
 }
@@ -245,7 +245,7 @@ fn generated_trial(overlay: &Overlay, counter: u32) -> Option<ConfigMap> {
 }
 
 fn with_components(frame: Map, overlay: &Overlay) -> Option<ConfigMap> {
-    let config = fleet::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
+    let config = otelconfig::merge::over(frame, components(&overlay.config).ok()?.as_map()?);
     let file = ConfigFile {
         body: proto::yaml::to_yaml(&Value::Map(config)),
         content_type: CONTENT_TYPE.to_owned(),

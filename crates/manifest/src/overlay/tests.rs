@@ -1,5 +1,5 @@
-use fleet::family::{ConfigFile, ConfigMap, Role};
-use fleet::overlay::FILE;
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
+use otelconfig::overlay::FILE;
 use state::partition::merged_config;
 
 use super::*;
@@ -41,7 +41,7 @@ fn role(files: &[(&str, &str)]) -> Role {
     };
     Role {
         name: "agent".into(),
-        selector: fleet::selector::Selector::parse("*").unwrap(),
+        selector: primitives::selector::Selector::parse("*").unwrap(),
         after: vec![],
         config: files.iter().map(file).collect(),
         baseline: ConfigMap::new(),
@@ -259,7 +259,8 @@ fn a_search_and_a_policy_agree_on_what_each_engine_masks() {
     let Manifest::Policy(policy) = manifest else {
         panic!()
     };
-    let search = fleet::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+    let search =
+        otelconfig::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
     let local = "service: {pipelines: {logs/local: {receivers: [otlp], exporters: [otlp]}}}";
     for native in ["[]", "[web]"] {
         for (action, pattern, extra, is_masked) in [
@@ -280,8 +281,8 @@ fn a_search_and_a_policy_agree_on_what_each_engine_masks() {
                 .config;
             files.extend(role(&[("local", extra)]).config);
             let config = merged_config(&files).unwrap();
-            let is_found = search.matches(&fleet::search::Topology::of(&config).unwrap());
-            let complies = fleet::validate::check_policies(&config, &policy.rules).is_empty();
+            let is_found = search.matches(&otelconfig::search::Topology::of(&config).unwrap());
+            let complies = otelconfig::validate::check_policies(&config, &policy.rules).is_empty();
             assert_eq!(
                 (is_found, complies),
                 (Some(!is_masked), is_masked),
@@ -321,7 +322,8 @@ fn changes_between_versions_are_the_authors_and_hide_secrets() {
 
 #[test]
 fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
-    let search = fleet::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
+    let search =
+        otelconfig::search::Search::parse(&[], &["mask:email".to_owned()], "", &[]).unwrap();
     let overlay = |written: &str| match of_kind("Overlay", &format!("sensitive: {{{written}}}")) {
         Manifest::Overlay { spec, .. } => spec,
         other => panic!("{other:?}"),
@@ -345,7 +347,8 @@ fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
             ("b", &format!("processors: {{{id}: {settings}}}")),
         ]);
         let composed = compose("web", &[own], &[(&counting, &[])]).unwrap();
-        let topology = fleet::search::Topology::of(&merged_config(&composed[0].config).unwrap());
+        let topology =
+            otelconfig::search::Topology::of(&merged_config(&composed[0].config).unwrap());
         assert_eq!(search.matches(&topology.unwrap()), Some(true), "{id}");
     }
 }

@@ -1,7 +1,7 @@
 //! `native`, `keys`, `allow` and `hash` of `spec.sensitive`.
 
-use fleet::sensitive::{Rules, Sensitive};
-use fleet::value::{Map, Value};
+use otelconfig::sensitive::{Rules, Sensitive};
+use otelconfig::value::{Map, Value};
 
 use super::{AT, pattern};
 use crate::fields::{text, texts};

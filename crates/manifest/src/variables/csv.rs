@@ -3,7 +3,7 @@
 //! Where a file could mean two things, it is refused. That is why this does not use the `csv` crate, which accepts a
 //! stray quote and then joins the rows behind it.
 
-use fleet::variables::{Values, row_name};
+use otelconfig::variables::{Values, row_name};
 
 use super::header::{Header, KeyColumn, Wanted};
 use super::{Rows, TABLE_BYTES_MAX, check_key, check_value, row_bytes};
@@ -58,7 +58,7 @@ pub(super) fn read(text: &str, wanted: &Wanted) -> Result<(Rows, Option<KeyColum
             ));
         }
         // The caller reports the limit.
-        if rows.len() > 100 * fleet::variables::ROWS_MAX {
+        if rows.len() > 100 * otelconfig::variables::ROWS_MAX {
             break;
         }
     }

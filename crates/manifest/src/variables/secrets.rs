@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use fleet::family::Role;
-use fleet::value::Value;
-use fleet::variables::{Secrets, Values, Variables, may_refer};
+use otelconfig::family::Role;
+use otelconfig::value::Value;
+use otelconfig::variables::{Secrets, Values, Variables, may_refer};
 use proto::api;
 
 use crate::FamilySpec;

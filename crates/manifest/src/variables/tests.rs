@@ -1,4 +1,4 @@
-use fleet::policy::FleetPolicy;
+use otelconfig::policy::FleetPolicy;
 use serde_json::json;
 
 use super::*;
@@ -179,7 +179,7 @@ fn validation_and_policies_see_each_row() {
         &[policy],
         &family.roles,
         family.variables.as_ref(),
-        |roles, rules| fleet::census::Census::of(roles, rules),
+        |roles, rules| otelconfig::census::Census::of(roles, rules),
     ));
     assert!(
         matches!(&forbidden[..], [it] if it.contains("(in row `b`)")),
@@ -238,7 +238,7 @@ fn a_policy_can_refuse_a_row_whose_destination_is_unknown() {
             &[policy],
             &family.roles,
             family.variables.as_ref(),
-            |roles, rules| fleet::census::Census::of(roles, rules),
+            |roles, rules| otelconfig::census::Census::of(roles, rules),
         );
         assert!(
             found.len() == 1

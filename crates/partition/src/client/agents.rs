@@ -1,7 +1,7 @@
 //! Queries about agents that several callers share.
 
-use fleet::selector::Selector;
-use fleet::value::Value;
+use otelconfig::value::Value;
+use primitives::selector::Selector;
 use proto::store;
 use proto::uid::Uid;
 
@@ -75,7 +75,7 @@ pub(crate) fn searchable_config(partition: &Partition, agent: &store::Agent) -> 
     let mut config = agent.effective.clone()?;
     for file in &mut config.files {
         file.substitutions
-            .fill(fleet::search::AGENT_SPECIFIC.to_owned());
+            .fill(otelconfig::search::AGENT_SPECIFIC.to_owned());
     }
     let mut config = merged_effective(partition, &config)?;
     let text = state::control::masks::Text::Config;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 use proto::store::EffectiveFile;
 use proto::uid::Uid;
 use state::inventory::effective_key;

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
-use fleet::digest::Digest;
 use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
 use fleet::waves::Groups;
+use primitives::digest::Digest;
 use proto::store;
 use proto::uid::Uid;
 use state::partition::status::cache::Pace;

@@ -152,7 +152,7 @@ impl From<StoreError> for Status {
 mod tests {
     use std::collections::BTreeMap;
 
-    use fleet::selector::Selector;
+    use primitives::selector::Selector;
 
     use super::*;
 

@@ -2,14 +2,14 @@
 
 use std::sync::Arc;
 
-use fleet::collector::Need;
 use fleet::desired_state::{Deliveries, Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
-use fleet::digest::Digest;
 use fleet::governance::pin;
-use fleet::host::Overlap;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
 use fleet::waves;
+use otelconfig::collector::Need;
+use otelconfig::host::Overlap;
+use primitives::digest::Digest;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -332,7 +332,7 @@ impl Candidate {
 #[cfg(test)]
 mod tests {
     use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily};
-    use fleet::selector::Selector;
+    use primitives::selector::Selector;
 
     use super::*;
     use state::inventory::Interner;

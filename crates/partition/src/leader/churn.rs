@@ -3,9 +3,9 @@
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
 use fleet::desired_state::Desired;
-use fleet::digest::Digest;
 use fleet::offer::State;
-use fleet::selector::Facts;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::edge::{Notice, notice};
 use proto::store::{self, Link, MemberChunk};
 use proto::uid::Uid;

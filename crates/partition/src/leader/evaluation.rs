@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use fleet::desired_state::{Desired, Snapshot};
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::selector::Facts;
-use fleet::variables::Mask;
+use otelconfig::family::ConfigMap;
+use otelconfig::variables::Mask;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::edge::{Report, Transport};
 use proto::store::{self, Entry};
 use proto::uid::Uid;

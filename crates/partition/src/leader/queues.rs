@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
 use fleet::desired_state::{Desired, Reason};
-use fleet::family::ConfigMap;
 use fleet::queues::Exporters;
 use fleet::usage::exits::Failed;
 use fleet::usage::series::Series;
-use fleet::value::Value;
+use otelconfig::family::ConfigMap;
+use otelconfig::value::Value;
 use proto::store;
 use proto::uid::Uid;
 use state::inventory::{Row, effective_key};

@@ -97,9 +97,9 @@ impl RateTable {
 #[cfg(test)]
 mod tests {
     use fleet::flows::{Gateways, draw};
-    use fleet::search::Topology;
     use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
     use fleet::usage::series::{Export, Totals};
+    use otelconfig::search::Topology;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use fleet::desired_state::Snapshot;
-use fleet::family::stop_delivery;
+use otelconfig::family::stop_delivery;
 use proto::edge::Report;
 use proto::store;
 use state::layout::{DEFAULT_REGION, Layout, REGION_LABEL, stored_region};

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
 use fleet::flows::Cohort;
-use fleet::sensitive::branch::{MASKED, UNREADABLE};
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
+use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
 use proto::edge::{ComponentSample, CountSample, Sample, notice};
 use proto::uid::Uid;
 use state::inventory::Row;

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use fleet::selector::{Selector, Term};
 use memchr::memmem::Finder;
+use primitives::selector::{Selector, Term};
 use proto::uid::Uid;
 
 use super::{Catalog, Class, Cohort, Status, Table};

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::desired_state::{Assignment, Condition, Desired, Reason, Snapshot};
-use fleet::family::stop_delivery;
 use fleet::offer::State;
 use fleet::restored::Doubt;
+use otelconfig::family::stop_delivery;
 use proto::opamp::AgentCapabilities;
 use proto::store::{Link, Match};
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use fleet::desired_state::{Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
-use fleet::digest::Digest;
-use fleet::selector::Selector;
+use primitives::digest::Digest;
+use primitives::selector::Selector;
 use prost::Message;
 use proto::store;
 

@@ -1,11 +1,7 @@
 //! Stored forms of the control group to domain types and back. Destructured, so that a new field is a compile error.
 
 use fleet::budget::Budget;
-use fleet::collector::{Collector, Package};
 use fleet::desired_state::{OwnerChange, PinTarget, RevisionNumber, Rollback, Scope, SnapshotPin};
-use fleet::digest::Digest;
-use fleet::durability::Durability;
-use fleet::family::{ConfigFile, ConfigMap, Role};
 use fleet::governance::approval::Approval;
 use fleet::governance::pin::Pin;
 use fleet::roles::{Outline, order_back};
@@ -13,12 +9,17 @@ use fleet::rollout::{
     AcceptedFailures, Check, CheckSpec, Clock, Direction, Gate, OnStop, PlanSpec,
     Role as RoleProgress, Rollout, State, WaveSpec, default_plan, rollback_plan, urgent_plan,
 };
-use fleet::selector::{Selector, Version};
-use fleet::share::WHOLE;
-use fleet::telemetry::Telemetry;
-use fleet::validate::{Policy, Rule};
 use fleet::waves::Size;
-use fleet::{components, drift, versions};
+use fleet::{drift, versions};
+use otelconfig::collector::{Collector, Package};
+use otelconfig::components;
+use otelconfig::durability::Durability;
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
+use otelconfig::telemetry::Telemetry;
+use otelconfig::validate::{Policy, Rule};
+use primitives::digest::Digest;
+use primitives::selector::{Selector, Version};
+use primitives::share::WHOLE;
 use proto::store::{self, RolloutState};
 use std::collections::BTreeMap;
 
@@ -138,7 +139,7 @@ pub fn collector(role: &store::Role) -> Option<Collector> {
     };
     let stored = role.collector.as_ref()?;
     Some(Collector {
-        version: fleet::selector::Version::parse(&stored.version)?,
+        version: primitives::selector::Version::parse(&stored.version)?,
         packages: stored.packages.iter().filter_map(package).collect(),
     })
 }
@@ -169,7 +170,7 @@ pub fn policy(stored: &store::Policy) -> Option<Policy> {
             processor: rule.processor,
         },
         store::policy::Rule::Forbid(rule) => Rule::ForbidComponent {
-            kind: fleet::model::Kind::of_section(&format!("{}s", rule.kind))?,
+            kind: otelconfig::model::Kind::of_section(&format!("{}s", rule.kind))?,
             component: rule.component,
         },
     };

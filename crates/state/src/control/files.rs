@@ -6,9 +6,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use fleet::digest::Digest;
-use fleet::family::delivery_hash;
-use fleet::memo::Memo;
+use otelconfig::family::delivery_hash;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use prost::bytes::Bytes;
 use proto::store::{ConfigFile, FilePart, Revision};
 

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::desired_state::Snapshot;
-use fleet::sensitive::{Finder, keys};
-use fleet::value::Value;
-use fleet::variables::{Mask, Secrets};
+use otelconfig::sensitive::{Finder, keys};
+use otelconfig::value::Value;
+use otelconfig::variables::{Mask, Secrets};
 use proto::store;
 
 use super::{Documents, overlays, variables};

@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::desired_state::{Epoch, RevisionNumber};
-use fleet::selector::Version;
+use primitives::selector::Version;
 use prost::Message;
 use proto::cluster_id::ClusterId;
 use proto::store::{self, RevisionState};

@@ -2,13 +2,13 @@
 //!
 //! An overlay is stored like a family named `overlay/NAME`, so that approvals, previews and rollouts need no second form.
 
-use fleet::exception::Exception;
-use fleet::leak_test::LeakTest;
-use fleet::model::Kind;
-use fleet::overlay::{Insertion, Overlay, PREFIX, qualified};
-use fleet::policy::FleetPolicy;
-use fleet::selector::{Selector, Version};
-use fleet::sensitive::{Pattern, Rules, Sensitive};
+use otelconfig::exception::Exception;
+use otelconfig::leak_test::LeakTest;
+use otelconfig::model::Kind;
+use otelconfig::overlay::{Insertion, Overlay, PREFIX, qualified};
+use otelconfig::policy::FleetPolicy;
+use otelconfig::sensitive::{Pattern, Rules, Sensitive};
+use primitives::selector::{Selector, Version};
 use proto::store;
 
 use super::{Documents, convert};

@@ -3,16 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::components::Used;
 use fleet::desired_state::{
     Approvals, Deliveries, Epoch, ExpiredPin, Families, PinTarget, RevisionNumber,
     RolledBackRollout, Snapshot, SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
-use fleet::digest::Digest;
-use fleet::family::{default_baseline, delivery_hash};
-use fleet::memo::Memo;
 use fleet::rollout::{self, Rollout};
-use fleet::selector::Selector;
+use otelconfig::components::Used;
+use otelconfig::family::{default_baseline, delivery_hash};
+use primitives::digest::Digest;
+use primitives::memo::Memo;
+use primitives::selector::Selector;
 use proto::store::{self, RolloutState};
 
 use super::{Documents, convert, files, variables};
@@ -135,7 +135,11 @@ fn resources<'f>(
 pub fn bridge_resources(revision: &store::Revision) -> Vec<(Digest, BTreeSet<String>)> {
     let mut found = Vec::new();
     let roles = revision.roles.iter();
-    for stored in roles.filter(|role| role.config.keys().any(|key| fleet::bridge::is_key(key))) {
+    for stored in roles.filter(|role| {
+        role.config
+            .keys()
+            .any(|key| otelconfig::bridge::is_key(key))
+    }) {
         let Some(role) = convert::role(stored) else {
             continue;
         };
@@ -340,8 +344,8 @@ pub fn needs(role: &store::Role) -> Arc<Used> {
     NEEDS.get_or(files::delivery(&role.config), 1, || {
         let config = convert::config_map(&role.config);
         let used = Used {
-            own_metrics: config.contains_key(fleet::telemetry::FILE),
-            min_version: fleet::overlay::min_version(&config),
+            own_metrics: config.contains_key(otelconfig::telemetry::FILE),
+            min_version: otelconfig::overlay::min_version(&config),
             ..merged_config(&config)
                 .map(|it| Used::by(&it))
                 .unwrap_or_default()

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::overlay::PREFIX;
+use otelconfig::overlay::PREFIX;
 use prost::Message;
 use proto::store::{Entry, FilePart, Revision, Write};
 

@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use fleet::desired_state::Rows;
-use fleet::digest::Digest;
-use fleet::family::{ConfigMap, delivery_hash};
-use fleet::value::{Segment, Value};
-use fleet::variables::{
+use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::value::{Segment, Value};
+use otelconfig::variables::{
     Reference, UnknownRow, Values, Variables, may_refer, references, substitute,
 };
+use primitives::digest::Digest;
 use proto::store;
 
 use super::config_map;
@@ -219,11 +219,11 @@ impl Rendered {
 impl Merged {
     /// `None` if the config cannot be read.
     pub fn of(config: &ConfigMap) -> Option<Self> {
-        let parse = |(name, file): (&String, &fleet::family::ConfigFile)| {
+        let parse = |(name, file): (&String, &otelconfig::family::ConfigFile)| {
             Some((name.clone(), proto::yaml::parse(&file.body).ok()?))
         };
         let files = config.iter().map(parse).collect::<Option<_>>()?;
-        fleet::merge::merge(&files).ok().map(Merged)
+        otelconfig::merge::merge(&files).ok().map(Merged)
     }
 
     /// Without values, the references stay in place.
@@ -234,7 +234,7 @@ impl Merged {
 
 #[cfg(test)]
 mod tests {
-    use fleet::family::ConfigFile;
+    use otelconfig::family::ConfigFile;
 
     use super::*;
 
@@ -295,9 +295,9 @@ mod tests {
     #[test]
     fn a_revision_is_rendered_once_and_a_role_without_variables_never() {
         let role = |name: &str, body: &str| {
-            super::super::role_to_store(&fleet::family::Role {
+            super::super::role_to_store(&otelconfig::family::Role {
                 name: name.into(),
-                selector: fleet::selector::Selector::all(),
+                selector: primitives::selector::Selector::all(),
                 after: vec![],
                 config: config(&[("", body)]),
                 baseline: ConfigMap::new(),

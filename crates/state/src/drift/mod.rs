@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::{Condition, Desired, Reason};
-use fleet::digest::Digest;
 use fleet::drift::{Answer, Drift, Identity, Policy, Subject, Why, answer, drift};
 use fleet::offer::{Reported, State};
-use fleet::selector::Facts;
 use fleet::versions::{self, Spread, Violation};
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::store::{self, Match};
 
 use crate::control::{Documents, settings_in_force};
@@ -94,7 +94,8 @@ impl<'a> Seen<'a> {
             || desired.conditions.iter().any(left_behind)
             || is_kept_behind(desired);
         // The revision has no config for an agent that is kept behind, so nothing that it runs is the right one.
-        let none = is_kept_behind(desired).then_some(Digest::from_bytes([0; fleet::digest::LEN]));
+        let none =
+            is_kept_behind(desired).then_some(Digest::from_bytes([0; primitives::digest::LEN]));
         let should = desired.revision.zip(desired.delivery.or(none));
         let last = self.last.as_ref();
         Subject {

@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use fleet::components::Available;
+use otelconfig::components::Available;
 use proto::opamp::AvailableComponents;
 
 /// A component list as agents name it.

@@ -10,7 +10,7 @@ pub(super) type Fact<'a> = (&'a str, &'a str, bool);
 /// The result of [`merged`], before it becomes a row.
 pub(super) struct Merged<'a>(pub &'a [Fact<'a>]);
 
-impl fleet::selector::Facts for Merged<'_> {
+impl primitives::selector::Facts for Merged<'_> {
     fn get(&self, key: &str) -> Option<&str> {
         let at = self.0.binary_search_by_key(&key, |(key, ..)| key).ok()?;
         Some(self.0[at].1)

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
 
 use fleet::desired_state::SnapshotRole;
-use fleet::selector::Selector;
+use primitives::selector::Selector;
 
 use super::Row;
 
@@ -112,7 +112,7 @@ impl Known {
 
 #[cfg(test)]
 mod tests {
-    use fleet::digest::Digest;
+    use primitives::digest::Digest;
     use proto::store;
     use proto::uid::Uid;
 

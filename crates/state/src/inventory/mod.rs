@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::iter::Peekable;
 use std::sync::{Arc, RwLock, RwLockReadGuard};
 
-use fleet::components::Available;
+use otelconfig::components::Available;
 use prost::Message;
 use proto::store::{self, MemberChunk};
 use proto::uid::Uid;

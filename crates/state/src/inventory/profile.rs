@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
-use fleet::digest::Digest;
 use fleet::offer::Reported;
+use primitives::digest::Digest;
 use proto::store::Link;
 
 use super::row::Exceptions;

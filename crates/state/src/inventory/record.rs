@@ -3,12 +3,12 @@
 use fleet::desired_state::{
     Assignment, Claim, Epoch, Ownership, PreviousOwner, Snapshot, key, overrides,
 };
-use fleet::digest::Digest;
 use fleet::drift::{self, Identity};
-use fleet::host::Overlap;
 use fleet::offer::{Reported, State};
 use fleet::restored::LastFullReport;
-use fleet::selector::Facts;
+use otelconfig::host::Overlap;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, ConfigState, DeliveryState};
 

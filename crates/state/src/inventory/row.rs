@@ -4,14 +4,14 @@ use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use fleet::bridge::{self, Managed};
 use fleet::desired_state::{Epoch, Ownership, PreviousOwner};
-use fleet::digest::Digest;
-use fleet::host::Overlap;
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
-use fleet::selector::Facts;
+use otelconfig::bridge::{self, Managed};
+use otelconfig::host::Overlap;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -596,7 +596,7 @@ pub fn effective_key(agent: &store::Agent) -> String {
     let files = agent
         .effective
         .iter()
-        .flat_map(|e| fleet::merge::in_effect(&e.files, |file| &file.name));
+        .flat_map(|e| otelconfig::merge::in_effect(&e.files, |file| &file.name));
     // `hex::encode` appends character by character, which slows down a restart.
     let mut key = Vec::with_capacity(64);
     for file in files.filter(|file| !file.body.is_empty()) {

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::host::Overlap;
 use fleet::offer::Reported;
+use otelconfig::host::Overlap;
+use primitives::digest::Digest;
 use proto::store::Link;
 use proto::uid::Uid;
 

@@ -1,7 +1,7 @@
 //! What a record says about its collector's version and package.
 
-use fleet::collector;
-use fleet::selector::{Facts, Version};
+use otelconfig::collector;
+use primitives::selector::{Facts, Version};
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 use serde::{Deserialize, Serialize};

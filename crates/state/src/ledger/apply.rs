@@ -328,7 +328,7 @@ mod tests {
         memory.apply(1, entry(vec![], acts.to_vec()));
         let mut verifier = audit::Verifier::after(audit::Head::genesis("test"));
         for chained in &memory.records {
-            let digest = |bytes: &[u8]| fleet::digest::Digest::from_slice(bytes).unwrap();
+            let digest = |bytes: &[u8]| primitives::digest::Digest::from_slice(bytes).unwrap();
             let link = audit::Entry {
                 seq: chained.seq,
                 prev: digest(&chained.prev),

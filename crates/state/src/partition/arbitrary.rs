@@ -6,8 +6,8 @@ use fleet::desired_state::{
     Epoch, ExpiredPin, OwnerChange, PinTarget, RevisionNumber, Rollback, Scope, Snapshot,
     SnapshotFamily, SnapshotPin, SnapshotRole, SnapshotRollout,
 };
-use fleet::digest::Digest;
-use fleet::selector::Selector;
+use primitives::digest::Digest;
+use primitives::selector::Selector;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 

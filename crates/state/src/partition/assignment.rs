@@ -1,7 +1,7 @@
 //! Finds an agent's assignment: its entry in the one member list that applies to it.
 
 use fleet::desired_state::{Assignment, Epoch, Ownership, Snapshot};
-use fleet::family::stop_delivery;
+use otelconfig::family::stop_delivery;
 use proto::uid::Uid;
 
 use crate::inventory::{Columns, List, Owner, Row};
@@ -98,8 +98,8 @@ mod tests {
     use fleet::desired_state::{
         Epoch, OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole, SnapshotRollout,
     };
-    use fleet::digest::Digest;
-    use fleet::selector::Selector;
+    use primitives::digest::Digest;
+    use primitives::selector::Selector;
     use prost::Message;
     use proto::store;
 

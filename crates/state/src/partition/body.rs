@@ -5,7 +5,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::opamp::AgentToServer;
 use proto::store::{self, Write};
@@ -180,7 +180,7 @@ pub(super) fn placeholder(index: usize) -> String {
 /// Shows each placeholder as `(own)`, to display a body that is not tied to one agent.
 pub fn anonymous(shared: String) -> String {
     let count = shared.matches(PLACEHOLDER).count().min(VALUES_MAX);
-    restore(shared, &vec![fleet::sharing::OWN.to_owned(); count])
+    restore(shared, &vec![otelconfig::sharing::OWN.to_owned(); count])
 }
 
 /// Puts an agent's values back.
@@ -195,15 +195,15 @@ pub fn restore(mut shared: String, substitutions: &[String]) -> String {
 pub fn merged(
     config: &proto::store::EffectiveConfig,
     read: impl Fn(&[u8]) -> Option<Vec<u8>>,
-) -> Option<fleet::value::Value> {
-    let files = fleet::merge::in_effect(&config.files, |file| &file.name).map(|file| {
+) -> Option<otelconfig::value::Value> {
+    let files = otelconfig::merge::in_effect(&config.files, |file| &file.name).map(|file| {
         let text = restore(
             String::from_utf8(read(&file.body)?).ok()?,
             &file.substitutions,
         );
         Some((file.name.clone(), proto::yaml::parse(&text).ok()?))
     });
-    fleet::merge::merge(&files.collect::<Option<_>>()?).ok()
+    otelconfig::merge::merge(&files.collect::<Option<_>>()?).ok()
 }
 
 #[cfg(test)]

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::{Desired, Reason};
-use fleet::digest::Digest;
-use fleet::family::{ConfigMap, delivery_hash, nop_baseline};
-use fleet::host::{LocalConfig, Removal};
-use fleet::value::{Path, Value};
+use otelconfig::family::{ConfigMap, delivery_hash, nop_baseline};
+use otelconfig::host::{LocalConfig, Removal};
+use otelconfig::value::{Path, Value};
+use primitives::digest::Digest;
 
 use crate::control::{Documents, config_map, role as to_role, variables};
 
@@ -58,24 +58,24 @@ pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Config
 
 /// The config map as one document, as a supervisor merges it.
 pub fn merged_config(config: &ConfigMap) -> Option<Value> {
-    fleet::merge::merge(&parsed(config)?).ok()
+    otelconfig::merge::merge(&parsed(config)?).ok()
 }
 
 /// What `new` removes from `old` and a local file can bring back. No host has a copy of Muster's generated files.
 pub fn removals(old: &ConfigMap, new: &ConfigMap) -> Vec<Removal> {
     let mut authored = old.clone();
     authored.retain(|name, _| {
-        ![fleet::durability::FILE, fleet::overlay::FILE].contains(&name.as_str())
+        ![otelconfig::durability::FILE, otelconfig::overlay::FILE].contains(&name.as_str())
     });
     let configs = merged_config(&authored).zip(merged_config(new));
     configs.map_or(vec![], |(before, after)| {
-        fleet::host::removals(&before, &after, LocalConfig::of(new))
+        otelconfig::host::removals(&before, &after, LocalConfig::of(new))
     })
 }
 
 /// The keys of the config map that the config loader drops at random.
 pub fn unstable_keys(config: &ConfigMap) -> BTreeSet<Path> {
-    fleet::consistency::unstable_keys(&parsed(config).unwrap_or_default())
+    otelconfig::consistency::unstable_keys(&parsed(config).unwrap_or_default())
 }
 
 fn parsed(config: &ConfigMap) -> Option<BTreeMap<String, Value>> {

@@ -7,9 +7,9 @@ use fleet::desired_state::{
     Assignment, Condition, Desired, Epoch, Reason, RevisionNumber, Snapshot, SnapshotFamily,
     SnapshotRole, Subject, desired, desired_borrowed, key,
 };
-use fleet::family::stop_delivery;
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
 use fleet::restored::Doubt;
+use otelconfig::family::stop_delivery;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -298,7 +298,7 @@ pub fn is_failing(state: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use fleet::digest::Digest;
+    use primitives::digest::Digest;
 
     use super::*;
     use crate::inventory::Interner;

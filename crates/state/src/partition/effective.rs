@@ -13,10 +13,10 @@ mod words;
 
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::redact::redact_text;
-use fleet::value::Value;
-use fleet::variables::Mask;
+use otelconfig::redact::redact_text;
+use otelconfig::value::Value;
+use otelconfig::variables::Mask;
+use primitives::digest::Digest;
 use proto::opamp::{AgentConfigObject, AgentToServer};
 use proto::store::{self, EffectiveFile, Write};
 use proto::uid::Uid;
@@ -241,7 +241,7 @@ fn by_template(
 }
 
 fn redacted_config(config: &Value, mask: &Mask) -> Value {
-    let mut config = fleet::redact::redact(config);
+    let mut config = otelconfig::redact::redact(config);
     mask.hide_in_config(&mut config);
     config
 }

@@ -1,8 +1,8 @@
 //! Merges a message into an agent's record. An absent field is unchanged, and timestamps and ordering are not changes.
 
-use fleet::digest::Digest;
-use fleet::redact::redact_text;
-use fleet::variables::Mask;
+use otelconfig::redact::redact_text;
+use otelconfig::variables::Mask;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::opamp::{self, AgentToServer, any_value};
 use proto::sequence::is_fresh;

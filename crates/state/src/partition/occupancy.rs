@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::budget::{Domain, needs_quota};
 use fleet::desired_state::{Reason, Snapshot};
 use fleet::offer::{Decision, State};
-use fleet::selector::Facts;
+use primitives::selector::Facts;
 use proto::store::Link;
 use proto::uid::Uid;
 

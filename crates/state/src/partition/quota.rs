@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use fleet::budget::needs_quota;
 use fleet::desired_state::{Desired, Reason};
-use fleet::selector::Facts;
+use primitives::selector::Facts;
 use proto::store::RoleProgress;
 
 use crate::control::Documents;

@@ -6,13 +6,13 @@ pub mod cache;
 mod exclusion;
 
 use fleet::bucket::{self, Bucket, LastOffer, Presence, Report, RollbackPhase, bucket};
-use fleet::consistency::Consistency;
 use fleet::desired_state::{
     Desired, Reason, ResolvedAssignment, RevisionNumber, Snapshot, SnapshotRole, desired_borrowed,
 };
-use fleet::digest::Digest;
-use fleet::family::stop_delivery;
 use fleet::restored::Doubt;
+use otelconfig::consistency::Consistency;
+use otelconfig::family::stop_delivery;
+use primitives::digest::Digest;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link, Match};
 

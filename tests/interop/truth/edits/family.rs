@@ -119,8 +119,8 @@ pub fn from_yaml<T: DeserializeOwned>(text: &str) -> T {
     serde_json::from_value(to_json(proto::yaml::parse(text).unwrap())).unwrap()
 }
 
-fn to_json(value: fleet::value::Value) -> Value {
-    use fleet::value::Value as Yaml;
+fn to_json(value: otelconfig::value::Value) -> Value {
+    use otelconfig::value::Value as Yaml;
     match value {
         Yaml::Null => Value::Null,
         Yaml::Bool(it) => it.into(),

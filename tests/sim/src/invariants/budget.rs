@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use proto::store::{self, DeliveryState};
 
 use super::{Fact, Invariant, Verdict, hold};

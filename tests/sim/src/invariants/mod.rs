@@ -19,8 +19,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use fleet::audit;
-use fleet::digest::Digest;
 use fleet::offer::Reported;
+use primitives::digest::Digest;
 use proto::store::Act;
 
 use self::budget::Budget;

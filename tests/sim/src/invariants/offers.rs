@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::digest::Digest;
 use fleet::offer::Reported;
+use primitives::digest::Digest;
 
 use super::{Fact, Invariant, Number, StoredOverride, Verdict, hold};
 use crate::families;

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::digest::Digest;
-use fleet::family::delivery_hash;
-use fleet::overlay::FILE;
+use otelconfig::family::delivery_hash;
+use otelconfig::overlay::FILE;
+use primitives::digest::Digest;
 use prost::Message;
 use proto::store::{self, RolloutState};
 use state::control::config_map;

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::desired_state::{OwnerChange, Rollback, Scope};
-use fleet::digest::Digest;
 use fleet::rollout::State;
+use primitives::digest::Digest;
 use proto::store;
 
 use super::{Fact, Invariant, Verdict, hold};

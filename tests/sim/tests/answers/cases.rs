@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use fleet::merge::expand;
-use fleet::value::{Map, Value};
+use otelconfig::merge::expand;
+use otelconfig::value::{Map, Value};
 
 pub struct Defaults {
     pub manifests: String,

@@ -1,7 +1,7 @@
 //! A scenario's agent that also reports an effective config and exports counts. It processes no data.
 
-use fleet::merge::over;
-use fleet::value::{Map, Value};
+use otelconfig::merge::over;
+use otelconfig::value::{Map, Value};
 use proto::edge::{CountSample, Sample};
 use proto::opamp::{
     AgentCapabilities, AgentConfigMap, AgentConfigObject, AgentRemoteConfig, EffectiveConfig,
@@ -181,7 +181,7 @@ impl Process {
 
 fn merged(files: &AgentConfigMap) -> Map {
     let mut config = Map::new();
-    for name in fleet::merge::order(files.config_map.keys().map(String::as_str)) {
+    for name in otelconfig::merge::order(files.config_map.keys().map(String::as_str)) {
         let text = str::from_utf8(&files.config_map[name].body).unwrap();
         config = over(config, &parse_map(text));
     }

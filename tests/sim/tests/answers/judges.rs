@@ -1,8 +1,8 @@
 //! The columns that judge an agent under an overlay: preview, compliance, certificate, leak report, recorder and gate.
 
 use control::{certificate, leaks, survey};
-use fleet::selector::Selector;
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
+use primitives::selector::Selector;
 use proto::api;
 use sim::time::wall_ms;
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use fleet::diff;
 use fleet::flows::{Cohort, Gateways, Place, draw};
-use fleet::search::{Peer, Search, Topology};
-use fleet::validate::{Rule, check_policies};
-use fleet::value::Value;
+use otelconfig::diff;
+use otelconfig::search::{Peer, Search, Topology};
+use otelconfig::validate::{Rule, check_policies};
+use otelconfig::value::Value;
 use partition::client::configs;
 use state::inventory::effective_key;
 

@@ -1,8 +1,8 @@
 //! Takes a server, one family and its two collectors through the steps of a case.
 
 use control::ops;
-use fleet::merge::over;
-use fleet::value::{Map, Value};
+use otelconfig::merge::over;
+use otelconfig::value::{Map, Value};
 use proto::api;
 use proto::store::{Rollout, RolloutState};
 use proto::yaml::to_yaml;

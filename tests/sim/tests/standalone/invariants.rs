@@ -5,9 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::Bucket;
-use fleet::family::stop_delivery;
-use fleet::selector::Selector;
+use otelconfig::family::stop_delivery;
 use partition::control::{Doc, Documents};
+use primitives::selector::Selector;
 use proto::store::{Act, Delivery, DeliveryState, Pin, Rollout, RolloutState};
 use proto::uid::Uid;
 use sim::time::wall_ms;
@@ -84,7 +84,7 @@ fn check_package(world: &World, offer: &Offer) -> Result<(), Violation> {
     let (agent, delivery) = (&world.agents[&offer.agent], &offer.delivery);
     ensure!(!offer.interrupts, "it is still installing a package");
     let [running, target] =
-        [agent.version(), &delivery.collector_version].map(fleet::selector::Version::parse);
+        [agent.version(), &delivery.collector_version].map(primitives::selector::Version::parse);
     let was_offered = offer
         .previous
         .as_ref()

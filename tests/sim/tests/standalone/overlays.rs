@@ -3,7 +3,7 @@
 use control::controller::Verb;
 use control::ops::{self, Caller, lookup};
 use fleet::governance::actor::Role;
-use fleet::overlay::FILE;
+use otelconfig::overlay::FILE;
 use partition::control::Documents;
 use proto::api;
 use proto::store::{self, RolloutState};

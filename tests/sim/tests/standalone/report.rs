@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use control::controller::observe;
 use fleet::bucket::ALL;
 use fleet::rollout::RollbackCounts;
-use fleet::wording::plural;
 use partition::control::rollout_state;
+use primitives::wording::plural;
 use proto::store::{Act, Rollout};
 
 use super::agent::id_of;

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::bucket::Bucket;
-use fleet::family::stop_delivery;
-use fleet::overlay::FILE;
 use fleet::reasons::Waiting;
+use otelconfig::family::stop_delivery;
+use otelconfig::overlay::FILE;
 use partition::control::Documents;
 use partition::control::overlays::version_in;
 use partition::ledger::table;

@@ -6,7 +6,7 @@ use control::controller::Verb;
 use control::ops::{self, Caller};
 use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Role;
-use fleet::selector::Selector;
+use primitives::selector::Selector;
 use proto::{api, store};
 use sim::time::{now_ms, sleep_ms, wall_ms};
 

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use control::drift::Norms;
-use fleet::diff::listens_on;
 use fleet::flows::{Cohort, Gateways};
-use fleet::search::Routes;
 use foldhash::{HashMap, HashSet};
+use otelconfig::diff::listens_on;
+use otelconfig::search::Routes;
 use partition::Partition;
 use partition::client::{Query, configs};
 use proto::uid::Uid;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeSet, BinaryHeap};
 
-use fleet::selector::{Facts, Selector};
 use partition::Partition;
 use partition::client::{Query, StoreError};
 use partition::ledger::{Fatal, table};
+use primitives::selector::{Facts, Selector};
 use proto::api::{AgentAt, CatalogEntry, Registration};
 use proto::store::{self, Transition};
 use proto::uid::Uid;

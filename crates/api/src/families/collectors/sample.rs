@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use control::leak_tests::Distributions;
 use control::overlays::revisions::compose_spec;
-use fleet::family::ConfigMap;
-use fleet::selector::Selector;
 use manifest::Manifest;
+use otelconfig::family::ConfigMap;
 use partition::control::Documents;
+use primitives::selector::Selector;
 use proto::api::{RunSampleRequest, RunSampleResponse};
 use tonic::Status;
 

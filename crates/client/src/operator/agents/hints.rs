@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::selector::{Selector, Term, Test};
+use primitives::selector::{Selector, Term, Test};
 use proto::api::ListAttributeKeysRequest;
 
 use crate::operator::client::{Agents, Client};

@@ -1,7 +1,7 @@
 //! The config search of `muster agents list` and `count`.
 
 use clap::Args;
-use fleet::sensitive::masks;
+use otelconfig::sensitive::masks;
 use proto::api::{ConfigSearch, ConfigSearchResult};
 
 use crate::exit::{Code, Failure};

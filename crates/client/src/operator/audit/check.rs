@@ -6,7 +6,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 
 use fleet::audit::{Entry, Head, Record, Verifier};
-use fleet::digest::Digest;
+use primitives::digest::Digest;
 use serde::Deserialize;
 
 use crate::exit::{Code, Failure};

@@ -1,10 +1,10 @@
 //! `muster families import`: a family manifest from config files or an agent. Changes nothing on the server.
 
-use fleet::selector::Selector;
 use formats::import::{
     DEFAULT_NAME, Import, candidates, family_name, from_files, imported, manifest, next_precedence,
     notes, others, own_selector,
 };
+use primitives::selector::Selector;
 use proto::api;
 use serde_json::json;
 

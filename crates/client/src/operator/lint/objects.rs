@@ -1,12 +1,12 @@
 //! Checks parsed manifests alone and against each other, with the functions that the server uses.
 
-use fleet::census::Census;
-use fleet::family::check_precedence;
-use fleet::host::LocalConfig;
-use fleet::overlay::Overlay;
-use fleet::policy::FleetPolicy;
 use manifest::locate::{Document, Place};
 use manifest::{FamilySpec, Manifest, checks};
+use otelconfig::census::Census;
+use otelconfig::family::check_precedence;
+use otelconfig::host::LocalConfig;
+use otelconfig::overlay::Overlay;
+use otelconfig::policy::FleetPolicy;
 use proto::api::{Finding, FindingKind};
 
 use crate::render::lint::{Problem, Severity};
@@ -23,7 +23,7 @@ impl Object<'_> {
         match &self.manifest {
             Manifest::Family(family) => format!("family/{}", family.name),
             Manifest::Plan { name, .. } => format!("plan/{name}"),
-            Manifest::Overlay { spec, .. } => fleet::overlay::qualified(&spec.name),
+            Manifest::Overlay { spec, .. } => otelconfig::overlay::qualified(&spec.name),
             Manifest::Policy(policy) => format!("policy/{}", policy.name),
             Manifest::Budget(_) => "budget/fleet".to_owned(),
         }

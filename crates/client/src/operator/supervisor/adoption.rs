@@ -13,9 +13,9 @@ mod tests;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use fleet::value::Value;
 use formats::config_file::ConfigFile;
 use formats::yaml_file::YamlFile;
+use otelconfig::value::Value;
 
 use super::{STORAGE, SupervisorArgs, config};
 use crate::exit::{Code, Failure};

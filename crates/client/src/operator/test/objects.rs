@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::family::{ConfigFile, ConfigMap, Role};
-use fleet::leak_test::{LeakTest, Signal};
-use fleet::model::{Kind, type_of};
-use fleet::overlay::{Overlay, qualified};
-use fleet::policy::FleetPolicy;
-use fleet::selector::Selector;
 use manifest::{FamilySpec, Manifest};
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
+use otelconfig::leak_test::{LeakTest, Signal};
+use otelconfig::model::{Kind, type_of};
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::policy::FleetPolicy;
+use primitives::selector::Selector;
 use serde_json::json;
 use state::control::variables::pipeline_renderings;
 

@@ -3,11 +3,11 @@
 use fleet::bucket::Bucket;
 use fleet::evidence::first_sample_ms;
 use fleet::evidence::leaks::{Leaks, Updated};
-use fleet::exception::{self, Exception};
-use fleet::overlay::qualified;
 use fleet::usage::Usage;
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
+use otelconfig::exception::{self, Exception};
+use otelconfig::overlay::qualified;
 use partition::Partition;
 use partition::client::Query;
 use partition::control::Documents;

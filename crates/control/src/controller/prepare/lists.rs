@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::components;
 use fleet::rollout::{Rollout, default_plan};
-use fleet::selector::Facts;
+use otelconfig::components;
 use partition::client::Query;
 use partition::control::{plan_spec, revision_settings};
 use partition::ledger::Fatal;
 use partition::{Candidate, Partition, chain};
+use primitives::selector::Facts;
 use proto::store::{self, Member};
 use proto::uid::Uid;
 

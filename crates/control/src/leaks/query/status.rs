@@ -1,12 +1,12 @@
 //! The present status of the agents without a stored match, from their configs and their latest exports.
 
 use fleet::desired_state::Snapshot;
-use fleet::gaps::{Cause, Situation, Verdict, cause};
-use fleet::sensitive::Sensitive;
-use fleet::sensitive::status::{Evidence, Reporting, Status};
 use fleet::usage::counts::{Step, Subject};
 use fleet::usage::series::Series;
-use fleet::wording::plural;
+use otelconfig::gaps::{Cause, Situation, Verdict, cause};
+use otelconfig::sensitive::Sensitive;
+use otelconfig::sensitive::status::{Evidence, Reporting, Status};
+use primitives::wording::plural;
 use proto::opamp::AgentCapabilities;
 use proto::store::{LeakRowKind, Link};
 use state::inventory::Row;
@@ -275,7 +275,9 @@ impl Reader<'_> {
             ..scoped.situation()
         };
         let text = match cause(situation) {
-            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => fleet::gaps::REPORT_ONLY,
+            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
+                otelconfig::gaps::REPORT_ONLY
+            }
             Cause::Unassigned => "no active family manages it",
             Cause::Pinned => "it is pinned to a revision without the overlay",
             Cause::Skipped => "its family lacks this version of the overlay",

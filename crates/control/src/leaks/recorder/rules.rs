@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::exception::{self, Exception};
-use fleet::gaps::Verdict;
-use fleet::overlay::{Overlay, qualified};
-use fleet::sensitive::gap::Gap;
 use fleet::usage::counts::{Interval, Step, Subject};
 use fleet::usage::watch::Setup;
+use otelconfig::exception::{self, Exception};
+use otelconfig::gaps::Verdict;
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::gap::Gap;
 use partition::control::Documents;
 use proto::store::{LeakRow, LeakRowKind, Match};
 use state::inventory::Row;

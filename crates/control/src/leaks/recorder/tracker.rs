@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
-use fleet::digest::Digest;
-use fleet::gaps::{Demand, Verdict};
 use fleet::offer::Reported;
-use fleet::sensitive::gap::Gap;
 use fleet::usage::watch::{Setup, Stretch, Watch};
+use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
 use partition::client::configs;
+use primitives::digest::Digest;
 use proto::store::{LeakRecording, LeakRow, LeakRowKind, Link};
 use proto::uid::Uid;
 use state::inventory::Row;

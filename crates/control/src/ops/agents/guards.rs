@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Claim, Desired, Snapshot};
-use fleet::exception::Exception;
 use fleet::governance::actor::Act;
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, enlist};
 use fleet::reasons::Waiting;
-use fleet::selector::Selector;
+use otelconfig::exception::Exception;
 use partition::control::Documents;
 use partition::desired_of;
 use partition::ledger::now_ms;
+use primitives::selector::Selector;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
 use proto::uid::Uid;

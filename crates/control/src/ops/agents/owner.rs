@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use fleet::family::stop_delivery;
+use otelconfig::family::stop_delivery;
 use partition::client::Located;
 use partition::client::agents::GetRow;
 use partition::ledger::now_ms;

@@ -1,7 +1,7 @@
 use fleet::desired_state::OwnerChange;
 use fleet::rollout::{PlanSpec, WaveSpec, default_plan};
-use fleet::selector::Selector;
 use partition::control::{build_snapshot, plan_spec, plan_to_store};
+use primitives::selector::Selector;
 
 use super::*;
 use crate::ops::{freezes, pins, validation};

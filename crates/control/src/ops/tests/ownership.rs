@@ -2,10 +2,10 @@
 
 use fleet::desired_state::overrides::OverrideError;
 use fleet::desired_state::{Epoch, Snapshot};
-use fleet::digest::Digest;
 use partition::control::build_snapshot;
 use partition::ledger::{Mirror, entry, put, table};
 use partition::runtime::block_in_place;
+use primitives::digest::Digest;
 use prost::Message;
 use state::inventory::{Index, chunk};
 use tokio::runtime::Handle;

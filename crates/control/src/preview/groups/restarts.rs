@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::family::delivery_hash;
-use fleet::restart::on_host;
-use fleet::value::Value;
+use otelconfig::family::delivery_hash;
+use otelconfig::restart::on_host;
+use otelconfig::value::Value;
 use partition::Candidate;
 use partition::client::agents::GetBody;
 use partition::control::{config_map, masks, variables};

@@ -6,7 +6,7 @@ use crate::desired_state::{
     SnapshotRollout, Subject,
 };
 use crate::governance::pin;
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 struct Joiner<'c, 'a, F> {
     agent: &'c Subject<'a, F>,

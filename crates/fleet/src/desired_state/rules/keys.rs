@@ -6,9 +6,9 @@ use super::{Member, Outcome};
 use crate::desired_state::{
     Condition, Desired, OwnerChange, Reason, SnapshotFamily, SnapshotRole, Subject, key,
 };
-use crate::digest::Digest;
-use crate::selector::Facts;
 use crate::waves::group_of;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 impl SnapshotFamily {
     /// Whether two values for `by` choose the same row in every revision, as two keys on the default row do.

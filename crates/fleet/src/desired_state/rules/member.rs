@@ -5,8 +5,8 @@ use crate::desired_state::{
     Condition, Desired, Owner, Reason, ResolvedAssignment, RoleMatch, SnapshotFamily, SnapshotRole,
     SnapshotRollout, Subject, matching,
 };
-use crate::digest::Digest;
-use crate::selector::Facts;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 pub(in crate::desired_state) struct Member<'c, 'a, F> {
     pub case: &'c Case<'c, 'a, F>,

@@ -12,8 +12,8 @@ pub(super) use ownership::Claims;
 pub use ownership::other_claims;
 
 use super::{Condition, Desired, Owner, Reason, Snapshot, Subject};
-use crate::family::stop_delivery;
-use crate::selector::Facts;
+use otelconfig::family::stop_delivery;
+use primitives::selector::Facts;
 
 /// Evaluates `Option`s in order, up to the first `Some`.
 macro_rules! first_match {

@@ -4,7 +4,7 @@ use super::{Case, Outcome};
 use crate::desired_state::{
     Claim, Condition, Desired, Owner, OwnerChange, Reason, Snapshot, SnapshotFamily, Subject,
 };
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 pub(in crate::desired_state) struct Claims<'c, 'a, F> {
     pub(super) case: &'c Case<'c, 'a, F>,

@@ -5,7 +5,7 @@ use crate::desired_state::{
     Desired, ExpiredPin, PinTarget, Reason, ResolvedAssignment, SnapshotPin,
 };
 use crate::governance::pin;
-use crate::selector::Facts;
+use primitives::selector::Facts;
 
 impl<'a, F: Facts> Case<'_, 'a, F> {
     /// `as_member` runs the member rules, which can overrule a selector pin.

@@ -8,8 +8,8 @@ use crate::desired_state::{
     Desired, Owner, PreviousOwner, Reason, RevisionNumber, RolledBackRollout, Scope,
     SnapshotFamily, SnapshotRole, Subject,
 };
-use crate::digest::Digest;
-use crate::selector::Facts;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 
 /// What a rollback gives an agent.
 struct Destination<'a> {

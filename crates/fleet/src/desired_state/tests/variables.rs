@@ -225,7 +225,7 @@ fn a_changed_key_stays_undecided_after_its_revision_is_dropped() {
     let moved = was("a", running(&b, "a1"));
     assert_eq!(sent(&moved, &snapshot), (None, vec!["owner changing"]));
     let started = Subject {
-        delivery: Some(crate::family::stop_delivery()),
+        delivery: Some(otelconfig::family::stop_delivery()),
         ..moved
     };
     assert_eq!(sent(&started, &snapshot).0, Some(hash("a3")));

@@ -1,7 +1,7 @@
 //! A chosen canary, and its promotion.
 
 use super::*;
-use crate::selector::Selector;
+use primitives::selector::Selector;
 
 const HOUR_MS: u64 = 3_600_000;
 

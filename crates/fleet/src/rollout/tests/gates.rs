@@ -96,7 +96,9 @@ fn a_check_or_selector_of_a_newer_release_is_inconclusive() {
         .checks
         .push(CheckSpec::gate(Check::Unknown { kind, text }));
     let by_selector = WaveSpec {
-        selector: Some(crate::selector::Selector::from_stored("ip within 10/8")),
+        selector: Some(primitives::selector::Selector::from_stored(
+            "ip within 10/8",
+        )),
         ..WaveSpec::default()
     };
     for wave in [by_check, by_selector] {

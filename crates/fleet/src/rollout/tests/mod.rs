@@ -13,8 +13,8 @@ use crate::bucket::Bucket;
 use crate::desired_state::{Rollback, Scope};
 use crate::offer::Failure;
 use crate::reasons::Located;
-use crate::share::WHOLE;
 use crate::waves::Size;
+use primitives::share::WHOLE;
 use proptest::prelude::*;
 
 fn counts(of: &[(Bucket, u64)]) -> Counts {

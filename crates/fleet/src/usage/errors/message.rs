@@ -4,9 +4,9 @@ use std::sync::LazyLock;
 
 use regex::{Captures, Regex};
 
-use crate::redact::redact_text;
-use crate::sensitive::Finder;
-use crate::variables::Mask;
+use otelconfig::redact::redact_text;
+use otelconfig::sensitive::Finder;
+use otelconfig::variables::Mask;
 
 const TEXT_BYTES_MAX: usize = 400;
 const CONSTANT_WORDS_MAX: usize = 16;

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use fleet::wording::{plural, thousands};
+use primitives::wording::{plural, thousands};
 
 use super::{HASH_DIGITS, Text};
 use crate::certificate::document::{Kind, Statement};

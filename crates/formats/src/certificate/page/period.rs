@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::fmt::{self, Write};
 
-use fleet::wording::{duration, thousands};
+use primitives::wording::{duration, thousands};
 
 use super::{HEAD, Text, signature};
 use crate::certificate::period::{Document, Gap, Statement};

@@ -1,6 +1,6 @@
 //! Reads the files of one report within one budget, since they are merged later.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 use proto::yaml::{Budget, Size};
 
 pub struct ReportReader {

@@ -6,10 +6,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::redact::ScalarRule;
-use fleet::sharing::{Scalar, names_the_host};
-use fleet::value::{Path, Segment, Value};
+use otelconfig::redact::ScalarRule;
+use otelconfig::sharing::{Scalar, names_the_host};
+use otelconfig::value::{Path, Segment, Value};
+use primitives::digest::Digest;
 
 use super::{Reporter, words};
 use crate::partition::body::{self, PLACEHOLDER};

@@ -6,9 +6,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use fleet::digest::Digest;
-use fleet::sharing::Scalar;
-use fleet::value::Value;
+use otelconfig::sharing::Scalar;
+use otelconfig::value::Value;
+use primitives::digest::Digest;
 use proto::uid::Uid;
 
 use super::Reporter;

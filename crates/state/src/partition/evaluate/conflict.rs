@@ -1,7 +1,7 @@
 //! After a restore from backup, detects agents that run a config which their restored record lacks.
 
-use fleet::digest::Digest;
 use fleet::restored::{Doubt, is_conflict};
+use primitives::digest::Digest;
 use proto::store;
 
 use super::Evaluator;

@@ -3,9 +3,9 @@
 use fleet::desired_state::{
     Desired, Epoch, PreviousOwner, Reason, RevisionNumber, Snapshot, Subject, desired, key,
 };
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
 use fleet::offer::{self, Decision, Reported, Situation, State, Why};
+use otelconfig::family::ConfigMap;
+use primitives::digest::Digest;
 use proto::edge::Transport;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};

@@ -1,10 +1,10 @@
 //! Records an agent's last offer, and advances its state on reports and timeouts.
 
 use fleet::desired_state::{Desired, Reason};
-use fleet::digest::Digest;
-use fleet::family::stop_delivery;
 use fleet::offer::{self, Failure, Receipt, Reported, State, failure_of};
 use fleet::rollout::RESTART_LOOP;
+use otelconfig::family::stop_delivery;
+use primitives::digest::Digest;
 use proto::sequence::is_fresh;
 use proto::store::{self, DeliveryState, Link, Match};
 

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use fleet::consistency::{Consistency, content};
-use fleet::family::{ConfigMap, delivery_hash};
-use fleet::value::Value;
 use memchr::memmem;
+use otelconfig::consistency::{Consistency, content};
+use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::value::Value;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
 
@@ -53,7 +53,7 @@ fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
 
 /// The merged document, unredacted. `None` if it is too large.
 pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
-    let entries = fleet::merge::in_effect(&map.config_map, |entry| entry.0);
+    let entries = otelconfig::merge::in_effect(&map.config_map, |entry| entry.0);
     let (mut reader, mut parsed) = (ReportReader::default(), BTreeMap::new());
     for (name, object) in entries {
         if let Ok(text) = std::str::from_utf8(&object.body)
@@ -63,5 +63,5 @@ pub(super) fn document(map: &AgentConfigMap) -> Option<Value> {
             parsed.insert(name.clone(), body);
         }
     }
-    Some(fleet::merge::merge(&parsed).unwrap_or_default())
+    Some(otelconfig::merge::merge(&parsed).unwrap_or_default())
 }

@@ -1,8 +1,8 @@
 //! Builds the result of an evaluation: the response, and the entry to commit before it is sent.
 
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
-use fleet::memo::Memo;
+use otelconfig::family::ConfigMap;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::opamp::{AgentCapabilities, ServerToAgent, ServerToAgentFlags};
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -213,7 +213,7 @@ fn remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteC
 }
 
 fn new_remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
-    let object = |file: &fleet::family::ConfigFile| proto::opamp::AgentConfigObject {
+    let object = |file: &otelconfig::family::ConfigFile| proto::opamp::AgentConfigObject {
         body: file.body.clone().into_bytes().into(),
         content_type: file.content_type.clone(),
         role: String::new(),

@@ -5,10 +5,10 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
-use fleet::digest::Digest;
-use fleet::host::{Overlap, Removal};
-use fleet::memo::Memo;
-use fleet::value::Value;
+use otelconfig::host::{Overlap, Removal};
+use otelconfig::value::Value;
+use primitives::digest::Digest;
+use primitives::memo::Memo;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, DeliveryState, RemovalCheck};
 

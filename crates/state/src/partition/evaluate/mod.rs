@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::desired_state::{Assignment, Desired, Epoch, Snapshot};
-use fleet::digest::Digest;
-use fleet::family::ConfigMap;
 use fleet::offer::{self, State};
 use fleet::restored::Doubt;
-use fleet::selector::Facts;
+use otelconfig::family::ConfigMap;
+use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::edge::{Report, Transport};
 use proto::opamp::{AgentCapabilities, AgentToServer, ServerToAgent};
 use proto::sequence::{Digest as MessageDigest, Verdict, is_fresh, judge};

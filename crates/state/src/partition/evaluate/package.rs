@@ -9,10 +9,10 @@
 
 use std::sync::Arc;
 
-use fleet::collector::{self, Collector, Package};
-use fleet::digest::Digest;
 use fleet::offer::State;
-use fleet::selector::{Facts, Version};
+use otelconfig::collector::{self, Collector, Package};
+use primitives::digest::Digest;
+use primitives::selector::{Facts, Version};
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 

@@ -5,7 +5,7 @@
 use fleet::desired_state::Desired;
 use fleet::offer::{Failure, State, failure_of};
 use fleet::usage::exits::Failed;
-use fleet::wording::plural;
+use primitives::wording::plural;
 use proto::store::{self, DeliveryState};
 use proto::uid::Uid;
 

@@ -3,8 +3,8 @@
 //! - It lost its storage: the same uid, a fresh start and no config hash. Its collector runs nothing.
 //! - It was applying the config. A Supervisor then reports APPLYING until the config is sent again.
 
-use fleet::family::{ConfigMap, delivery_hash, stop_delivery};
 use fleet::restored::Doubt;
+use otelconfig::family::{ConfigMap, delivery_hash, stop_delivery};
 use proto::opamp::{AgentCapabilities, AgentToServer};
 use proto::sequence::is_fresh;
 use proto::store::{self, DeliveryState, Match};

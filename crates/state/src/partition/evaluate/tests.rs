@@ -7,11 +7,11 @@ mod restarts;
 mod restored;
 mod startup;
 
-use fleet::components::{Available, Used};
 use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
-use fleet::family::{ConfigFile, delivery_hash};
 use fleet::offer::open_for_ms;
-use fleet::selector::Selector;
+use otelconfig::components::{Available, Used};
+use otelconfig::family::{ConfigFile, delivery_hash};
+use primitives::selector::Selector;
 use prost::Message;
 use proto::opamp::{self, RemoteConfigStatuses, any_value};
 

@@ -204,7 +204,7 @@ fn joining(agents: u16) -> (Index, IndexMirror, Arc<Snapshot>) {
         family.stable = Some(fleet::desired_state::RevisionNumber(1));
         for roles in family.revisions.values_mut() {
             roles.truncate(1);
-            roles[0].selector = fleet::selector::Selector::parse("*").expect("a selector");
+            roles[0].selector = primitives::selector::Selector::parse("*").expect("a selector");
         }
     }
     snapshot.pins.clear();

@@ -4,10 +4,10 @@ use fleet::desired_state::{
     Assignment, Condition, Desired, Reason, ResolvedAssignment, RevisionNumber, Snapshot,
     SnapshotRole, matching,
 };
-use fleet::digest::Digest;
 use fleet::membership::{Circumstances, Exclusion, exclusion};
 use fleet::reasons::AgentCondition;
 use fleet::restored::Doubt;
+use primitives::digest::Digest;
 use proto::opamp::AgentCapabilities;
 use proto::store::Link;
 

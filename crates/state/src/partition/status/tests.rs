@@ -459,13 +459,13 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
     };
     mirror.put(table::MEMBERS, &chunk(ID, 0), 1, &list.encode_to_vec());
     mirror.publish();
-    let needs = fleet::components::Used {
+    let needs = otelconfig::components::Used {
         processors: ["redaction".to_owned()].into(),
-        ..fleet::components::Used::default()
+        ..otelconfig::components::Used::default()
     };
     let role = fleet::desired_state::SnapshotRole {
         name: "agent".into(),
-        selector: fleet::selector::Selector::parse("*").unwrap(),
+        selector: primitives::selector::Selector::parse("*").unwrap(),
         delivery: Digest::of("test", &[b"redacts"]).into(),
         baseline: Digest::of("test", &[b"baseline"]),
         needs: Arc::new(needs),
@@ -528,7 +528,7 @@ fn a_member_whose_build_lacks_what_its_role_needs_is_excluded_as_soon_as_its_lis
         verdicts.count()[&(0, 0)].0
     };
     assert_eq!(stands().of(Bucket::PendingPickup), 1, "it is not known");
-    let has = fleet::components::Available::from_report([("processors", "batch")]);
+    let has = otelconfig::components::Available::from_report([("processors", "batch")]);
     index.tell(b"one", has);
     assert_eq!(stands().of(Bucket::Excluded), 1);
 }

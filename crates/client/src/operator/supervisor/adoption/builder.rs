@@ -1,6 +1,6 @@
 //! The lines that a manifest of the collector builder lacks.
 
-use fleet::value::Value;
+use otelconfig::value::Value;
 
 use super::super::Release;
 

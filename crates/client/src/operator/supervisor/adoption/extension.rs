@@ -1,10 +1,10 @@
 //! The settings with which a collector reports to Muster by itself.
 
-use fleet::import::remove_reporting;
-use fleet::merge;
-use fleet::telemetry::{OWN_READER_ATTRIBUTE, Telemetry};
-use fleet::value::{Map, Value};
 use formats::config_file::{ConfigFile, Form};
+use otelconfig::import::remove_reporting;
+use otelconfig::merge;
+use otelconfig::telemetry::{OWN_READER_ATTRIBUTE, Telemetry};
+use otelconfig::value::{Map, Value};
 use serde_json::json;
 
 use super::super::{SupervisorArgs, metrics_endpoint};

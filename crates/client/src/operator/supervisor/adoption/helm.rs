@@ -1,7 +1,7 @@
 //! Values for upstream's `opentelemetry-collector` chart.
 
-use fleet::merge;
-use fleet::value::{Map, Value};
+use otelconfig::merge;
+use otelconfig::value::{Map, Value};
 use serde_json::json;
 
 use super::patch::{self, text};

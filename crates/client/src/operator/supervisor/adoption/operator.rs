@@ -1,7 +1,7 @@
 //! A merge patch for an `OpenTelemetryCollector` resource.
 
-use fleet::value::{Map, Value};
 use formats::config_file::{ConfigFile, Form};
+use otelconfig::value::{Map, Value};
 use serde_json::json;
 
 use super::patch::{self, text};
@@ -64,7 +64,7 @@ pub(super) fn patch(args: &ConfigArgs, file: &ConfigFile) -> Result<String, Fail
 fn with_reader(config: &Value) -> Value {
     let reader = json!({"pull": {"exporter": {"prometheus": {"host": "0.0.0.0", "port": 8888}}}});
     let default = json!({"service": {"telemetry": {"metrics": {"readers": [reader]}}}});
-    Value::Map(fleet::merge::over(
+    Value::Map(otelconfig::merge::over(
         patch::over(&Value::Null, &default),
         config.as_map().unwrap_or(&Map::new()),
     ))

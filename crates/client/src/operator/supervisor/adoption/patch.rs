@@ -1,6 +1,6 @@
 //! Settings that are merged over the user's own. Helm, merge patches and the collector all replace lists, so these repeat the user's entries.
 
-use fleet::value::{Map, Value};
+use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
 
 /// `additions` is an object. Its empty lists are left out.

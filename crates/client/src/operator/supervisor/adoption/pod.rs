@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use fleet::host::PORTS_ATTRIBUTE;
-use fleet::import::REFERENCES_ATTRIBUTE;
-use fleet::value::Value;
+use otelconfig::host::PORTS_ATTRIBUTE;
+use otelconfig::import::REFERENCES_ATTRIBUTE;
+use otelconfig::value::Value;
 use serde_json::{Value as Json, json};
 
 use super::super::{SupervisorArgs, config};
@@ -128,7 +128,7 @@ fn check_local_file(config: &Value) -> Result<(), Failure> {
         )
         .hint("remove the report-only settings, or rename the extension to opamp/NAME if it reports to another server"));
     }
-    if !fleet::sensitive::masks::generated(config).is_empty() {
+    if !otelconfig::sensitive::masks::generated(config).is_empty() {
         return Err(Failure::usage(
             "the config has rendered overlays, which would conflict with a family's",
         )

@@ -1,0 +1,191 @@
+//! The storage, persistent queues and file positions that `spec.durability` adds to a config.
+//!
+//! They go into a config file of their own, [`FILE`]. Delivery hashes cover it, so an unchanged manifest keeps the file
+//! of its stored revision until an operator refreshes it.
+
+mod batching;
+#[cfg(test)]
+mod tests;
+mod unprotected;
+
+use crate::model::write::Additions;
+use crate::model::{Component, Config, EXTENSIONS, Kind, Trait};
+use crate::value::{Map, Value};
+
+pub(crate) use batching::batches_in_queues;
+pub(crate) use unprotected::unprotected;
+
+/// It sorts after ordinary names and before the file of overlays, which builds on its lists of processors.
+pub const FILE: &str = "~muster-durability.yaml";
+
+/// The ID of the generated storage extension.
+pub const STORAGE: &str = "file_storage/muster";
+
+/// Older collectors cannot batch by bytes in a persistent queue that counts requests.
+pub const FIRST_RELEASE: (u64, u64) = (0, 130);
+
+/// Ten times the collector's default, because requests enter the queue before they are batched.
+const QUEUE_REQUESTS: i64 = 10_000;
+
+/// `spec.durability` of a family.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Durability {
+    /// On the agent's host. It can contain references.
+    pub directory: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("`{0}` is given by a reference or has the wrong type: write it out")]
+    Opaque(&'static str),
+    #[error("it gives extension {STORAGE} another directory: remove that setting")]
+    OtherDirectory,
+}
+
+impl Durability {
+    /// Each role has a subdirectory, because a collector locks its files and two roles may share a host.
+    fn directory_of(&self, role: &str) -> String {
+        let separator = if self.directory.contains('\\') {
+            '\\'
+        } else {
+            '/'
+        };
+        let parent = self.directory.trim_end_matches(['/', '\\']);
+        format!("{parent}{separator}{role}")
+    }
+
+    /// The content of [`FILE`] for a role whose own files merge to `config`.
+    pub fn generate(&self, role: &str, config: &Value) -> Result<Map, Error> {
+        let mut additions = Additions::new(config);
+        additions.add_storage(self.directory_of(role).into())?;
+        additions.protect_components();
+        batching::move_into_queues(&mut additions);
+        Ok(additions.added)
+    }
+}
+
+/// The settings for receivers and exporters that were added to a config after its [`FILE`] was generated.
+pub fn for_added_components(config: &Value) -> Map {
+    let mut additions = Additions::new(config);
+    additions.protect_components();
+    additions.added
+}
+
+/// Why to generate this text of [`FILE`] again, if there is a reason.
+pub fn why_outdated(file: &str) -> Option<&'static str> {
+    let counts_records = file.lines().any(|it| it.trim() == "sizer: items");
+    counts_records.then_some("release 0.4.0 generated its `durability` settings, which can lose a backlog by sending requests that are too large")
+}
+
+/// Whether a merged config starts the generated storage.
+pub(crate) fn is_on(config: &Value) -> bool {
+    Config::of(config).extensions().contains(STORAGE)
+}
+
+/// Whether it is a receiver that remembers how far it has read, and takes a `storage` for that.
+pub(crate) fn keeps_position(component: &Component<'_>) -> bool {
+    let tracks_rows = || {
+        let queries = component.settings.at(&["queries"]).and_then(Value::as_list);
+        queries
+            .into_iter()
+            .flatten()
+            .any(|it| text(it, &["tracking_column"]).is_some())
+    };
+    component.has(Trait::KeepsPosition) || component.is_one_of(&["sqlquery"]) && tracks_rows()
+}
+
+/// The ID of the extension that stores an exporter's queue. `None` if the queue is in memory or off.
+pub fn queue_storage(exporter: &Value) -> Option<&str> {
+    text(exporter, &["sending_queue", "storage"]).filter(|_| !is_off(exporter, "sending_queue"))
+}
+
+/// Collectors report a setting that has no value as null or as an empty string.
+pub(crate) fn text<'v>(settings: &'v Value, path: &[&str]) -> Option<&'v str> {
+    settings.at(path)?.as_str().filter(|it| !it.is_empty())
+}
+
+fn is_off(settings: &Value, feature: &str) -> bool {
+    settings.at(&[feature, "enabled"]) == Some(&Value::Bool(false))
+}
+
+/// A collector refuses `wait_for_result` together with storage. A reference may turn it on.
+fn may_wait_for_result(exporter: &Value) -> bool {
+    let waits = exporter.at(&["sending_queue", "wait_for_result"]);
+    !matches!(waits, None | Some(Value::Null | Value::Bool(false)))
+}
+
+impl Additions<'_> {
+    fn add_storage(&mut self, directory: Value) -> Result<(), Error> {
+        let path = ["extensions", STORAGE, "directory"];
+        match self.config.at(&path) {
+            _ if self.is_unset(&path) => self.set(&path, directory),
+            Some(own) if *own == directory => {}
+            Some(_) => return Err(Error::OtherDirectory),
+            None => return Err(Error::Opaque("extensions")),
+        }
+        self.set_default(
+            &["extensions", STORAGE, "create_directory"],
+            Value::Bool(true),
+        );
+        // A Supervisor joins the files' lists, but `otelcol validate` takes the last, so the author's entries are repeated.
+        let path = EXTENSIONS;
+        let mut started = match self.config.at(&path) {
+            Some(Value::List(own)) => own.clone(),
+            _ if self.is_unset(&path) => vec![],
+            _ => return Err(Error::Opaque("service.extensions")),
+        };
+        started.extend((!is_on(self.config)).then(|| STORAGE.into()));
+        self.set(&path, Value::List(started));
+        Ok(())
+    }
+
+    /// An exporter needs an endpoint, so one without settings is only declared here.
+    fn is_local(&self, component: &Component<'_>) -> bool {
+        let is_empty = |it: &Value| it.is_null() || it.as_map().is_some_and(Map::is_empty);
+        let settings = self.config.at(&[component.kind.section(), component.id]);
+        settings.is_none_or(|it| component.kind == Kind::Exporter && is_empty(it))
+    }
+
+    fn protect_components(&mut self) {
+        for component in Config::of(self.config).in_use() {
+            // The settings of a component from a host's local file are unknown, so they could not be kept.
+            if self.is_local(&component) {
+                continue;
+            }
+            if keeps_position(&component) {
+                self.protect_receiver(&component);
+            } else if component.has(Trait::Queues) {
+                self.protect_exporter(&component);
+            }
+        }
+    }
+
+    fn protect_receiver(&mut self, receiver: &Component<'_>) {
+        self.set_default(&["receivers", receiver.id, "storage"], STORAGE.into());
+        // Without retries it would drop what a full queue refuses, and read on.
+        if receiver.has(Trait::Retries) && !is_off(receiver.settings, "retry_on_failure") {
+            let retry = |key| ["receivers", receiver.id, "retry_on_failure", key];
+            self.set_default(&retry("enabled"), Value::Bool(true));
+            self.set_default(&retry("max_elapsed_time"), "0s".into());
+        }
+    }
+
+    fn protect_exporter(&mut self, exporter: &Component<'_>) {
+        let Component { id, settings, .. } = *exporter;
+        let queue = |key| ["exporters", id, "sending_queue", key];
+        let can_persist = self.is_unset(&queue("storage")) || queue_storage(settings).is_some();
+        if !can_persist || is_off(settings, "sending_queue") || may_wait_for_result(settings) {
+            return;
+        }
+        self.set_default(&queue("storage"), STORAGE.into());
+        if self.is_unset(&queue("sizer")) {
+            self.set_default(&queue("queue_size"), Value::Int(QUEUE_REQUESTS));
+        }
+        if !is_off(settings, "retry_on_failure") {
+            self.set_default(
+                &["exporters", id, "retry_on_failure", "max_elapsed_time"],
+                "0s".into(),
+            );
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Which engine a family gets, and what each engine cannot do.
+//!
+//! A stored overlay has the config of both. Its *form* for one engine is an overlay with only that one's config and tests.
+
+use std::borrow::Cow;
+
+use super::{DEFAULT_RELEASE, FIRST_WITH_STRINGIFY, Sensitive, native};
+use crate::overlay::{Overlay, glob_matches};
+use primitives::selector::Version;
+
+/// Each one is a pipeline for each signal, and is tried on every record.
+const STOCK_PATTERNS_MAX: usize = 12;
+
+impl Sensitive {
+    /// Whether every family gets the native engine.
+    pub fn is_native(&self) -> bool {
+        self.rules.native.iter().any(|it| it == "*")
+    }
+
+    pub fn is_native_in(&self, family: &str) -> bool {
+        let mut globs = self.rules.native.iter();
+        globs.any(|it| glob_matches(it.as_bytes(), family.as_bytes()))
+    }
+
+    /// What the stock engine cannot do at all, as a list in words.
+    pub fn needs_native(&self, oldest: &Version) -> Option<String> {
+        let lacking = self
+            .patterns
+            .iter()
+            .filter(|it| it.regex.is_empty() && it.built_in().is_none());
+        let mut all = Vec::from_iter(lacking.map(|it| format!("`{}`", it.name)));
+        if self.masks && !self.rules.hashed.is_empty() {
+            all.push("`hash`".to_owned());
+        }
+        if self.patterns.len() > STOCK_PATTERNS_MAX {
+            all.push(format!("more than {STOCK_PATTERNS_MAX} patterns"));
+        }
+        let first @ (major, minor) = FIRST_WITH_STRINGIFY;
+        if self.masks && !self.rules.keys.is_empty() && oldest.release() < first {
+            all.push(format!("`keys` with a minVersion before {major}.{minor}"));
+        }
+        (!all.is_empty()).then(|| all.join(", "))
+    }
+
+    fn unseen(&self, fields: &str) -> String {
+        let verb = if self.masks {
+            "neither masked nor counted"
+        } else {
+            "not counted"
+        };
+        format!("{fields}, and spellings that the patterns do not find are {verb}")
+    }
+
+    fn stock_limits(&self, oldest: &Version) -> String {
+        let (rules, release) = (&self.rules, oldest.release());
+        let exemplars = if release < DEFAULT_RELEASE {
+            ", exemplars"
+        } else {
+            ""
+        };
+        let mut text = self.unseen(&format!("span links, bytes values, profiles{exemplars}"));
+        if release < DEFAULT_RELEASE {
+            text += "; older collectors, such as 0.146, also miss a resource's schema URL";
+        }
+        if self.masks && release < FIRST_WITH_STRINGIFY {
+            text += "; counted but not masked: the third and later matching numbers of one set of attributes";
+        }
+        if !rules.keys.is_empty() {
+            text += "; rules for keys miss arrays and objects within JSON text or a nested map";
+        }
+        if !rules.allowed_keys.is_empty() {
+            text += "; allowed keys fully protect only attributes and the entries of a map body";
+        }
+        if !rules.allowed_values.is_empty() {
+            text += "; allowed values apply only to built-in patterns";
+        }
+        text
+    }
+}
+
+impl Overlay {
+    /// Its form for the family's engine. The error says what that engine cannot do.
+    pub fn for_family(&self, family: &str) -> Result<Cow<'_, Overlay>, String> {
+        match (&self.sensitive, &self.min_version) {
+            (Some(it), _) if it.is_native_in(family) => Ok(Cow::Owned(self.native_form())),
+            (Some(it), Some(oldest)) if self.config.is_empty() => {
+                Err(it.needs_native(oldest).unwrap_or_default())
+            }
+            _ => Ok(Cow::Borrowed(self)),
+        }
+    }
+
+    /// One for each engine that a family can get, the stock engine first.
+    pub fn forms(&self) -> Vec<Overlay> {
+        if self
+            .sensitive
+            .as_ref()
+            .is_none_or(|it| it.rules.native.is_empty())
+        {
+            return vec![self.clone()];
+        }
+        let stock = (!self.config.is_empty()).then(|| self.stock_form());
+        stock.into_iter().chain([self.native_form()]).collect()
+    }
+
+    fn stock_form(&self) -> Overlay {
+        let mut form = self.clone();
+        if let Some(sensitive) = &mut form.sensitive {
+            sensitive.rules.native.clear();
+            sensitive.native_config.clear();
+        }
+        form
+    }
+
+    fn native_form(&self) -> Overlay {
+        let mut form = self.clone();
+        if let Some(sensitive) = &mut form.sensitive {
+            sensitive.rules.native = vec!["*".to_owned()];
+            sensitive.sample_percent = 100;
+            form.config.clone_from(&sensitive.native_config);
+            for insertion in &mut form.insert {
+                insertion.id = native::masking_id(&form.name, sensitive.counter);
+            }
+            for test in form.tests.iter_mut().take(sensitive.generated_tests) {
+                test.except.clear();
+            }
+            // A custom build can report any version. The component check decides.
+            form.min_version = None;
+        }
+        form
+    }
+
+    /// What a generated overlay allows or cannot reach, for previews, reports and certificates. `None` for one that was
+    /// written by hand.
+    pub fn limits(&self) -> Option<String> {
+        let (sensitive, oldest) = (self.sensitive.as_ref()?, self.min_version.as_ref()?);
+        let (rules, stock) = (&sensitive.rules, sensitive.stock_limits(oldest));
+        let native = sensitive.unseen("profiles, entity references");
+        let mut text = match (self.config.is_empty(), rules.native.is_empty()) {
+            (true, _) => native,
+            (_, true) => stock,
+            _ => format!("in families with the native engine, {native}; in any others, {stock}"),
+        };
+        for (what, all) in [
+            ("keys", &rules.allowed_keys),
+            ("values", &rules.allowed_values),
+        ] {
+            if !all.is_empty() {
+                text += &format!("; allowed {what}: {}", all.join(", "));
+            }
+        }
+        Some(text)
+    }
+}
+
+#[cfg(test)]
+mod tests;

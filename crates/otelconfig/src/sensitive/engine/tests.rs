@@ -1,0 +1,150 @@
+use crate::overlay::{Overlay, compose, defined, without};
+use crate::sensitive::{Pattern, Sensitive, generate};
+use crate::validate::{Policy, Rule, check_policies};
+use crate::value::testing::flow;
+use crate::value::{Map, Value};
+use primitives::selector::Version;
+
+const TEAM: &str = "{receivers: {otlp: {}}, exporters: {debug: {}}, service: {pipelines: {logs: {receivers: [otlp], processors: [], exporters: [debug]}}}}";
+
+/// Families that start with `new-` get the native engine.
+fn masking(pattern: &str) -> Sensitive {
+    let mut sensitive = Sensitive {
+        masks: true,
+        sample_percent: 100,
+        ..Sensitive::default()
+    };
+    sensitive.patterns.push(Pattern {
+        name: pattern.into(),
+        ..Pattern::default()
+    });
+    sensitive.rules.native.push("new-*".into());
+    sensitive
+}
+
+/// The overlay, whose configs are only the names of their engines, and the components of the stock and the native engine.
+fn overlay(mut sensitive: Sensitive, oldest: &str) -> (Overlay, [Option<Value>; 2]) {
+    let oldest = Version::parse(oldest).unwrap();
+    let generated = generate("pii", &sensitive, &oldest);
+    sensitive.counter = generated.counter;
+    sensitive.generated_tests = generated.tests.len();
+    sensitive.native_config = "native".into();
+    let overlay = Overlay {
+        name: "pii".into(),
+        config: generated.stock.as_ref().map_or("", |_| "stock").into(),
+        insert: generated.insert,
+        tests: generated.tests,
+        min_version: Some(oldest),
+        sensitive: Some(sensitive),
+        ..Overlay::default()
+    };
+    (overlay, [generated.stock, generated.native])
+}
+
+/// The team's config under each engine.
+fn composed(sensitive: Sensitive) -> Vec<(Value, Value)> {
+    let (overlay, components) = overlay(sensitive, "0.158.0");
+    let team = flow(TEAM).as_map().unwrap().clone();
+    let merged = |(form, components): (&Overlay, Value)| {
+        let file = compose(&team, Map::new(), form, &components).unwrap();
+        (
+            Value::Map(crate::merge::over(team.clone(), &file)),
+            components,
+        )
+    };
+    let all = Vec::from_iter(
+        overlay
+            .forms()
+            .iter()
+            .zip(components.into_iter().flatten())
+            .map(merged),
+    );
+    assert_eq!(all.len(), 2);
+    all
+}
+
+fn meets_policy(config: &Value, pattern: &str) -> bool {
+    let rule = Rule::RequireProcessor {
+        pipeline: String::new(),
+        processor: format!("mask:{pattern}"),
+    };
+    check_policies(config, &[Policy { rule, only: None }]).is_empty()
+}
+
+#[test]
+fn a_family_gets_the_config_and_tests_of_its_engine() {
+    let (both, _) = overlay(masking("email"), "0.158.0");
+    let [stock, native] = ["old", "new-1"].map(|it| both.for_family(it).unwrap());
+    assert_eq!([&stock.config, &native.config], ["stock", "native"]);
+    assert_eq!(stock.tests[0].except, ["span.link"]);
+    assert!(native.tests[0].except.is_empty() && native.min_version.is_none());
+
+    let (only_native, _) = overlay(masking("iban"), "0.158.0");
+    assert_eq!(only_native.for_family("old").unwrap_err(), "`iban`");
+    assert_eq!(
+        only_native.forms(),
+        [only_native.for_family("new-1").unwrap().into_owned()]
+    );
+}
+
+#[test]
+fn the_limits_depend_on_the_engine_the_release_and_what_is_allowed() {
+    let limits = |sensitive, oldest| overlay(sensitive, oldest).0.limits().unwrap();
+    assert!(!limits(masking("iban"), "0.158.0").contains("span links"));
+    assert!(!limits(masking("email"), "0.158.0").contains("exemplars"));
+    let mut sensitive = masking("email");
+    sensitive.rules.allowed_keys.push("owner".into());
+    sensitive
+        .rules
+        .allowed_values
+        .push("ops@corp[.]example".into());
+    let text = limits(sensitive, "0.146.0");
+    for part in [
+        "in any others, span links",
+        "exemplars",
+        "counted but not masked",
+        "allowed keys: owner; allowed values: ops@corp[.]example",
+    ] {
+        assert!(text.contains(part), "{part} in {text}");
+    }
+    assert_eq!(Overlay::default().limits(), None);
+}
+
+#[test]
+fn either_engine_meets_a_policy_only_for_the_patterns_that_it_masks() {
+    assert!(!meets_policy(&flow(TEAM), "*"));
+    assert!(!meets_policy(
+        &flow(r#"{service: {pipelines: "${file:p.yaml}"}}"#),
+        "*"
+    ));
+    for (config, _) in composed(masking("email")) {
+        assert_eq!(
+            ["email", "*", "iban"].map(|it| meets_policy(&config, it)),
+            [true, true, false]
+        );
+    }
+    for (config, _) in composed(Sensitive {
+        masks: false,
+        ..masking("email")
+    }) {
+        assert!(!meets_policy(&config, "email"));
+    }
+}
+
+#[test]
+fn the_released_overlay_masks_addresses_only_while_it_blocks_them() {
+    for (blocked, expected) in [(r#"[".+@.+"]"#, true), ("[]", false)] {
+        let team = TEAM[1..].replace("[]", "[redaction/mask-emails]");
+        let config = format!(
+            "{{processors: {{redaction/mask-emails: {{blocked_values: {blocked}}}}}, {team}"
+        );
+        assert_eq!(meets_policy(&flow(&config), "email"), expected);
+    }
+}
+
+#[test]
+fn removing_either_engine_leaves_the_teams_config() {
+    for (config, components) in composed(masking("email")) {
+        assert_eq!(without(&config, &defined(&components)), flow(TEAM));
+    }
+}
