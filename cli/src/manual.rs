@@ -126,7 +126,9 @@ fn argument(arg: &Arg) -> (String, String) {
             .into_iter()
             .collect(),
     );
-    (format!("{short}`{arg}`"), text)
+    let aliases = arg.get_visible_aliases().into_iter().flatten();
+    let aliases = String::from_iter(aliases.map(|it| format!(", `--{it}`")));
+    (format!("{short}`{arg}`{aliases}"), text)
 }
 
 fn table(title: &str, rows: impl Iterator<Item = (String, String)>) -> Option<String> {
