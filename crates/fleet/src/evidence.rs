@@ -236,7 +236,8 @@ fn since_offer(usage: &[Usage], offered_ms: u64) -> &[Usage] {
 }
 
 /// Since when an agent has run a config that it converged on. Normally that is the offer, which restarts the collector.
-/// A Supervisor that rolled back by itself restarted it earlier, and that process goes on exporting.
+/// A Supervisor that rolled back by itself restarted it earlier, and that process goes on exporting. So does one
+/// whose merged config has not changed, as when only a comment is new.
 pub fn running_since(usage: &[Usage], offered_ms: u64, converged_ms: u64) -> u64 {
     let current = usage
         .last()
@@ -336,9 +337,16 @@ impl Agent {
     /// A member's intervals with the revision.
     fn updated(&self) -> &[Usage] {
         let current = self.current();
-        let is_old = |usage: &Usage| {
-            self.baseline
-                .is_some_and(|old| usage.started_ms <= old.started_ms)
+        let is_old = |usage: &Usage| match (self.baseline, self.progress) {
+            // The process of the baseline has outlived the offer: see `running_since`.
+            (
+                Some(old),
+                Progress::Running {
+                    offered_ms: since_ms @ 1..,
+                    applied_ms,
+                },
+            ) if since_ms == old.started_ms => usage.to_ms <= applied_ms,
+            (old, _) => old.is_some_and(|old| usage.started_ms <= old.started_ms),
         };
         &current[current.iter().take_while(|usage| is_old(usage)).count()..]
     }

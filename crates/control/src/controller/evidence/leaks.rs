@@ -1,9 +1,8 @@
 //! The read behind the `leaks` check.
 
 use fleet::bucket::Bucket;
-use fleet::evidence::first_sample_ms;
 use fleet::evidence::leaks::{Leaks, Updated};
-use fleet::usage::Usage;
+use fleet::evidence::{first_sample_ms, running_since};
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
 use otelconfig::exception::{self, Exception};
@@ -18,7 +17,7 @@ use state::inventory::Row;
 use state::leaks::matches::to_step;
 use state::partition::status::StatusScan;
 
-use super::query::offered_ms;
+use super::query::{converged_ms, offered_ms};
 use crate::leaks::{Matches, current_process};
 
 /// A counter that must have no new matches.
@@ -166,21 +165,9 @@ impl CountMembers {
 /// A collector that needed no restart is judged on its running process, once that has shown that it still reports.
 fn judged_since_ms(row: &Row, series: Option<&Series>) -> u64 {
     match series.and_then(|it| current_process(row, it)) {
-        Some(latest) if has_outlived_offer(row, &latest) => 0,
-        Some(_) => offered_ms(row),
+        Some(latest) => running_since(&[latest], offered_ms(row), converged_ms(row)),
         None => row.delivery.as_ref().map_or(0, |it| it.offered_ms),
     }
-}
-
-/// A Supervisor restarts nothing if the merged config stays the same, as when only a comment changes.
-fn has_outlived_offer(row: &Row, latest: &Usage) -> bool {
-    /// The last export of a stopped collector can arrive after its successor has converged.
-    const LATE_EXPORT_MS: u64 = 15_000;
-    row.delivery.as_ref().is_some_and(|it| {
-        it.converged_ms != 0
-            && latest.started_ms < it.offered_ms
-            && latest.to_ms > it.converged_ms + LATE_EXPORT_MS
-    })
 }
 
 /// With the start of the running process as this node has estimated it.

@@ -57,7 +57,7 @@ fn losses(partition: &Partition, uid: Uid) -> Losses {
     losses.unwrap_or_default()
 }
 
-fn converged_ms(row: &Row) -> u64 {
+pub(super) fn converged_ms(row: &Row) -> u64 {
     row.delivery
         .as_ref()
         .map_or(0, |delivery| delivery.converged_ms)
@@ -159,14 +159,11 @@ impl Query for Read {
                 let (member, row) = (list?.get(&uid)?, columns.rows.get(&uid));
                 let progress = row.map_or(Progress::Gone, |row| {
                     let running = Progress::Running {
-                        offered_ms: match self.wave {
-                            Some(_) => offered_ms(row),
-                            None => running_since(
-                                &partition.usage(uid),
-                                offered_ms(row),
-                                converged_ms(row),
-                            ),
-                        },
+                        offered_ms: running_since(
+                            &partition.usage(uid),
+                            offered_ms(row),
+                            converged_ms(row),
+                        ),
                         applied_ms: row
                             .delivery
                             .as_ref()
