@@ -13,6 +13,13 @@ use crate::peers::programs;
 use crate::truth::sources::Source;
 
 const WITH_BATCH: &str = r#"spec: {durability: {directory: "${env:VOLUME}"}}"#;
+/// The backend takes less than the generated 4 MiB, so the gateway is told its limit, as the manual advises. The agent keeps
+/// the generated settings.
+const WITH_BACKENDS_LIMIT: &str = r#"
+spec: {durability: {directory: "${env:VOLUME}"}}
+config:
+  exporters: {otlp_http: {sending_queue: {batch: {sizer: bytes, flush_timeout: 200ms, min_size: 500000, max_size: 2097152}}}}
+"#;
 const WITHOUT_BATCH: &str = r#"
 spec: {durability: {directory: "${env:VOLUME}"}}
 config: &unbatched
@@ -74,14 +81,14 @@ fn a_backlog_of_100_mb_arrives_without_a_batch_processor() {
 
 #[test]
 fn a_record_of_2_mb_spares_other_requests() {
-    arrives_whole(WITH_BATCH, |it| among_others(it, &[2_000_000]));
+    arrives_whole(WITH_BACKENDS_LIMIT, |it| among_others(it, &[2_000_000]));
 }
 
 #[test]
 fn a_record_of_2_mb_spares_the_rest_of_its_request() {
     let mut request = [RECORD_BYTES; 21];
     request[10] = 2_000_000;
-    arrives_whole(WITH_BATCH, |it| among_others(it, &request));
+    arrives_whole(WITH_BACKENDS_LIMIT, |it| among_others(it, &request));
 }
 
 #[test]
