@@ -247,6 +247,15 @@ impl<'a> Inputs<'a> {
         let mut comparer = Comparer::new(self.cx, &revision.family);
         comparer.compare(revision, candidates, shown)?;
         shown.restart_risks = comparer.restart_risks(revision, candidates)?.into_api();
+        for (role, cleared) in &comparer.cleared {
+            if let Some(message) = otelconfig::host::describe_cleared(cleared) {
+                shown.findings.push(crate::checks::warning(
+                    api::FindingKind::Agents,
+                    role,
+                    message,
+                ));
+            }
+        }
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 mod file;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::host;
 pub use otelconfig::import::Import;
@@ -134,8 +134,9 @@ fn replace_local_files<'a>(
     agents: impl Iterator<Item = (&'a Source<'a>, &'a Value)>,
 ) {
     const NAMED_MAX: usize = 10;
-    let mut local = BTreeMap::new();
+    let (mut local, mut cleared) = (BTreeMap::new(), BTreeSet::new());
     for (agent, delivered) in agents {
+        cleared.extend(host::cleared(&agent.effective, delivered, &import.config));
         for id in host::other_pipelines(&agent.effective, &[&import.config, delivered]) {
             local.entry(id).or_insert(agent.name);
         }
@@ -155,6 +156,7 @@ fn replace_local_files<'a>(
         "this config needs components from another file".to_owned()
     } else {
         import.replaces_local = true;
+        import.warnings.extend(host::describe_cleared(&cleared));
         return;
     };
     import.warnings.push(format!("localConfig stays `merge`, because {why}: what you delete from the family can keep running from the local files"));

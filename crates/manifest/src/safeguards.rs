@@ -103,7 +103,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         if [old, new].map(|it| LocalConfig::of(&it.config))
             == [LocalConfig::Replace, LocalConfig::Merge]
         {
-            found.push(format!("localConfig of role {name} becomes `merge`: pipelines in the hosts' local files run again, without overlays"));
+            found.push(format!("localConfig of role {name} becomes `merge`: whatever was deleted from the family returns from the hosts' local files, such as an old key header, or a pipeline that no overlay covers"));
         }
         if !old.baseline.is_empty() && new.baseline.is_empty() {
             found.push(format!(

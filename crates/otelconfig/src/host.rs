@@ -2,7 +2,7 @@
 
 mod removals;
 
-pub use removals::{Removal, removals};
+pub use removals::{Removal, cleared, describe_cleared, removals};
 
 use crate::diff::listens_on;
 use crate::family::{ConfigFile, ConfigMap};

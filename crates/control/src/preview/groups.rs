@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use otelconfig::consistency::{Consistency, compare};
-use otelconfig::host::LocalConfig;
+use otelconfig::host::Removal;
 use otelconfig::value::Value;
 use otelconfig::variables::Mask;
 use partition::control::files;
@@ -101,6 +101,8 @@ pub(super) struct Comparer<'a> {
     fetched: BTreeMap<(usize, Vec<u8>), Option<Vec<u8>>>,
     written: BTreeMap<Origin, Option<Arc<Written>>>,
     parsed: BTreeMap<Reported, Option<Arc<Value>>>,
+    /// By role, what a switch to `localConfig: replace` clears. [`Comparer::restart_risks`] finds it in the configs that it reads.
+    pub cleared: BTreeMap<String, BTreeSet<Removal>>,
 }
 
 /// The hash that an agent had applied before its last offer.
@@ -156,6 +158,7 @@ impl<'a> Comparer<'a> {
             fetched: BTreeMap::new(),
             written: BTreeMap::new(),
             parsed: BTreeMap::new(),
+            cleared: BTreeMap::new(),
         }
     }
 
@@ -205,11 +208,9 @@ impl<'a> Comparer<'a> {
         for (index, stored) in revision.roles.iter().enumerate() {
             let rendered = variables::rendered(revision, stored);
             let to = Written::new(String::new(), &config_map(&stored.config), rendered);
-            let clears = to
-                .as_ref()
-                .is_some_and(|it| it.local_config() == LocalConfig::Replace);
+
             let mut changes = RoleChanges::new(&stored.name, to, &mask);
-            for (base, cohort) in self.cohorts(index, candidates, clears)? {
+            for (base, cohort) in self.cohorts(index, candidates)? {
                 let (before, against) = self.before(&base)?;
                 changes.add(cohort, &before, against, &mut effects);
             }
@@ -251,31 +252,17 @@ impl<'a> Comparer<'a> {
         mask
     }
 
-    /// In the order of their first members. `clears` says that the new config replaces the hosts' local files.
+    /// In the order of their first members.
     fn cohorts(
         &mut self,
         role: usize,
         candidates: &[Vec<Candidate>],
-        clears: bool,
     ) -> Result<Vec<(Base, Cohort)>, Error> {
         let mut cohorts: BTreeMap<_, Cohort> = BTreeMap::new();
         // A pinned agent gets nothing.
         let members = located(candidates, role).filter(|(_, c)| c.unchanged || !c.pinned);
         for (position, (partition, member)) in members.enumerate() {
-            let mut base = self.base(partition, member)?;
-            // Only its report shows the local pipelines that would stop.
-            if clears
-                && member.extended
-                && let Base::Delivered((_, origin)) = &base
-                && self
-                    .written(origin)
-                    .is_some_and(|it| it.local_config() == LocalConfig::Merge)
-            {
-                base = Base::Reported {
-                    bodies: (partition, member.effective.clone()),
-                    why: Some("its local files are replaced".to_owned()),
-                };
-            }
+            let base = self.base(partition, member)?;
             let key = ((member.row, member.overlap, member.extended), base);
             let cohort = cohorts.entry(key).or_insert_with(|| Cohort {
                 row: member.row,

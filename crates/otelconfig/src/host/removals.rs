@@ -6,9 +6,8 @@ use std::fmt;
 
 use super::{LocalConfig, Overlap};
 use crate::model::{Config, EXTENSIONS, Ids, Kind};
-use crate::redact::{is_marked, redact_path};
-use crate::spelling::{is_unresolved, same_value, scalar};
-use crate::value::{Path, Value};
+use crate::redact::redact_path;
+use crate::value::{Path, Segment, Value};
 
 /// A sentence names this many, and counts the others.
 const NAMED_MAX: usize = 3;
@@ -30,8 +29,8 @@ enum What {
     Header(String),
     /// A protocol or an authenticator, which is off unless a file names it.
     Feature,
-    /// Any other setting, with its old value.
-    Setting(Value),
+    /// Any other setting.
+    Setting,
 }
 
 /// The removals from `old` to `new` that a local file can undo, if `new` is delivered in this `mode`.
@@ -67,6 +66,27 @@ pub fn removals(old: &Value, new: &Value, mode: LocalConfig) -> Vec<Removal> {
     }
     all.sort();
     all
+}
+
+/// What only the local files of a host have, and `localConfig: replace` would clear if `next` followed `delivered`.
+pub fn cleared(effective: &Value, delivered: &Value, next: &Value) -> Vec<Removal> {
+    let [delivered, next] = [delivered, next].map(|it| it.as_map().cloned().unwrap_or_default());
+    let sent = Value::Map(crate::merge::over(delivered, &next));
+    let mut all = removals(
+        &crate::sensitive::branch::without(effective),
+        &sent,
+        LocalConfig::Merge,
+    );
+    all.retain(|it| !it.is_of_extension() && it.remains_in(effective));
+    all
+}
+
+/// The warning for the results of [`cleared`]. `None` if there are none.
+pub fn describe_cleared<'a>(all: impl IntoIterator<Item = &'a Removal>) -> Option<String> {
+    let (names, _) = Removal::describe(all)?;
+    Some(format!(
+        "`localConfig: replace` clears {names}, which only local config files have: copy into the family what the agents still need"
+    ))
 }
 
 fn of_pipelines(old: Config<'_>, new: Config<'_>, all: &mut Vec<Removal>) {
@@ -111,7 +131,7 @@ fn of_settings(old: &Value, new: &Value, path: &Path, parent: &str, all: &mut Ve
             (_, None) if parent == "protocols" || before.at(&["authenticator"]).is_some() => {
                 all.push(Removal::new(What::Feature, path))
             }
-            (_, None) => all.push(Removal::new(What::Setting(before.clone()), path)),
+            (_, None) => all.push(Removal::new(What::Setting, path)),
         }
     }
 }
@@ -127,17 +147,21 @@ fn header_names(headers: &Value) -> impl Iterator<Item = &str> {
     keys.map(|(name, _)| name.as_str()).chain(listed)
 }
 
-/// Collectors report unset settings as empty values, and redact even an unset secret, so neither shows anything.
-fn has_old_values(old: &Value, found: &Value) -> bool {
-    let mut compared = old.leaves().into_iter().filter_map(|(path, value)| {
-        let written = scalar(value)
-            .filter(|it| !["", "0", "false"].contains(&it.as_str()) && !is_unresolved(value))?;
-        match found.get(&path).and_then(scalar) {
-            Some(running) if is_marked(&running) => None,
-            running => Some(running.is_some_and(|it| it == written || same_value(&written, &it))),
+/// A collector reports its defaults like the settings of a file, so only these show that a file has set them.
+fn is_never_default(path: &Path, value: &Value) -> bool {
+    let [Segment::Key(section), .., Segment::Key(key)] = path.segments() else {
+        return false;
+    };
+    let is_exporter = section == Kind::Exporter.section();
+    let is_set = value.as_str().is_some_and(|it| !it.is_empty());
+    match key.as_str() {
+        "insecure" | "insecure_skip_verify" => is_exporter && *value == Value::Bool(true),
+        "logs_endpoint" | "metrics_endpoint" | "traces_endpoint" | "proxy_url" => {
+            is_exporter && is_set
         }
-    });
-    compared.next() == Some(true) && compared.all(|is_same| is_same)
+        "ca_file" | "cert_file" | "key_file" | "client_ca_file" | "storage" => is_set,
+        _ => false,
+    }
 }
 
 impl Removal {
@@ -149,24 +173,14 @@ impl Removal {
     pub fn is_at_risk(&self, overlap: Overlap) -> bool {
         match overlap {
             Overlap::Nothing => false,
-            Overlap::Unknown => !self.may_be_default(),
+
             Overlap::Extensions => self.is_of_extension(),
             Overlap::Components => !matches!(
                 self.what,
                 What::Pipeline(_) | What::Entry(Kind::Processor, _)
             ),
-            Overlap::Pipelines => true,
+            Overlap::Unknown | Overlap::Pipelines => true,
         }
-    }
-
-    /// Whether a rollout looks for it on such a host, whose files may have changed since its first config.
-    pub fn is_checked(&self, overlap: Overlap) -> bool {
-        !self.may_be_default() || self.is_at_risk(overlap)
-    }
-
-    /// A collector reports its defaults like the settings of a file.
-    fn may_be_default(&self) -> bool {
-        matches!(self.what, What::Setting(_))
     }
 
     pub fn remains_in(&self, effective: &Value) -> bool {
@@ -178,7 +192,10 @@ impl Removal {
                 }
                 What::Entry(_, id) => Ids::of(Some(found)).contains(id),
                 What::Header(name) => header_names(found).any(|it| it == name),
-                What::Setting(old) => has_old_values(old, found),
+                What::Setting => found
+                    .leaves()
+                    .iter()
+                    .any(|(below, value)| is_never_default(&self.path.join(below), value)),
             })
     }
 
@@ -217,7 +234,7 @@ impl fmt::Display for Removal {
             What::Pipeline(id) => write!(f, "pipeline {id}"),
             What::Entry(kind, id) => write!(f, "{kind} {id}"),
             What::Header(name) => redact_path(&self.path.key(name)).fmt(f),
-            What::Feature | What::Setting(_) => redact_path(&self.path).fmt(f),
+            What::Feature | What::Setting => redact_path(&self.path).fmt(f),
         }
     }
 }
@@ -237,6 +254,29 @@ mod tests {
         all.filter(|it| it.remains_in(effective))
             .map(|it| it.to_string())
             .collect()
+    }
+
+    #[test]
+    fn a_deleted_default_is_no_leftover() {
+        let old = flow(&LOCAL.replace(
+            "endpoint: old",
+            "endpoint: old, compression: gzip, retry_on_failure: {enabled: true}",
+        ));
+        let all = removals(&old, &flow(LOCAL), LocalConfig::Merge);
+        assert_eq!(all.len(), 2);
+        assert!(all.iter().all(|it| !it.remains_in(&old)));
+    }
+
+    #[test]
+    fn replacing_clears_what_only_the_host_has() {
+        let (host, stale) = (
+            flow(LOCAL),
+            flow(&LOCAL.replace("headers: {old-key: k}, tls: {insecure: true}", "")),
+        );
+        let (names, _) = Removal::describe(&cleared(&host, &Value::Null, &stale)).unwrap();
+        assert_eq!(names, "exporters.otlp.headers.old-key, exporters.otlp.tls");
+        assert_eq!(cleared(&host, &host, &stale), []);
+        assert_eq!(cleared(&host, &Value::Null, &host), []);
     }
 
     #[test]

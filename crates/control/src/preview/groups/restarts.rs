@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use otelconfig::family::delivery_hash;
+use otelconfig::host::{LocalConfig, cleared};
 use otelconfig::restart::on_host;
 use otelconfig::value::Value;
 use partition::Candidate;
 use partition::client::agents::GetBody;
 use partition::control::{config_map, masks, variables};
+use primitives::digest::Digest;
 use proto::store;
 
 use super::super::changes::Written;
@@ -64,6 +66,11 @@ fn effective_configs<'v>(
     configs
 }
 
+fn row_hash(rendered: Option<&variables::Rendered>, member: &Candidate) -> Option<Digest> {
+    let (_, hash) = rendered?.rows.all().get(member.row? as usize)?;
+    Some(*hash)
+}
+
 impl Comparer<'_> {
     /// Needs [`Comparer::prefetch`].
     pub(in crate::preview) fn restart_risks(
@@ -73,10 +80,8 @@ impl Comparer<'_> {
     ) -> Result<Risks, Error> {
         let (mut risks, mask) = (Risks::default(), self.mask(revision, candidates));
         for (index, role) in revision.roles.iter().enumerate() {
-            let (config, rendered) = (
-                config_map(&role.config),
-                variables::rendered(revision, role),
-            );
+            let config = config_map(&role.config);
+            let rendered = variables::rendered(revision, role);
             let Some(target) = Written::new(String::new(), &config, rendered.clone()) else {
                 continue;
             };
@@ -85,11 +90,7 @@ impl Comparer<'_> {
             for (partition, member) in located(candidates, index)
                 .filter(|(_, it)| !(it.unchanged || it.pinned || it.refuses))
             {
-                let row = rendered
-                    .as_ref()
-                    .zip(member.row)
-                    .and_then(|(it, at)| it.rows.all().get(at as usize));
-                let next = row.map_or(plain, |(_, hash)| *hash);
+                let next = row_hash(rendered.as_deref(), member).unwrap_or(plain);
                 let (delivered, agrees) = self.remote_config(partition, member)?;
                 // A replaced rollout may have delivered the target already.
                 if delivered
@@ -98,10 +99,8 @@ impl Comparer<'_> {
                     || !agrees
                 {
                     let hosts = restarts.entry((delivered, next)).or_default();
-                    hosts.insert(
-                        (agrees && !member.extended, member.effective.clone()),
-                        partition,
-                    );
+                    let is_all = agrees && !member.extended;
+                    hosts.insert((is_all, member.effective.clone()), partition);
                 }
             }
             let all: Hosts = restarts.values().flat_map(Hosts::clone).collect();
@@ -111,11 +110,14 @@ impl Comparer<'_> {
                     delivered.and_then(|(hash, origin)| Some((self.written(&origin)?, hash)));
                 let old = written.as_ref().map(|(it, hash)| it.document(*hash));
                 let (old, new) = (old.unwrap_or_default(), target.document(Some(next)));
-                let old_mode = written.map(|(it, _)| it.local_config());
+                let replaces = |it: &Written| it.local_config() == LocalConfig::Replace;
+                let switches = replaces(&target) && written.is_none_or(|(it, _)| !replaces(&it));
                 for effective in effective_configs(&hosts, &read) {
                     let mut configs = on_host(&old, &new, effective);
-                    if old_mode != Some(target.local_config()) {
-                        target.local_config().apply(&mut configs[1], &new);
+                    if let Some(effective) = effective.filter(|_| switches) {
+                        LocalConfig::Replace.apply(&mut configs[1], &new);
+                        let of_role = self.cleared.entry(role.name.clone()).or_default();
+                        of_role.extend(cleared(effective, &old, &new));
                     }
                     risks.add(place, &configs, &mask);
                 }

@@ -13,7 +13,7 @@ use proto::opamp::AgentCapabilities;
 use proto::store::{self, DeliveryState, RemovalCheck};
 
 use super::Evaluator;
-use crate::inventory::{effective_key, is_healthy, overlap, stored_overlap};
+use crate::inventory::{effective_key, is_healthy, stored_overlap};
 use crate::partition::body;
 use crate::partition::config::{merged_config, removals};
 use crate::partition::merge::cut;
@@ -125,7 +125,7 @@ impl Evaluator<'_> {
     }
 
     fn removals(&self, check: &RemovalCheck, delivery: &store::Delivery) -> Arc<[Removal]> {
-        static FOUND: Memo<Arc<[Removal]>> = Memo::new(64 << 20);
+        static FOUND: Memo<Arc<[Removal]>> = Memo::new(16 * CACHED_MAX);
         let key = Digest::of("muster.removals.v1", &[&check.hash, &delivery.hash]);
         let compute = || {
             let RemovalCheck {
@@ -143,13 +143,8 @@ impl Evaluator<'_> {
                 ..store::Delivery::default()
             })?;
             let found = Arc::<[_]>::from(removals(&old, &(self.ctx.config)(delivery)?));
-            // Removals hold parts of the old config.
-            let bytes: usize = old
-                .values()
-                .filter(|_| !found.is_empty())
-                .map(|it| it.body.len())
-                .sum();
-            Some(FOUND.get_or(key, bytes.max(4 << 10), || found))
+
+            Some(FOUND.get_or(key, 1 + found.len(), || found))
         };
         FOUND.get(&key).or_else(compute).unwrap_or_default()
     }
@@ -157,25 +152,19 @@ impl Evaluator<'_> {
     /// Empty if the removals have taken effect. `None` if there is nothing to check, or no config to check it in.
     fn leftover(&self, delivery: &store::Delivery) -> Option<String> {
         static FOUND: Memo<String> = Memo::new(CACHED_MAX);
-        let (check, overlap) = (delivery.removal_check.as_ref()?, overlap(delivery));
-        self.shared(
-            &FOUND,
-            &[&check.hash, &delivery.hash, &[overlap as u8]],
-            |effective| {
-                let all = Some(self.removals(check, delivery)).filter(|it| !it.is_empty())?;
-                let remaining = all
-                    .iter()
-                    .filter(|it| it.is_checked(overlap) && it.remains_in(effective));
-                Some(
-                    Removal::describe(remaining).map_or(String::new(), |(names, remedy)| {
-                        format!(
-                            "a local config file keeps {}, which this change removes: {remedy}",
-                            cut(&names, NAMES_BYTES_MAX)
-                        )
-                    }),
-                )
-            },
-        )
+        let check = delivery.removal_check.as_ref()?;
+        self.shared(&FOUND, &[&check.hash, &delivery.hash], |effective| {
+            let all = Some(self.removals(check, delivery)).filter(|it| !it.is_empty())?;
+            let remaining = all.iter().filter(|it| it.remains_in(effective));
+            Some(
+                Removal::describe(remaining).map_or(String::new(), |(names, remedy)| {
+                    format!(
+                        "a local config file keeps {}, which this change removes: {remedy}",
+                        cut(&names, NAMES_BYTES_MAX)
+                    )
+                }),
+            )
+        })
     }
 
     /// Judges the effective config, unless the cache has the result for the same config and `inputs`.
