@@ -13,6 +13,7 @@ metadata:
 spec:
   sensitive:
     action: mask
+    tolerance: 0.1%   # of agent time may lack counts, as when a pod is killed; exposure has no tolerance
     patterns:
       - email
       - card

@@ -31,13 +31,16 @@ impl Api {
             },
             list_clean: request.list_clean,
             history: request.history,
+            ends_now: false,
         };
         check(&asked)?;
         let (names, removed) = named(&documents, &request.overlay)?;
         let read = |name: &String| leaks::of(&self.node, &documents, name, &asked);
         // A report on the present names a removed overlay only for a leak.
         let has_evidence = |it: &Leaks| {
-            it.report.total().leaked > 0 || !asked.is_recent() && !it.report.families.is_empty()
+            it.verdict.protection() == api::Protection::Exposed
+                || it.report.total().leaked > 0
+                || !asked.is_recent() && !it.report.families.is_empty()
         };
         let (mut overlays, unreadable) = self.node.partial(|| {
             let afresh = || {
@@ -130,6 +133,10 @@ impl Api {
                 period.gaps.truncate(asked.limit);
                 period.rollouts.retain(|_| asked.history);
             }
+            leaks
+                .verdict
+                .iter_mut()
+                .for_each(|it| it.agents.truncate(asked.limit));
             leaks.history.retain(|_| asked.history);
             Some(leaks)
         };

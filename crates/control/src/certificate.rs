@@ -15,6 +15,7 @@ mod survey;
 
 use std::fmt::Write;
 
+use crate::time::second;
 use formats::certificate::document;
 use partition::ledger::Fatal;
 use proto::store;
@@ -84,12 +85,4 @@ pub fn timestamp(at_ms: u64) -> String {
         )
         .to_string(),
     }
-}
-
-/// A time in RFC 3339, without its milliseconds.
-pub(crate) fn second(at_ms: u64) -> String {
-    humantime::format_rfc3339_seconds(
-        std::time::UNIX_EPOCH + std::time::Duration::from_millis(at_ms),
-    )
-    .to_string()
 }

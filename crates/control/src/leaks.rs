@@ -1,6 +1,7 @@
 //! What the collectors have counted for each overlay with `spec.sensitive`.
 
 mod counts;
+mod examiner;
 mod matches;
 mod period;
 mod query;
@@ -10,6 +11,7 @@ mod request;
 mod sources;
 mod timeline;
 mod totals;
+mod verdict;
 mod versions;
 
 use std::collections::BTreeMap;
@@ -31,11 +33,13 @@ pub use report::{Agent, Report};
 pub use request::{InvalidPeriod, Request};
 
 use crate::Context;
-use crate::overlays::progress::listed;
 use crate::survey::accepted_versions;
 use crate::survey::scope::{Check, Scope};
 use query::Count;
 use versions::counter;
+
+/// Agents that one partition names in a day, for exposed and for unknown ones each.
+const NAMED_MAX: usize = 1_000;
 
 /// One overlay's counts.
 pub struct Leaks {
@@ -47,6 +51,9 @@ pub struct Leaks {
     pub outdated: Option<&'static str>,
     pub report: Report,
     pub period: api::LeakPeriod,
+    pub verdict: api::LeakVerdict,
+    /// By the agents' present state alone.
+    pub present: api::LeakVerdict,
 }
 
 /// The names of the overlays that count, or are being rolled out to do so.
@@ -118,12 +125,7 @@ fn read(
         (request.until_ms != 0).then(|| versions::stable_at(documents, name, request.until_ms));
     let version = past.flatten().unwrap_or(present);
     let overlay = documents.overlay(name, version)?;
-    // A first rollout that was removed by retention leaves one that has a predecessor.
-    let first = versions::rollouts(documents, name)
-        .last()
-        .and_then(|it| Some(&documents.rollouts.get(&it.id)?.value))
-        .filter(|it| counter(documents, name, it.from).is_none());
-    let period = request.period(now_ms, first.map_or(0, |it| it.started_ms));
+    let period = request.period(now_ms, versions::first_ms(documents, name));
     let query = Count {
         scope: Scope::new(documents, vec![Check::of_overlay(documents, name, numbers)]),
         versions: versions::forms(documents, name, numbers),
@@ -150,14 +152,18 @@ fn read(
         period,
         request,
     );
-    Some(Leaks {
+    let mut leaks = Leaks {
         version,
         is_removed: query.expected.is_empty(),
         outdated: manifest::why_outdated(&overlay),
         period: described,
         overlay,
         report,
-    })
+        verdict: Default::default(),
+        present: Default::default(),
+    };
+    verdict::add(&mut leaks, cx, documents, request);
+    Some(leaks)
 }
 
 /// Empty if it has none.
@@ -190,7 +196,7 @@ fn intervals(documents: &Documents) -> BTreeMap<String, u64> {
 
 /// How long after it has applied a config a collector may take to report counts.
 fn first_counts_ms(interval_ms: Option<&u64>) -> u64 {
-    2 * interval_ms.unwrap_or(&DEFAULT_INTERVAL_MS) + 5_000
+    fleet::usage::watch::overdue_ms(*interval_ms.unwrap_or(&DEFAULT_INTERVAL_MS))
 }
 
 /// The number of agents whose first counts the certificate of an overlay's rollout still waits for. New agents keep
@@ -206,7 +212,12 @@ pub(crate) fn awaited(cx: &Context, documents: &Documents, parent: &store::Rollo
                     + first_counts_ms(intervals.get(&family.family))
         })
     };
-    if !listed(parent).iter().any(is_recent) {
+    if !parent
+        .overlay
+        .iter()
+        .flat_map(|it| &it.families)
+        .any(is_recent)
+    {
         return 0;
     }
     let leaks = of_versions(

@@ -24,6 +24,7 @@ pub mod regions;
 pub mod remaining;
 pub mod restart_risks;
 pub mod survey;
+mod time;
 pub mod typed;
 pub mod upgrades;
 

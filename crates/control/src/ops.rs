@@ -43,6 +43,7 @@ use partition::control::Documents;
 pub use activate::activate;
 pub use apply::apply;
 pub use error::{Conflict, Denied, ENTRY_BYTES_MAX, Error, Invalid, NotFound, Refused, Result};
+pub use exemptions::check_removal;
 pub use fleet::source::Kind;
 pub use objects::Outcome;
 pub use preview::{preview, schedule_lines};

@@ -84,6 +84,8 @@ pub struct Preview {
     pub takeovers: Vec<(String, u64)>,
     /// Describes the agents that lack components, if the family's settings make that block the rollout.
     pub blocked: Option<String>,
+    /// Describes how it would end masking. Only a fleet-wide role may start it then.
+    pub ends_masking: Option<String>,
     /// The rollout as it would start.
     pub rollout: Rollout,
     /// Violations of policies that apply only to some agents. The fleet may have changed since the revision was applied.
@@ -155,6 +157,12 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     against.extend(crate::checks::errors(&request.family, &keys));
     shown.findings.extend(keys);
     shown.findings.extend(inputs.baseline_warnings());
+    let ends_masking = crate::survey::starts::uncovered(cx, &inputs.documents, revision);
+    shown.findings.extend(
+        ends_masking
+            .clone()
+            .map(|it| crate::checks::warning(api::FindingKind::Overlay, "", it)),
+    );
 
     // The hash covers the plan as requested, without the checks that telemetry and overlays add.
     let stored_plan = plan_to_store("", &plan).encode_to_vec();
@@ -189,6 +197,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
         shown,
         takeovers,
         blocked,
+        ends_masking,
         rollout: assignment.rollout,
         against,
         revision: revision.clone(),

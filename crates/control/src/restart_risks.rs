@@ -1,6 +1,7 @@
 //! Collects what restarting a rollout's agents can lose or repeat, for previews, rollouts and certificates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use otelconfig::restart::{self, Risk, RiskKind};
 use otelconfig::value::Value;
@@ -172,3 +173,7 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRi
     }
     risks.into_api()
 }
+
+/// Effective configs by their addresses, each with a partition that stores it. Those that may have local components sort
+/// first, under `false`.
+pub(crate) type Hosts = BTreeMap<(bool, Arc<str>), usize>;

@@ -7,6 +7,7 @@ mod compliance;
 mod groups;
 mod reach;
 pub(crate) mod scope;
+pub(crate) mod starts;
 pub(crate) mod verdicts;
 pub mod vocabulary;
 

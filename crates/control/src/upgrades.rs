@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use fleet::desired_state::Snapshot;
 use fleet::versions::Spread;
 use otelconfig::family::ConfigMap;
-use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::gaps::Demand;
 use otelconfig::model::Kind;
 use otelconfig::validate::{Policy, Rule};
 use partition::Partition;
@@ -299,7 +299,7 @@ impl CountByRole {
                 .and_then(|it| it.role(it.stable?, role));
             let version = row.get("service.version").unwrap_or_default();
             let delivery = stable.and_then(|it| it.delivery_for(row));
-            let is_supervised = matches!(verdicts.of(row), [Verdict::Broken(_)]);
+            let is_supervised = verdicts.of(row).iter().any(|it| !it.breaches().is_empty());
             let group = (
                 family,
                 role,

@@ -34,6 +34,7 @@ pub mod audit;
 pub mod certificate;
 pub mod coverage;
 pub mod evidence;
+pub mod protection;
 pub mod usage;
 
 #[cfg(test)]

@@ -297,10 +297,7 @@ pub(super) fn write(overlay: &Overlay) -> Map {
     };
     let insert = Value::List(overlay.insert.iter().map(insertion).collect());
     let mut fields = match &overlay.sensitive {
-        Some(it) => map([(
-            "sensitive",
-            sensitive::write(it, overlay.min_version.as_ref()),
-        )]),
+        Some(it) => map([("sensitive", sensitive::write(it, overlay))]),
         None => {
             let mut fields = map([("config", text(&overlay.config)), ("insert", insert)]);
             fields.extend(

@@ -43,12 +43,14 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
             "minVersion",
             "patterns",
             "sample",
+            "tolerance",
             "native",
             "keys",
             "allow",
             "hash",
         ],
     );
+    overlay.tolerance_ppm = tolerance(fields, reader);
     let action = reader.text(fields, AT, "action");
     if let Some(other) = action
         .as_ref()
@@ -86,6 +88,26 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         }
     }
     (reader.mistakes.len() == mistakes).then(|| generate(overlay, sensitive, oldest))
+}
+
+/// In parts per million.
+fn tolerance(fields: &Map, reader: &mut Reader) -> u32 {
+    let Some(written) = fields.get("tolerance").filter(|it| !it.is_null()) else {
+        return 0;
+    };
+    match written
+        .as_str()
+        .and_then(|it| it.strip_suffix('%')?.trim().parse::<f64>().ok())
+    {
+        Some(percent @ (0.0 | 0.0001..=10.0)) => (percent * 10_000.0).round() as u32,
+        _ => {
+            reader.mistake(
+                format!("{AT}.tolerance"),
+                "must be a percentage from 0.0001% to 10%, such as 0.1%",
+            );
+            0
+        }
+    }
 }
 
 fn sample(fields: &Map, reader: &mut Reader) -> u32 {
@@ -196,7 +218,7 @@ pub fn generated_manifest(owner: &str, overlay: &Overlay) -> String {
     Vec::from_iter(overlay.forms().into_iter().filter_map(manifest)).join("---\n")
 }
 
-pub(super) fn write(sensitive: &Sensitive, oldest: Option<&Version>) -> Value {
+pub(super) fn write(sensitive: &Sensitive, overlay: &Overlay) -> Value {
     let pattern = |it: &Pattern| {
         if it.regex.is_empty() {
             return text(&it.name);
@@ -210,7 +232,17 @@ pub(super) fn write(sensitive: &Sensitive, oldest: Option<&Version>) -> Value {
     fields.extend(rules::write(&sensitive.rules));
     let sample = Some(sensitive.sample_percent).filter(|it| *it < 100);
     fields.extend(sample.map(|it| ("sample".to_owned(), format!("{it}%").into())));
-    fields.extend(oldest.map(|it| ("minVersion".to_owned(), it.to_string().into())));
+    fields.extend(
+        overlay
+            .tolerance()
+            .map(|it| ("tolerance".to_owned(), it.into())),
+    );
+    fields.extend(
+        overlay
+            .min_version
+            .iter()
+            .map(|it| ("minVersion".to_owned(), it.to_string().into())),
+    );
     Value::Map(fields)
 }
 

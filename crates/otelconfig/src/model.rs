@@ -88,6 +88,13 @@ impl<'a> Config<'a> {
         self.pipeline_map().is_some()
     }
 
+    /// Whether it is a collector's config with no pipeline, like that of a Supervisor which waits for its first offer.
+    pub fn is_idle(self) -> bool {
+        self.0.at(&["service"]).is_some()
+            && self.pipelines().next().is_none()
+            && !self.hides_pipelines()
+    }
+
     pub fn hides_pipelines(self) -> bool {
         is_hidden(self.0.at(&PIPELINES))
     }

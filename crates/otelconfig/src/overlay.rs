@@ -53,6 +53,9 @@ pub struct Overlay {
     pub sensitive: Option<Sensitive>,
     #[serde(default)]
     pub exceptions: Vec<Exception>,
+    /// The share of agent time that may be unknown, in parts per million. Like `exceptions`, it changes no config.
+    #[serde(default)]
+    pub tolerance_ppm: u32,
 }
 
 /// Where a component goes.
@@ -80,6 +83,16 @@ pub fn min_version(config: &ConfigMap) -> Option<Version> {
 impl Overlay {
     pub fn is_removal(&self) -> bool {
         self.families.is_empty()
+    }
+
+    /// `sensitive`, if its action is `mask`.
+    pub fn masking(&self) -> Option<&Sensitive> {
+        self.sensitive.as_ref().filter(|it| it.masks)
+    }
+
+    /// As in the manifest, such as `0.1%`.
+    pub fn tolerance(&self) -> Option<String> {
+        (self.tolerance_ppm != 0).then(|| format!("{}%", f64::from(self.tolerance_ppm) / 10_000.0))
     }
 
     /// `owner` is the family's team.
@@ -234,6 +247,7 @@ impl Overlay {
         }
         let exception = |it: &Exception| list(&[it.subject(), it.terms()]);
         all.extend(self.exceptions.iter().map(exception));
+        all.extend((self.tolerance_ppm != 0).then(|| Value::Int(self.tolerance_ppm.into())));
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }

@@ -5,6 +5,7 @@ pub mod branch;
 mod built_in;
 mod counter;
 mod engine;
+pub mod exits;
 mod finder;
 pub mod gap;
 pub mod keys;

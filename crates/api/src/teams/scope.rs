@@ -251,7 +251,9 @@ impl<'a> Scope<'a> {
     /// Deleting or deactivating a family frees its agents for a family of another name, which an overlay may not select.
     pub fn removal(&self, name: &str) -> Checked {
         self.family(name)?;
-        let documents = self.api.node.control.read();
+        let documents = self.api.node.control.read().clone();
+        control::ops::check_removal(&self.api.node, &documents, name)
+            .map_err(|it| outside(it.to_string()))?;
         let overlays = documents
             .stable_revision(name)
             .map(|it| documents.overlays_of(it));

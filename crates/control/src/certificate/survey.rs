@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use fleet::protection::Standing;
 use formats::certificate::document::{Kind, Line};
 use otelconfig::gaps::{Cause, Situation, Verdict, cause};
 use otelconfig::overlay::Overlay;
@@ -95,18 +96,18 @@ impl Survey {
         agent: &Agent<'_>,
         reported: &Verdict,
     ) -> (Kind, &'static str, String) {
-        let (is_in_scope, family_fault, verdict) = self.judged(agent, reported);
+        let (standing, family_fault) = self.judged(agent, reported);
         let situation = Situation {
             family_fault,
             ..agent.situation()
         };
-        let (kind, status) = match (cause(situation), &verdict) {
+        let (kind, status) = match (cause(situation), &standing) {
             _ if row.is_sdk() => (Kind::LeftOut, "sdk"),
             _ if runs_no_collector(row) => (Kind::LeftOut, "stopped"),
-            (cause @ (Cause::Unassigned | Cause::ReportOnly), _) if !is_in_scope => {
+            (cause @ (Cause::Unassigned | Cause::ReportOnly), Standing::NotSelected) => {
                 (Kind::LeftOut, cause.name())
             }
-            _ if !is_in_scope => (Kind::LeftOut, "excluded"),
+            (_, Standing::NotSelected) => (Kind::LeftOut, "excluded"),
             _ if row.link != Link::Connected => {
                 match situation.has_applied && family_fault.is_none() {
                     true => (Kind::Absent, APPLIED),
@@ -114,26 +115,26 @@ impl Survey {
                 }
             }
             // No other cause applies, so the effective config decides.
-            (Cause::LocalPipeline, Verdict::Met) => (Kind::Member, APPLIED),
-            (Cause::ReportOnly, Verdict::Met) if !self.overlay.is_removal() => {
+            (Cause::LocalPipeline, Standing::Follows) => (Kind::Member, APPLIED),
+            (Cause::ReportOnly, Standing::Follows) if !self.overlay.is_removal() => {
                 return (Kind::Member, elsewhere::DELIVERED, elsewhere::workload(row));
             }
-            (Cause::LocalPipeline | Cause::ReportOnly, Verdict::Unaffected) => {
+            (Cause::LocalPipeline | Cause::ReportOnly, Standing::ExportsNothing) => {
                 (Kind::LeftOut, "no selected pipeline")
             }
-            (Cause::LocalPipeline, Verdict::Unknown(_)) => {
+            (Cause::LocalPipeline, Standing::Unknown(_)) => {
                 (Kind::Exception, Cause::UnknownConfig.name())
             }
             (cause, _) => {
                 return (
                     Kind::Exception,
                     cause.name(),
-                    detail(agent, cause, &verdict),
+                    detail(agent, cause, &standing),
                 );
             }
         };
         let detail = match kind {
-            Kind::Exception => verdict.detail(),
+            Kind::Exception => standing.gap().map_or("", |it| it.1),
             // The certificate names the hashes of stable revisions only.
             Kind::Member if agent.runs.is_some_and(|it| it.stage != Stage::Stable) => {
                 "it runs the target of its family's open rollout"
@@ -143,36 +144,29 @@ impl Survey {
         (kind, status, detail.to_owned())
     }
 
-    /// Whether the overlay concerns the agent, what its family lacks, and what its config shows.
-    fn judged(&self, agent: &Agent<'_>, reported: &Verdict) -> (bool, Option<Cause>, Verdict) {
+    /// What the agent's config shows, and what its family lacks. A removal is about the families that had the overlay.
+    fn judged(&self, agent: &Agent<'_>, reported: &Verdict) -> (Standing, Option<Cause>) {
         let has_overlay = agent
             .intended
             .is_some_and(|it| it.overlays.contains_key(&self.overlay.name));
         match self.overlay.is_removal() {
-            true => (
-                has_overlay || self.planned.contains(&*agent.owner.family),
-                has_overlay.then_some(Cause::Skipped),
-                Verdict::Met,
-            ),
-            false => (
-                agent.is_subject_to(0),
-                agent.family_fault(0),
-                agent.verdict(0, reported).into_owned(),
-            ),
+            false => (agent.judge(0, reported).standing, agent.family_fault(0)),
+            true if has_overlay || self.planned.contains(&*agent.owner.family) => {
+                (Standing::Follows, has_overlay.then_some(Cause::Skipped))
+            }
+            true => (Standing::NotSelected, None),
         }
     }
 }
 
-fn detail(agent: &Agent<'_>, cause: Cause, verdict: &Verdict) -> String {
+fn detail(agent: &Agent<'_>, cause: Cause, standing: &Standing) -> String {
     let missing = (cause == Cause::MissingComponent).then(|| agent.missing_components());
-    match (missing.flatten(), cause, verdict) {
+    match (missing.flatten(), cause, standing.gap()) {
         (Some(components), ..) => format!("its build lacks {components}"),
-        (_, Cause::Drifted, Verdict::Unaffected | Verdict::Met) => {
-            "it runs other settings than it was sent".to_owned()
-        }
-        (_, Cause::Pinned | Cause::NotApplied, Verdict::Unaffected | Verdict::Met) => {
+        (_, Cause::Drifted, None) => "it runs other settings than it was sent".to_owned(),
+        (_, Cause::Pinned | Cause::NotApplied, None) => {
             "it does not report its family's stable revision as applied".to_owned()
         }
-        _ => verdict.detail().to_owned(),
+        (.., gap) => gap.map_or("", |it| it.1).to_owned(),
     }
 }

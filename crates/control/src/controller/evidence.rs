@@ -3,6 +3,7 @@
 //! A wave's sample and its baselines are stored in the rollout by the entry that opens the wave, so they survive a
 //! failover. Each pass then reads only those agents, whatever the size of the rollout. Only `leaks` reads the whole wave.
 
+mod exposure;
 mod leaks;
 mod passed;
 mod query;
@@ -192,6 +193,16 @@ pub(super) fn accept_failures(stored: &mut store::Rollout) {
         sample.resources_accepted |= has_failed(shown.resources);
         sample.leaks_accepted |= has_failed(shown.leaks);
     }
+}
+
+/// Whether the `leaks` check of some wave has failed, and no operator has accepted that.
+pub(crate) fn has_open_leak(cx: &Context, stored: &store::Rollout) -> bool {
+    cx.evidence
+        .shown(stored)
+        .into_iter()
+        .any(|((role, wave), it)| {
+            has_failed(it.leaks) && !find(stored, &role, wave).is_some_and(|it| it.leaks_accepted)
+        })
 }
 
 fn has_failed(check: Option<api::CheckEvidence>) -> bool {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::protection::Protection;
+use fleet::protection::period::{Extent, Graded};
 use fleet::usage::counts::{SIGNALS, Subject};
 use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::status::Status;
@@ -9,8 +11,6 @@ use proto::api::{self, LeakStatus};
 use proto::store::{LeakRow, LeakRowKind};
 use serde::{Deserialize, Serialize};
 use state::leaks::{counts, rows};
-
-use super::period::Extent;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Counts {
@@ -45,6 +45,12 @@ pub struct Counts {
     /// By the number of their cause.
     #[serde(default)]
     pub(super) gaps: BTreeMap<u32, Extent>,
+    /// The gaps that decide the verdict.
+    #[serde(default)]
+    pub(super) graded: Graded,
+    /// The start of the earliest count under `mask`.
+    #[serde(default)]
+    pub(super) masked_from_s: Option<u64>,
 }
 
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -93,6 +99,8 @@ impl Counts {
                 Subject::Source(_) => {}
             }
         }
+        let masked_from_s = counter.filter(|it| it.masks).map(|_| times[0]);
+        self.masked_from_s = self.masked_from_s.into_iter().chain(masked_from_s).min();
         let sample_percent = counter.map(|it| it.sample_percent).filter(|it| *it < 100);
         let times = times.map(|it| u32::try_from(it).unwrap_or(u32::MAX));
         self.widen(Some(times.into()), sample_percent);
@@ -131,6 +139,15 @@ impl Counts {
             .gaps
             .iter()
             .for_each(|(cause, it)| it.add_to(&mut self.gaps, *cause));
+        other
+            .graded
+            .iter()
+            .for_each(|(key, it)| it.add_to(&mut self.graded, *key));
+        self.masked_from_s = self
+            .masked_from_s
+            .into_iter()
+            .chain(other.masked_from_s)
+            .min();
         self.leaked += other.leaked;
         self.leaked_patterns
             .extend(other.leaked_patterns.iter().cloned());
@@ -229,5 +246,15 @@ pub(super) fn status(status: Status) -> LeakStatus {
         Status::Idle => LeakStatus::Idle,
         Status::Excepted => LeakStatus::Excepted,
         Status::Clean => LeakStatus::Clean,
+    }
+}
+
+pub(super) fn protection(protection: Protection) -> api::Protection {
+    match protection {
+        Protection::Exposed => api::Protection::Exposed,
+        Protection::Unknown => api::Protection::Unknown,
+        Protection::Counted => api::Protection::Counted,
+        Protection::Exempt => api::Protection::Exempt,
+        Protection::Protected => api::Protection::Protected,
     }
 }

@@ -5,9 +5,10 @@ use std::ops::Range;
 
 use fleet::usage::Usage;
 use fleet::usage::series::Series;
+use otelconfig::sensitive::gap::Gap;
 use partition::ledger::{Fatal, View, table};
 use partition::{Partition, chain};
-use proto::store::{self, AgentMatches, LeakCheckpoint, Link, MatchSpan};
+use proto::store::{self, AgentMatches, GapSpan, LeakCheckpoint, Link, MatchSpan};
 use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 use state::leaks::{CHECKPOINT_KEY, DAY_S, matches};
@@ -20,6 +21,8 @@ const PROCESSES_MAX: usize = 16;
 #[derive(Default)]
 pub(crate) struct Matches {
     pub agents: BTreeMap<Uid, AgentMatches>,
+    /// The agents that were exposed by their config or unknown, under any overlay, each with its name.
+    pub gaps: BTreeMap<Uid, (String, Vec<GapSpan>)>,
     /// Exports that ended later are not among them yet.
     pub through_s: u64,
 }
@@ -65,6 +68,14 @@ impl Matches {
                     .into_iter()
                     .filter(|it| it.to_s > period.start && it.from_s < period.end && is_wanted(it));
                 spans.for_each(|it| found.add(uid, &agent.name, it));
+                for gap in agent.gaps.into_iter().filter(|it| it.from_s < period.end) {
+                    let (_, gaps) = found
+                        .gaps
+                        .entry(uid)
+                        .or_insert_with(|| (agent.name.clone(), vec![]));
+                    matches::push_gap(gaps, gap);
+                    gaps.retain(|it| it.to_s > period.start);
+                }
             }
         }
         Ok(found)
@@ -86,6 +97,18 @@ impl Matches {
             totals: vec![],
             ..span
         });
+    }
+
+    /// Whether an agent's config had exposed it before this time, and has not been repaired since.
+    pub(crate) fn was_exposed(&self, uid: Uid, overlay: &str, at_ms: u64) -> bool {
+        let mut gaps = self.gaps.get(&uid).into_iter().flat_map(|it| &it.1);
+        gaps.any(|it| {
+            it.exposed
+                && it.open
+                && it.overlay == overlay
+                && it.gap == Gap::NoOverlay as u32
+                && (it.seen_ms..it.to_s * 1000).contains(&at_ms)
+        })
     }
 
     /// Oldest first.

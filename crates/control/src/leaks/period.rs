@@ -1,60 +1,47 @@
-//! What the stored evidence of all partitions says about a period: its gaps, its watched share and its headline.
+//! What the stored evidence of all partitions says about a period: its gaps and its watched share.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use fleet::protection::Grade;
+use fleet::protection::period::{Extent, Graded};
 use otelconfig::overlay::qualified;
 use otelconfig::sensitive::gap::Gap;
 use partition::control::Documents;
-use primitives::wording::plural;
 use proto::api;
-use serde::{Deserialize, Serialize};
 use state::layout::{DEFAULT_REGION, stored_region};
 use state::leaks::rows::ANY;
 
+use super::counts::protection;
 use super::request::Period;
 use super::timeline::{Line, Timeline};
 use super::totals::CleanRecords;
 use super::{Counts, Report, Request, versions};
 use crate::Context;
-use crate::certificate::second;
 
 /// The newest ones are kept.
 const ROLLOUTS_MAX: usize = 200;
 /// The most that is shown for a period with a gap, however small.
 const NEARLY_ALL: f64 = 0.999_99;
 
-/// From the start of the first of some gaps to the end of the last.
-#[derive(Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Extent {
-    pub from_s: u64,
-    pub to_s: u64,
-    pub agent_ms: u64,
-}
-
-impl Extent {
-    pub fn add_to<K: Ord>(self, all: &mut BTreeMap<K, Extent>, key: K) {
-        let sum = all.entry(key).or_insert(Extent {
-            agent_ms: 0,
-            ..self
-        });
-        (sum.from_s, sum.to_s) = (sum.from_s.min(self.from_s), sum.to_s.max(self.to_s));
-        sum.agent_ms += self.agent_ms;
-    }
-
-    fn to_api(self, cause: u32, family: &str, region: &str) -> api::LeakGap {
-        let (name, detail) = Gap::words(cause);
-        api::LeakGap {
-            cause: cause.cast_signed(),
-            family: family.to_owned(),
-            region: region.to_owned(),
-            from_ms: self.from_s * 1000,
-            to_ms: self.to_s * 1000,
-            agent_ms: self.agent_ms,
-            name: name.to_owned(),
-            detail: detail.to_owned(),
-        }
+/// `graded` has the same time, by grade.
+fn gap(extent: Extent, cause: u32, [family, region]: [&str; 2], graded: &Graded) -> api::LeakGap {
+    let (name, detail) = Gap::words(cause);
+    let worst = graded
+        .keys()
+        .rfind(|it| it.1 == cause)
+        .map_or(Grade::Apart, |it| it.0);
+    api::LeakGap {
+        cause: cause.cast_signed(),
+        family: family.to_owned(),
+        region: region.to_owned(),
+        from_ms: extent.from_s * 1000,
+        to_ms: extent.to_s * 1000,
+        agent_ms: extent.agent_ms,
+        name: name.to_owned(),
+        detail: detail.to_owned(),
+        protection: protection(worst.protection()).into(),
     }
 }
 
@@ -69,6 +56,7 @@ impl Report {
         Report {
             timeline,
             partitions: 1,
+            has_grades: true,
             ..Report::default()
         }
     }
@@ -82,7 +70,8 @@ impl Report {
     }
 
     /// Adds a gap of the whole partition.
-    pub(super) fn add_gap(&mut self, cause: u32, extent: Extent) {
+    pub(super) fn add_gap(&mut self, cause: u32, grade: Grade, extent: Extent) {
+        extent.add_to(&mut self.graded, (grade, cause));
         extent.add_to(&mut self.gaps, (cause, String::new()));
     }
 
@@ -95,6 +84,7 @@ impl Report {
         if from_s < to_s {
             self.add_gap(
                 cause as u32,
+                Grade::of_stored(cause as u32, 0),
                 Extent {
                     from_s,
                     to_s,
@@ -122,6 +112,15 @@ pub(super) fn located(
         None => (name, u64::MAX),
     };
     let mut report = reply.unwrap_or_else(|| Report::missing(period, request, until_s));
+    if !report.has_grades {
+        let whole = report.gaps.iter().map(|(key, it)| (key.0, *it));
+        for (cause, extent) in whole.chain(report.total().gaps) {
+            extent.add_to(&mut report.graded, (Grade::of_stored(cause, 0), cause));
+        }
+    }
+    if request.ends_now {
+        report.graded.remove(&(Grade::Unknown, Gap::Pending as u32));
+    }
     if name != DEFAULT_REGION {
         report.gaps = report
             .gaps
@@ -141,7 +140,7 @@ pub(super) fn describe(
     period: Period,
     request: &Request,
 ) -> api::LeakPeriod {
-    let total = report.total();
+    let (total, graded) = (report.total(), report.all_graded());
     let (causes, gaps) = gaps(report, &total, request.limit);
     let in_scope = causes.iter().filter(|it| *it.0 != Gap::NotSelected as u32);
     let agent_ms = total.watched_ms + in_scope.clone().map(|it| it.1.agent_ms).sum::<u64>();
@@ -174,7 +173,7 @@ pub(super) fn describe(
         masked: share(total.masked_ms),
         causes: causes
             .iter()
-            .map(|(cause, it)| it.to_api(*cause, ANY, ""))
+            .map(|(cause, it)| gap(*it, *cause, [ANY, ""], &graded))
             .collect(),
         gaps,
         rollouts: if request.history {
@@ -183,7 +182,7 @@ pub(super) fn describe(
             vec![]
         },
         other_versions: versions.into_iter().filter(|it| *it != version).collect(),
-        headline: headline(&total, examined_since),
+        headline: String::new(),
     }
 }
 
@@ -199,12 +198,12 @@ fn gaps(
             counts
                 .gaps
                 .iter()
-                .map(|(cause, it)| it.to_api(*cause, family, "")),
+                .map(|(cause, it)| gap(*it, *cause, [family, ""], &counts.graded)),
         );
     }
     for ((cause, region), extent) in &report.gaps {
         extent.add_to(&mut causes, *cause);
-        gaps.push(extent.to_api(*cause, ANY, region));
+        gaps.push(gap(*extent, *cause, [ANY, region], &report.graded));
     }
     gaps.sort_by_key(|it| (it.family != ANY, Reverse(it.agent_ms)));
     gaps.truncate(limit);
@@ -230,22 +229,6 @@ fn examined_since(
     })
     .flatten()
     .sum()
-}
-
-fn headline(total: &Counts, examined_since: u64) -> String {
-    let sample = total
-        .sample_percent
-        .map_or(String::new(), |it| format!(", in a sample of {it}%"));
-    let last = format!("Last match at {}", second(total.last_match_s * 1000));
-    match (total.last_match_s, total.examined(), examined_since) {
-        (0, 0, _) => "No record was examined".to_owned(),
-        (0, examined, _) => format!(
-            "0 of {} matched{sample}",
-            plural(examined, "examined record")
-        ),
-        (_, _, 0) => last + &sample,
-        (_, _, since) => format!("{last}. 0 of {} since{sample}", plural(since, "record")),
-    }
 }
 
 /// The rollouts that can explain a change in the chart.

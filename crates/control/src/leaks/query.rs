@@ -1,9 +1,11 @@
 //! One partition's report for one overlay: stored totals, the agents that leaked, and the status of the others.
 
+mod named;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::protection::Protection;
 use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
 use otelconfig::exception::Exception;
@@ -78,16 +80,19 @@ impl Query for Count {
             tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
             Report::missing(self.period, &self.request, u64::MAX)
         });
-        if self.request.until_ms == 0 && !self.expected.is_empty() {
-            reader.add_statuses(&mut report);
+        reader.add_named(&mut report);
+        match self.request.until_ms == 0 && !self.expected.is_empty() {
+            true => reader.add_statuses(&mut report),
+            false => reader.count_collectors(&mut report),
         }
         for (uid, agent) in &reader.matches.agents {
             reader.add_leaker(&mut report, *uid, agent);
         }
         if reader.sums_agents {
+            let named = BTreeSet::from_iter(report.named.iter().map(|it| &it.family));
             report
                 .families
-                .retain(|_, it| it.agents(|_| true) + it.examined() > 0);
+                .retain(|name, it| it.agents(|_| true) + it.examined() > 0 || named.contains(name));
         }
         report.trim(self.request.limit);
         report
@@ -181,19 +186,28 @@ impl Reader<'_> {
             .find(|it| it.covers(family, row))
     }
 
+    /// An agent's row. That of a forgotten one is read only if a selector or an exception needs it.
+    fn facts(&self, uid: Uid) -> Option<Row> {
+        let request = &self.query.request;
+        let row = self.partition.index().read().rows.get(&uid).cloned();
+        let is_needed = request.selects_agents()
+            || request.is_recent() && !self.query.scope.checks[0].exceptions.is_empty();
+        row.or_else(|| is_needed.then(|| matches::forgotten(self.partition, uid))?)
+    }
+
+    /// For a stored agent. Its family and team are those of its spans.
+    fn selects(&self, row: Option<&Row>) -> bool {
+        !self.sums_agents
+            || row
+                .zip(self.query.request.selector.as_ref())
+                .is_none_or(|(row, it)| it.matches(row))
+    }
+
     /// Lists an agent with stored matches, once for each family that it had them in.
     fn add_leaker(&self, report: &mut Report, uid: Uid, agent: &AgentMatches) {
         let request = &self.query.request;
-        let row = self.partition.index().read().rows.get(&uid).cloned();
-        let needs_facts = request.selects_agents()
-            || request.is_recent() && !self.query.scope.checks[0].exceptions.is_empty();
-        let row = row.or_else(|| needs_facts.then(|| matches::forgotten(self.partition, uid))?);
-        if request.selects_agents()
-            && row
-                .as_ref()
-                .zip(request.selector.as_ref())
-                .is_some_and(|(row, it)| !it.matches(row))
-        {
+        let row = self.facts(uid);
+        if !self.selects(row.as_ref()) {
             return;
         }
         let mut spans = Vec::from_iter(
@@ -276,6 +290,11 @@ impl Reader<'_> {
             name: String::new(),
             family: family.clone(),
             status,
+            protection: if status.is_violation() {
+                Protection::Exposed
+            } else {
+                Protection::Exempt
+            },
             examined: steps
                 .map(Step::examined)
                 .sum::<u64>()

@@ -3,11 +3,12 @@
 //! Once a second it takes the exports that have arrived and the agents that have changed. A match that should have been
 //! masked is committed at once, and sums within [`PAUSE_MAX_S`]. It needs no control leader, so a region that is cut off goes on.
 //!
-//! After any failure it starts again from the stored checkpoint. The time since then becomes a gap, and the matches in it are
-//! recovered from the collectors' running totals.
+//! After any failure it starts again from the stored checkpoint. The collectors' running totals supply the matches
+//! since then, and any time that they do not cover becomes a gap.
 
 mod batch;
 mod expiry;
+mod names;
 mod rules;
 mod tracker;
 
@@ -169,6 +170,9 @@ impl Recorder {
                 tracker.map(|it| it.finish(recording, self.pass[1], self.exports.len() == 0));
             batch.append(name, rows.unwrap_or_default())?;
         }
+        for tracker in self.trackers.values_mut() {
+            tracker.names.store(&partition, &mut batch)?;
+        }
         self.trackers.retain(|_, it| !it.has_ended);
         let mut writes = vec![];
         if now_s >= self.next_expiry_s {
@@ -201,16 +205,19 @@ impl Recorder {
 
     /// Gives each overlay that counts a tracker with its present rules. Returns whether one has begun or ended.
     fn follow_rules(&mut self) -> bool {
-        let documents = self.partition.control().read();
-        let ruled = Some((documents.epoch(), self.pass[1] / 1000 / DAY_S));
+        let ruled = Some((
+            self.partition.control().read().epoch(),
+            self.pass[1] / 1000 / DAY_S,
+        ));
         if std::mem::replace(&mut self.ruled, ruled) == ruled {
             return false;
         }
+        let documents = self.partition.control().read().clone();
         let names = super::overlays(&documents).into_iter();
         let all: BTreeMap<_, _> = names
-            .map(|name| (name.clone(), Rules::of(&documents, &name, self.pass[1])))
+            .map(|name| (name.clone(), Rules::of(&documents, &name)))
             .collect();
-        drop(documents);
+
         let has_changed = !all.keys().eq(self.trackers.keys());
         for (name, tracker) in &mut self.trackers {
             tracker.has_ended = !all.contains_key(name);
@@ -223,7 +230,12 @@ impl Recorder {
             let recording = self.checkpoint.overlays.entry(name.clone()).or_default();
             self.trackers.insert(
                 name,
-                Tracker::resume(rules, recording, self.started_ms, self.pass),
+                Tracker::resume(
+                    rules,
+                    (recording, self.checkpoint.through_s),
+                    self.started_ms,
+                    self.pass,
+                ),
             );
         }
         has_changed

@@ -3,6 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use fleet::protection::Protection;
+use fleet::protection::period::{Extent, Graded};
 use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::status::Status;
 use proto::api;
@@ -10,8 +12,7 @@ use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 
 use super::Leaks;
-use super::counts::{Counts, status};
-use super::period::Extent;
+use super::counts::{Counts, protection, status};
 use super::sources::Sources;
 use super::timeline::Timeline;
 
@@ -44,6 +45,48 @@ pub struct Report {
     /// Counts for the time after this are still to arrive.
     #[serde(default)]
     pub(super) complete_s: Option<u64>,
+    /// False from a node of 0.4.0, which sets none of the fields below.
+    #[serde(default)]
+    pub(super) has_grades: bool,
+    /// The gaps of whole partitions.
+    #[serde(default)]
+    pub(super) graded: Graded,
+    /// When a partition did not record, oldest first. The agents' own time says whether that left a gap.
+    #[serde(default)]
+    pub(super) outages: Vec<[u64; 2]>,
+    #[serde(default)]
+    pub(super) collectors: Collectors,
+    /// Exposed ones first.
+    #[serde(default)]
+    pub(super) named: Vec<NamedGap>,
+}
+
+/// Beyond this, the oldest two become one.
+const OUTAGES_MAX: usize = 50;
+
+/// Numbers of collectors.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct Collectors {
+    /// That ran in the period, and have not been forgotten.
+    pub all: u64,
+    /// That their config exposed at some time.
+    pub exposed: u64,
+    pub exposed_now: u64,
+    /// That only count now.
+    pub counting_now: u64,
+}
+
+/// Time in which one agent was exposed by its config, or unknown.
+#[derive(Serialize, Deserialize)]
+pub(super) struct NamedGap {
+    pub uid: Uid,
+    pub name: String,
+    pub family: String,
+    pub protection: Protection,
+    pub cause: u32,
+    pub detail: String,
+    pub from_s: u64,
+    pub to_s: u64,
 }
 
 /// Empty. A node of 0.4.0 cannot decode a report without it.
@@ -67,6 +110,8 @@ pub struct Agent {
     /// The time of its stored matches.
     #[serde(default)]
     pub matched_s: Option<(u64, u64)>,
+    #[serde(default)]
+    pub protection: Protection,
 }
 
 impl Agent {
@@ -80,6 +125,31 @@ impl Report {
         let mut total = Counts::default();
         self.families.values().for_each(|it| total.merge(it));
         total
+    }
+
+    /// The gaps of partitions and of families.
+    pub(super) fn all_graded(&self) -> Graded {
+        let mut all = self.graded.clone();
+        self.families
+            .values()
+            .flat_map(|it| &it.graded)
+            .for_each(|(key, it)| it.add_to(&mut all, *key));
+        all
+    }
+
+    pub(super) fn add_outage(&mut self, times: [u64; 2]) {
+        self.outages.push(times);
+        self.outages.sort_unstable();
+        self.outages.dedup_by(|next, kept| {
+            let overlaps = next[0] < kept[1];
+            if overlaps {
+                kept[1] = kept[1].max(next[1]);
+            }
+            overlaps
+        });
+        if self.outages.len() > OUTAGES_MAX {
+            self.outages[0][1] = self.outages.remove(1)[1];
+        }
     }
 
     pub(super) fn family(&mut self, name: &str) -> &mut Counts {
@@ -108,6 +178,9 @@ impl Report {
     pub(super) fn trim(&mut self, limit: usize) {
         self.agents.sort_by(|a, b| a.rank().cmp(&b.rank()));
         self.agents.truncate(limit);
+        self.named
+            .sort_by_key(|it| (it.protection, Reverse(it.to_s), it.uid));
+        self.named.truncate(limit);
     }
 
     pub(super) fn merge(mut self, other: Report, limit: usize) -> Report {
@@ -115,6 +188,7 @@ impl Report {
             self.family(name).merge(counts);
         }
         self.agents.extend(other.agents);
+        self.named.extend(other.named);
         self.trim(limit);
         self.listable += other.listable;
         self.absent += other.absent;
@@ -124,6 +198,15 @@ impl Report {
             .gaps
             .into_iter()
             .for_each(|(key, it)| it.add_to(&mut self.gaps, key));
+        other
+            .graded
+            .into_iter()
+            .for_each(|(key, it)| it.add_to(&mut self.graded, key));
+        other.outages.into_iter().for_each(|it| self.add_outage(it));
+        self.collectors.all += other.collectors.all;
+        self.collectors.exposed += other.collectors.exposed;
+        self.collectors.exposed_now += other.collectors.exposed_now;
+        self.collectors.counting_now += other.collectors.counting_now;
         self.unrecorded_s += other.unrecorded_s;
         self.partitions += other.partitions;
         self.complete_s = self.complete_s.into_iter().chain(other.complete_s).min();
@@ -162,6 +245,7 @@ impl Leaks {
             matched: it.matched,
             detail: it.detail.clone(),
             native: it.native,
+            protection: protection(it.protection).into(),
             first_match_ms: it.matched_s.map_or(0, |it| it.0 * 1000),
             last_match_ms: it.matched_s.map_or(0, |it| it.1 * 1000),
         };
@@ -179,6 +263,7 @@ impl Leaks {
             history: self.history(),
             period: Some(self.period.clone()),
             removed: self.is_removed,
+            verdict: Some(self.verdict.clone()),
             sources: report.sources.to_api(),
             outdated: self.outdated.unwrap_or_default().to_owned(),
         }

@@ -23,6 +23,9 @@ pub struct Request {
     /// 0 for now.
     #[serde(default)]
     pub until_ms: u64,
+    /// The caller gave no end, so the verdict ends where the counts do.
+    #[serde(default)]
+    pub ends_now: bool,
     /// The number of agents to list.
     pub limit: usize,
     pub list_clean: bool,

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use fleet::protection::Grade;
+use fleet::protection::period::{Extent, ONLY_COUNTED};
 use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
 use partition::client::Query;
@@ -13,7 +15,6 @@ use state::leaks::buckets::{self, Bucket};
 use state::leaks::{counts, rows};
 
 use super::matches::checkpoint;
-use super::period::Extent;
 use super::recorder::PAUSE_MAX_S;
 use super::request::Period;
 use super::timeline::{Line, resolution_s};
@@ -145,26 +146,39 @@ impl Totals<'_> {
             to_s,
             agent_ms,
         };
-        if row.family == rows::ANY || row.gap == Gap::NotSelected as u32 {
-            return report.add_gap(row.gap, extent);
-        }
         if row.kind() == LeakRowKind::Gap {
-            report.timeline.add(Line::GapMs, times, agent_ms);
-            return extent.add_to(&mut families.get(&row.family).gaps, row.gap);
+            return add_gap(report, families, row, extent);
         }
         let has_counts = (is_within || !is_clean) && !self.request.selects_agents();
         let (family, counter) = (families.get(&row.family), self.counters.get(&row.counter));
         family.watched_ms += agent_ms;
-        family.masked_ms += if counter.is_some_and(|it| it.masks) {
-            agent_ms
-        } else {
-            0
-        };
+        match counter.filter(|_| agent_ms > 0).map(|it| it.masks) {
+            Some(true) => family.masked_ms += agent_ms,
+            Some(false) => extent.add_to(&mut family.graded, (Grade::BeforeMasking, ONLY_COUNTED)),
+            None => {}
+        }
         if has_counts {
             family.add(row, [from_s, to_s.max(from_s)], counter);
             chart(report, row);
         }
         report.timeline.add(Line::WatchedMs, times, agent_ms);
+    }
+}
+
+fn add_gap(report: &mut Report, families: &mut Families, row: &LeakRow, extent: Extent) {
+    let (grade, times) = (
+        Grade::of_stored(row.gap, row.counter),
+        [extent.from_s, extent.to_s],
+    );
+    if row.family == rows::ANY && grade == Grade::Apart {
+        report.add_outage(times);
+    } else if row.family == rows::ANY || row.gap == Gap::NotSelected as u32 {
+        report.add_gap(row.gap, grade, extent);
+    } else {
+        report.timeline.add(Line::GapMs, times, extent.agent_ms);
+        let family = families.get(&row.family);
+        extent.add_to(&mut family.gaps, row.gap);
+        extent.add_to(&mut family.graded, (grade, row.gap));
     }
 }
 

@@ -2,14 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::gaps::{Demand, Verdict};
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::Sensitive;
 use partition::control::Documents;
-use proto::store::Match;
 use state::control::history::RolloutSummary;
 use state::control::overlays::sensitive;
-use state::inventory::Row;
 
 /// Versions of one overlay with different counters or engines whose agents are told apart. Agents of others are uncounted.
 const FORMS_MAX: usize = 8;
@@ -86,26 +83,19 @@ pub(super) fn forms(documents: &Documents, name: &str, numbers: &[u64]) -> Vec<O
     forms.filter(is_new).take(FORMS_MAX).collect()
 }
 
-/// That a config has each form's counter, and last, that it sends own metrics.
-pub(super) fn demands(forms: &[Overlay]) -> Vec<Demand> {
-    let counters = forms.iter().map(|it| Demand::Counter(Box::new(it.clone())));
-    counters.chain([Demand::OwnMetrics]).collect()
-}
-
 /// Whether a match of this counter should have been masked. Agents should run one of `expected`, whose first sets the rules.
 pub(super) fn should_mask(counters: &Counters, expected: &[u32], counter: u32) -> bool {
     let masks = |counter: &u32| counters.get(counter).is_some_and(|it| it.masks);
     masks(&counter) || expected.first().is_some_and(masks) && !expected.contains(&counter)
 }
 
-/// The stored config is redacted, so a pattern can look altered. Its agreement with the delivery was judged before that.
-pub(super) fn is_counted(row: &Row, verdict: &Verdict) -> bool {
-    match verdict {
-        Verdict::Met => true,
-        Verdict::Altered(_) => row
-            .delivery
-            .as_ref()
-            .is_some_and(|it| matches!(it.effective, Match::Yes | Match::More)),
-        _ => false,
-    }
+/// When the overlay began to count; 0 if that is no longer known.
+pub(super) fn first_ms(documents: &Documents, name: &str) -> u64 {
+    let first = rollouts(documents, name)
+        .last()
+        .and_then(|it| Some(&documents.rollouts.get(&it.id)?.value));
+    // A first rollout that was removed by retention leaves one that has a predecessor.
+    first
+        .filter(|it| counter(documents, name, it.from).is_none())
+        .map_or(0, |it| it.started_ms)
 }

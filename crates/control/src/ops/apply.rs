@@ -106,6 +106,11 @@ fn decide(
     expected::check(tx.documents, request, manifests)?;
     sources::check_commit(tx.documents, request)?;
     let to_prune = families_to_prune(tx.documents, request, manifests);
+    if !caller.is_fleet_wide() {
+        to_prune
+            .iter()
+            .try_for_each(|it| super::check_removal(cx, tx.documents, it))?;
+    }
     let usage = usage::count(cx, tx.documents, &to_prune)?;
     let outcomes = stage(tx, request, manifests, findings, &usage)?;
     check_size(tx)?;

@@ -1,4 +1,4 @@
-//! Keeps a team's role from bringing further agents under an exception, or into a family that is excluded from masking.
+//! Keeps a team's role from ending masking, and from bringing further agents under an exception or into an excluded family.
 
 use otelconfig::exception::Exception;
 use partition::control::Documents;
@@ -8,8 +8,10 @@ use primitives::selector::Selector;
 use proto::store;
 
 use super::error::Denied;
+use crate::Context;
+use crate::controller::evidence::has_open_leak;
 use crate::preview::Preview;
-use crate::survey::accepted_versions;
+use crate::survey::{accepted_versions, starts};
 
 /// The versions of each overlay that agents can run, and its latest, so that a team cannot get ahead of that rollout.
 fn overlays(documents: &Documents) -> impl Iterator<Item = (&String, &store::OverlaySpec)> {
@@ -43,12 +45,13 @@ pub(super) fn live_exceptions(documents: &Documents) -> Vec<(String, Exception)>
     all
 }
 
-/// Refuses a team's rollout by which such a family would get agents that it does not select now.
+/// Refuses a team's rollout that ends masking, or by which an exempt family would get agents that it does not select now.
 pub(super) fn check_start(
     documents: &Documents,
     preview: &Preview,
     is_return: bool,
 ) -> Result<(), Denied> {
+    ends_masking(preview.ends_masking.clone())?;
     let (next, family) = (&preview.revision, &preview.revision.family);
     let is_within = |stable: &store::Revision| {
         let is_selected = |role: &store::Role| {
@@ -81,4 +84,29 @@ pub(super) fn check_start(
         ))),
         None => Ok(()),
     }
+}
+
+/// Refuses a team's deletion or deactivation of a family whose next agents would run unmasked.
+pub fn check_removal(cx: &Context, documents: &Documents, family: &str) -> Result<(), Denied> {
+    ends_masking(starts::without_family(cx, documents, family))
+}
+
+/// Refuses a team's resume that would accept a failed `leaks` check, or try it again.
+pub(super) fn check_resume(cx: &Context, rollout: &store::Rollout) -> Result<(), Denied> {
+    let continues_rollback = rollout.roll_back.as_ref().is_some_and(|it| it.halted);
+    let is_refused = !rollout.back && !continues_rollback && has_open_leak(cx, rollout);
+    ends_masking(is_refused.then(|| {
+        format!(
+            "rollout {0} has failed its leak check: undo it with `muster rollout rollback {0}`",
+            rollout.id
+        )
+    }))
+}
+
+fn ends_masking(how: Option<String>) -> Result<(), Denied> {
+    how.map_or(Ok(()), |how| {
+        Err(Denied::OutsideTeam(format!(
+            "{how}. Only an operator whose role is not limited to a team can end masking"
+        )))
+    })
 }

@@ -42,9 +42,13 @@ fn affected<'d>(
                 .entry(version_in(stable, &overlay.name))
                 .or_insert_with_key(|version| {
                     let exceptions = overlay.exceptions.clone();
-                    documents
-                        .overlay(&overlay.name, *version)
-                        .is_none_or(|it| Overlay { exceptions, ..it } != *overlay)
+                    documents.overlay(&overlay.name, *version).is_none_or(|it| {
+                        Overlay {
+                            exceptions,
+                            tolerance_ppm: overlay.tolerance_ppm,
+                            ..it
+                        } != *overlay
+                    })
                 })
         })
 }

@@ -14,11 +14,18 @@ struct Feature {
     is_used_by: fn(&Manifest) -> bool,
 }
 
-const FEATURES: &[Feature] = &[Feature {
-    first_release: "0.5.0",
-    name: "`localConfig: replace`",
-    is_used_by: replaces_local_config,
-}];
+const FEATURES: &[Feature] = &[
+    Feature {
+        first_release: "0.5.0",
+        name: "`localConfig: replace`",
+        is_used_by: replaces_local_config,
+    },
+    Feature {
+        first_release: "0.5.0",
+        name: "`sensitive.tolerance`",
+        is_used_by: |it| matches!(it, Manifest::Overlay { spec, .. } if spec.tolerance_ppm != 0),
+    },
+];
 
 fn replaces_local_config(manifest: &Manifest) -> bool {
     let Manifest::Family(family) = manifest else {

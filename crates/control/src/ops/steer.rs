@@ -4,7 +4,7 @@ use proto::api::RolloutVerb;
 use proto::store;
 
 use super::error::{Invalid, Result};
-use super::{Caller, lookup, regions};
+use super::{Caller, exemptions, lookup, regions};
 use crate::Context;
 use crate::controller::verbs::{Verb, order};
 
@@ -17,6 +17,10 @@ pub async fn steer(
 ) -> Result<store::Rollout> {
     let (reason, key) = (&request.reason, &request.idempotency_key);
     Invalid::check_length("reason", reason)?;
+    if verb == Verb::Resume && !caller.is_fleet_wide() {
+        let rollout = lookup::rollout(&cx.control.read(), &request.id)?.clone();
+        exemptions::check_resume(cx, &rollout)?;
+    }
     regions::skip(cx, request, caller).await?;
     let id = order(cx, &request.id, verb, caller.name(), reason, key).await?;
     Ok(lookup::rollout(&cx.control.read(), &id)?.clone())

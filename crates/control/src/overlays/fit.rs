@@ -19,6 +19,7 @@ use crate::Context;
 use crate::checks::warning;
 use crate::ops::ENTRY_BYTES_MAX;
 use crate::preview::{assign, candidates, impossible_checks, own_metrics_check};
+use crate::survey::starts::{REMEDY, Starts};
 use crate::survey::{FamilyReach, Reach};
 
 /// Families that one warning names.
@@ -313,4 +314,28 @@ fn named<'a>(families: impl Iterator<Item = &'a String>) -> Option<String> {
         (all, 0) => Some(format!("families {}", all.join(", "))),
         (first, more) => Some(format!("families {} and {more} more", first.join(", "))),
     }
+}
+
+/// Names the roles whose new agents export unmasked data until their first offer.
+pub(super) fn exposed_starts(
+    cx: &Context,
+    documents: &Documents,
+    overlay: &Overlay,
+    revisions: &BTreeMap<String, store::Revision>,
+) -> Option<Finding> {
+    const NAMED_MAX: usize = 10;
+    let all = Starts::of("").exposed(cx, documents, overlay, |family| revisions.get(family));
+    let mut roles = Vec::from_iter(
+        all.iter()
+            .take(NAMED_MAX)
+            .map(|it| format!("{}/{}", it.family, it.role)),
+    );
+    roles.extend(
+        (all.len() > NAMED_MAX).then(|| plural((all.len() - NAMED_MAX) as u64, "more role")),
+    );
+    let message = format!(
+        "new agents of {} export unmasked data until their first offer: {REMEDY}",
+        roles.join(", ")
+    );
+    (!all.is_empty()).then(|| crate::checks::warning(FindingKind::Overlay, "", message))
 }

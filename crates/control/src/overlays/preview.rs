@@ -50,6 +50,7 @@ pub(crate) fn compute(
     let gaps = survey::gaps_in(cx, documents, &version, &unchanged);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
     findings.extend(fit::ends_masking(documents, &overlay));
+    findings.extend(fit::exposed_starts(cx, documents, &overlay, &revisions));
     findings.extend(fit::not_previewed(documents, &progress.families()));
     let (oldest, mut effects) = (fit::oldest(&overlay, &reach), typed::Effects::default());
     for family in &mut families {
@@ -80,6 +81,7 @@ pub(crate) fn compute(
         removal: overlay.is_removal(),
     });
     Ok(Preview {
+        ends_masking: None,
         kept: record(&shown, &version, &parent, &stored),
         rollout: documents.domain(&parent),
         overlay: Some(Planned {

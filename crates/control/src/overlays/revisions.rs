@@ -124,7 +124,21 @@ pub fn with_version(
     let name = name.strip_prefix(PREFIX).unwrap_or(name);
     let mut overlays = uses(stable).to_vec();
     overlays.retain(|it| it.name != name);
-    overlays.extend(version.map(|(number, overlay)| use_of(overlay, number, &roles(stable))));
+    overlays.extend(version.map(|(number, overlay)| {
+        let mut next = use_of(overlay, number, &roles(stable));
+        // A renamed role keeps the overlay, unless this version drops one of the selected roles.
+        if let Some(used) = uses(stable).iter().find(|it| it.name == name)
+            && documents
+                .overlay_spec(name, used.version)
+                .is_some_and(|it| {
+                    it.roles.iter().all(|role| overlay.selects_role(role)) && !it.roles.is_empty()
+                })
+        {
+            next.exempt_roles
+                .retain(|it| used.exempt_roles.contains(it));
+        }
+        next
+    }));
     overlays.sort_by(|a, b| a.name.cmp(&b.name));
     with_overlays(
         documents,

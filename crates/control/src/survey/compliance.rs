@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use fleet::protection::{Judgement, Standing};
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
 use otelconfig::exception::{self, Exception};
-use otelconfig::gaps::{Cause, Demand, Situation, Verdict, cause};
+use otelconfig::gaps::{Cause, Demand};
 use otelconfig::overlay::qualified;
 use otelconfig::sensitive::Sensitive;
 use partition::Partition;
@@ -162,7 +163,11 @@ fn accepted(rule: &str, exception: &Exception, covered: Group) -> api::AcceptedE
 /// The stable version of `overlay/NAME`, and the one that a rollout is moving agents on to. Either may be missing.
 pub(crate) fn accepted_versions(documents: &Documents, rule: &str) -> Vec<u64> {
     let stable = documents.head(rule).map(|it| it.value.stable);
-    let open = crate::ops::lookup::open_rollouts(documents, rule)
+    let open = documents
+        .rollouts
+        .matching(rule, |it| it.is_open())
+        .rev()
+        .map(|it| &it.value)
         .find(|it| it.state() != RolloutState::AwaitingApproval);
     let numbers = stable.into_iter().chain(open.map(|it| it.to));
     numbers.filter(|it| *it != 0).collect()
@@ -188,6 +193,7 @@ fn checks(documents: &Documents) -> Vec<Check> {
             rule: rule.clone(),
             demand,
             exceptions: exceptions.clone(),
+            is_masking_due: false,
         }));
     }
     checks
@@ -227,27 +233,36 @@ impl Query for Compliance {
             .judge()
             .scan(partition, is_judged, |columns, verdicts| {
                 let (mut report, usages) = (Report::default(), partition.usages());
+                let mut judged = vec![];
                 for row in columns.rows.values().filter(|row| counts(row)) {
                     if row.link != Link::Connected {
                         report.absent += 1;
                         continue;
                     }
                     let agent = self.scope.agent(row, &snapshot);
+                    judged.clear();
+                    judged.extend(
+                        verdicts
+                            .of(row)
+                            .iter()
+                            .enumerate()
+                            .map(|(at, it)| agent.judge(at, it)),
+                    );
                     // An agent that the requested rule does not cover must not count as following it.
-                    let mut covering =
-                        (0..self.scope.checks.len()).filter(|at| agent.is_subject_to(*at));
+                    let mut covering = judged
+                        .iter()
+                        .filter(|it| it.standing != Standing::NotSelected);
                     let is_covered = covering.clone().next().is_some();
                     if !is_covered && !self.request.rule.is_empty() {
                         continue;
                     }
-                    if is_covered && covering.all(|at| verdicts.of(row)[at] == Verdict::Unaffected)
-                    {
+                    if is_covered && covering.all(|it| it.standing == Standing::ExportsNothing) {
                         report.unaffected += 1;
                         continue;
                     }
                     let gaps = self.gaps(
                         &agent,
-                        verdicts.of(row),
+                        &judged,
                         row,
                         (usages.series(row.uid), matches.of(row.uid)),
                     );
@@ -293,34 +308,28 @@ impl Compliance {
     fn gaps(
         &self,
         agent: &Agent<'_>,
-        verdicts: &[Verdict],
+        judged: &[Judgement],
         row: &Row,
         (series, spans): (Option<&Series>, &[MatchSpan]),
     ) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
-        let mut situation = None;
+
         for (at, check) in self.scope.checks.iter().enumerate() {
-            let verdict = agent.verdict(at, &verdicts[at]);
+            let standing = &judged[at].standing;
             // A gap in the config explains a leak, so it is the better one to report.
-            if !matches!(*verdict, Verdict::Altered(_) | Verdict::Broken(_))
+            if !matches!(standing, Standing::Lacks(..))
                 && let Some(detail) = leak(check, row, series, spans)
             {
                 gaps.push((at, Cause::Leaking, detail));
                 continue;
             }
-            let cause = match *verdict {
-                Verdict::Unaffected | Verdict::Met => continue,
-                _ if !agent.is_subject_to(at) => continue,
-                Verdict::Unknown(_) => Cause::UnknownConfig,
-                Verdict::Altered(_) | Verdict::Broken(_) => cause(Situation {
-                    family_fault: agent.family_fault(at),
-                    ..*situation.get_or_insert_with(|| agent.situation())
-                }),
+            let Some((cause, detail)) = standing.gap() else {
+                continue;
             };
             if self.request.skip_pending && agent.awaits_fix(at, cause) {
                 continue;
             }
-            let gap = (at, cause, short(verdict.detail()).to_owned());
+            let gap = (at, cause, short(detail).to_owned());
             match gaps
                 .last_mut()
                 .filter(|(at, ..)| self.scope.checks[*at].rule == check.rule)
@@ -390,8 +399,5 @@ fn leak(check: &Check, row: &Row, series: Option<&Series>, spans: &[MatchSpan]) 
 }
 
 fn masking(check: &Check) -> impl Iterator<Item = &Sensitive> {
-    check
-        .overlays()
-        .filter_map(|it| it.sensitive.as_ref())
-        .filter(|it| it.masks)
+    check.overlays().filter_map(|it| it.masking())
 }

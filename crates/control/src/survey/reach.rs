@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::governance::pin;
+use fleet::protection::foresee;
 use otelconfig::components::{Used, unmet};
 use otelconfig::family::delivery_hash;
-use otelconfig::gaps::{Cause, Demand, OverlayVersion, Verdict, added_settings};
+use otelconfig::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict, added_settings};
 use otelconfig::model::{Config, Kind};
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::branch;
@@ -26,11 +27,11 @@ use state::control::overlays::uses;
 use state::control::{config_map, needs, variables};
 use state::inventory::Row;
 
-use super::scope::{Owner, runs_no_collector, selects_all};
+use super::scope::{Owner, is_out_of_reach, runs_no_collector};
 use super::verdicts::Judge;
 use super::{Groups, short};
 use crate::Context;
-use crate::preview::restarts::Hosts;
+use crate::restart_risks::Hosts;
 
 /// Distinct configs that a partition names for one role. It is more than a preview reads.
 const RESTARTS_MAX: usize = 256;
@@ -292,7 +293,7 @@ partition::client::register!(Survey, "overlay_reach");
 impl Survey {
     fn without_family(&self, row: &Row, verdict: &Verdict) -> Option<(Cause, String)> {
         match self.knows_report_only && row.is_report_only() {
-            true if *verdict <= Verdict::Met => None,
+            true if foresee(verdict, None, Situation::default()).gap().is_none() => None,
             true => Some((Cause::ReportOnly, otelconfig::gaps::REPORT_ONLY.to_owned())),
             false => Some((Cause::Unassigned, "no active family manages it".to_owned())),
         }
@@ -340,9 +341,10 @@ impl Query for Survey {
                             .then(|| count(reach, row, &owner, target, &snapshot, &verdicts[0]))
                             .flatten()
                     }
-                    None if self.active.contains(&*owner.family)
-                        || !selects_all(&self.overlay)
-                        || !is_connected =>
+                    None if !is_out_of_reach(
+                        &self.overlay,
+                        self.active.contains(&*owner.family),
+                    ) || !is_connected =>
                     {
                         None
                     }
@@ -388,13 +390,13 @@ fn count_loss<'a>(
     readers: &Verdict,
     mut lists: impl Iterator<Item = (&'a String, &'a Verdict)>,
 ) {
-    let processors = lists.find_map(|(pipeline, verdict)| match verdict {
-        Verdict::Broken(ids) if target.replaces.contains(pipeline) && has_local_settings(row) => {
+    let processors = lists.find_map(|(pipeline, verdict)| match verdict.breaches() {
+        ids @ [_, ..] if target.replaces.contains(pipeline) && has_local_settings(row) => {
             Some(format!("{} in pipeline {pipeline}", short(&ids.join(", "))))
         }
         _ => None,
     });
-    let readers = (target.replaces_readers && matches!(readers, Verdict::Broken(_))).then(|| {
+    let readers = (target.replaces_readers && !readers.breaches().is_empty()).then(|| {
         format!(
             "the {} reader in service.telemetry.metrics",
             short(readers.detail())
@@ -480,14 +482,13 @@ fn count(
 
 /// What a local file keeps from the overlay on an agent that gets the target.
 fn local_gap(effective: Match, target: &Target, verdict: &Verdict) -> Option<(Cause, String)> {
-    match verdict {
-        _ if !target.has_overlay => None,
-        Verdict::Unknown(why) => Some((Cause::UnknownConfig, why.clone())),
-        // With a full match, an unexpected pipeline comes from an earlier revision, which the rollout replaces.
-        Verdict::Broken(gaps) if effective != Match::Yes => {
-            let local = gaps.iter().find(|gap| !target.closes.contains(*gap))?;
-            Some((Cause::LocalPipeline, local.clone()))
-        }
-        _ => None,
-    }
+    let updated = Situation {
+        is_assigned: true,
+        has_applied: true,
+        ..Situation::default()
+    };
+    let standing = foresee(verdict, Some(&target.closes), updated);
+    let (cause, detail) = standing.gap().filter(|_| target.has_overlay)?;
+    // With a full match, an unexpected pipeline comes from an earlier revision, which the rollout replaces.
+    (cause == Cause::UnknownConfig || effective != Match::Yes).then(|| (cause, detail.to_owned()))
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::governance::pin;
 use fleet::offer::Reported;
+use fleet::protection::{self, Agreement, Judgement, Masking, Sent};
 use otelconfig::components::unmet;
 use otelconfig::exception::{self, Exception};
 use otelconfig::family::stop_delivery;
@@ -46,9 +47,12 @@ pub(crate) struct Check {
     /// Those that have not ended.
     #[serde(default)]
     pub exceptions: Vec<Exception>,
+    /// The overlay's stable version masks, so every selected agent must.
+    #[serde(default)]
+    pub is_masking_due: bool,
 }
 
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct Family {
     /// For each check, whether it selects the family.
     selected: Vec<bool>,
@@ -59,7 +63,7 @@ struct Family {
 }
 
 /// One role of a revision that agents can be meant to run.
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 pub(crate) struct RoleConfig {
     pub stage: Stage,
     role: String,
@@ -86,10 +90,19 @@ pub(crate) enum Stage {
 impl Scope {
     /// It can parse the families' configs, so pass a copy of the documents.
     pub(crate) fn new(documents: &Documents, checks: Vec<Check>) -> Self {
+        Scope::of_families(documents, checks, |_| true)
+    }
+
+    /// For judging only the agents of some families.
+    pub(crate) fn of_families(
+        documents: &Documents,
+        checks: Vec<Check>,
+        is_wanted: impl Fn(&str) -> bool,
+    ) -> Self {
         let judge = Judge::new(checks.iter().map(|check| &check.demand).collect());
         let awaiting = awaiting_overlays(documents);
         let mut families = BTreeMap::new();
-        for (name, head) in &documents.families {
+        for (name, head) in documents.families.iter().filter(|it| is_wanted(it.0)) {
             let mut configs = Vec::new();
             for (stage, revision) in revisions(documents, &head.value) {
                 let roles = revision.roles.iter();
@@ -119,6 +132,15 @@ impl Scope {
         }
     }
 
+    /// Whether it judges every agent as `other` does.
+    pub(crate) fn is_like(&self, other: &Scope) -> bool {
+        let is_alike = |(a, b): (&Check, &Check)| {
+            (&a.exceptions, a.is_masking_due) == (&b.exceptions, b.is_masking_due)
+                && a.overlays().eq(b.overlays())
+        };
+        self.families == other.families && self.checks.iter().zip(&other.checks).all(is_alike)
+    }
+
     pub(crate) fn judge(&self) -> Judge<'_> {
         Judge::new(self.checks.iter().map(|check| &check.demand).collect())
     }
@@ -130,9 +152,8 @@ impl Scope {
         let applied = row
             .reported
             .filter(|(_, status)| *status == Reported::Applied);
-        let runs = applied.and_then(|(hash, _)| {
-            configs().find(|it| it.delivery == hash || it.rows.contains(&hash))
-        });
+        let with_hash = |hash| configs().find(|it| it.delivery == hash || it.rows.contains(&hash));
+        let runs = applied.and_then(|(hash, _)| with_hash(hash));
         let is_current = |it: &&RoleConfig| it.stage != Stage::Pinned;
         let by_role = || {
             configs()
@@ -146,6 +167,7 @@ impl Scope {
             snapshot,
             family,
             runs,
+            offered: row.delivery.as_ref().and_then(|it| with_hash(it.hash)),
             owner,
         }
     }
@@ -164,19 +186,29 @@ impl Check {
         let exceptions = versions
             .first()
             .map_or(&[][..], |it| &it.overlay.exceptions);
+        let stable = documents.head(rule).and_then(|it| {
+            documents
+                .overlay_spec(rule, it.value.stable)?
+                .sensitive
+                .as_ref()
+        });
         Check {
             rule: rule.to_owned(),
+            is_masking_due: stable.is_some_and(|it| it.masks),
             exceptions: exception::live(exceptions, now_ms()),
             demand: Demand::Overlay(versions),
         }
     }
 
-    pub(super) fn overlays(&self) -> impl Iterator<Item = &Overlay> {
-        let versions = match &self.demand {
-            Demand::Overlay(versions) => &versions[..],
+    pub(crate) fn overlays(&self) -> impl Iterator<Item = &Overlay> {
+        self.versions().iter().map(|it| &it.overlay)
+    }
+
+    fn versions(&self) -> &[OverlayVersion] {
+        match &self.demand {
+            Demand::Overlay(versions) => versions,
             _ => &[],
-        };
-        versions.iter().map(|it| &it.overlay)
+        }
     }
 }
 
@@ -241,7 +273,7 @@ fn role_configs(
             }),
             _ => verdicts
                 .as_ref()
-                .is_some_and(|all| matches!(all[*at], Verdict::Broken(_))),
+                .is_some_and(|all| !all[*at].breaches().is_empty()),
         };
         (0..checks.len()).filter(fails).collect()
     };
@@ -293,9 +325,33 @@ pub(crate) fn runs_no_collector(row: &Row) -> bool {
     row.is_sdk() || row.stopped && row.reported == Some((stop_delivery(), Reported::Applied))
 }
 
+/// Whether the agent has yet to report the result of its last offer.
+pub(crate) fn is_applying(row: &Row) -> bool {
+    row.delivery.as_ref().is_some_and(|it| {
+        ![Reported::Applied, Reported::Failed]
+            .iter()
+            .any(|status| row.reported == Some((it.hash, *status)))
+    })
+}
+
+pub(crate) fn agreement(row: &Row) -> Agreement {
+    match row.delivery.as_ref().map(|it| it.effective) {
+        Some(Match::Yes | Match::More) => Agreement::Agrees,
+        Some(Match::Unknown) => Agreement::Pending,
+        // A Supervisor repeats its old config when it begins to apply a new one.
+        Some(_) if is_applying(row) => Agreement::Pending,
+        _ => Agreement::None,
+    }
+}
+
 /// Whether an overlay is meant for agents that have no family too.
-pub(crate) fn selects_all(overlay: &Overlay) -> bool {
+fn selects_all(overlay: &Overlay) -> bool {
     overlay.families.iter().any(|glob| glob == "*")
+}
+
+/// Whether an overlay's rollout leaves out an agent that it is meant for. `is_assigned`: an active family has the agent.
+pub(crate) fn is_out_of_reach(overlay: &Overlay, is_assigned: bool) -> bool {
+    !is_assigned && selects_all(overlay)
 }
 
 /// The family and role that an agent has, or is about to get. They are empty if it has none.
@@ -345,6 +401,8 @@ pub(crate) struct Agent<'a> {
     pub owner: Owner<'a>,
     /// The config that it reports as applied, if it is one of its family's.
     pub runs: Option<&'a RoleConfig>,
+    /// The config of its last offer, likewise.
+    offered: Option<&'a RoleConfig>,
     /// What it would run without a pin.
     pub intended: Option<&'a RoleConfig>,
 }
@@ -376,24 +434,62 @@ impl Agent<'_> {
         all.position(|it| it.covers(&self.owner.family, self.row))
     }
 
-    /// Refines the verdict on its effective config by what it is known to have been sent.
-    pub(crate) fn verdict<'v>(&self, at: usize, reported: &'v Verdict) -> Cow<'v, Verdict> {
-        let overlay = self.scope.checks[at].overlays().next();
-        let sent = self.runs.zip(overlay).and_then(|(runs, overlay)| {
-            Some((*runs.overlays.get(&overlay.name)?, runs.fails.contains(&at)))
+    /// `config` is the verdict on its effective config.
+    pub(crate) fn judge(&self, at: usize, config: &Verdict) -> Judgement {
+        let row = self.row;
+        let sent = self
+            .runs
+            .or(self.offered.filter(|_| is_applying(row)))
+            .and_then(|it| {
+                Some(Sent {
+                    version: self.version_in(at, it)?,
+                    is_outdated: it.fails.contains(&at),
+                })
+            });
+        protection::judge(&protection::Agent {
+            has_no_collector: row.alias || runs_no_collector(row),
+            is_idle: row.delivery.is_none()
+                && row.first_exits.is_some()
+                && row.effective.is_empty()
+                && self.scope.checks[at]
+                    .overlays()
+                    .any(|it| it.sensitive.is_some()),
+            is_selected: self.is_subject_to(at),
+            config,
+            sent,
+            agreement: agreement(row),
+            masking: self.masking(at),
+            exception: self.exception(at),
+            situation: &|| Situation {
+                family_fault: self.family_fault(at),
+                ..self.situation()
+            },
+        })
+    }
+
+    fn version_in(&self, at: usize, config: &RoleConfig) -> Option<u64> {
+        config
+            .overlays
+            .get(&self.scope.checks[at].overlays().next()?.name)
+            .copied()
+    }
+
+    /// During the first rollout that masks, it is due once that has reached the agent or its family.
+    fn masking(&self, at: usize) -> Masking {
+        let check = &self.scope.checks[at];
+        let reached = self.offered.filter(|it| {
+            it.stage == Stage::Stable
+                || self.row.has_converged() && agreement(self.row) != Agreement::Pending
         });
-        match (reported, sent) {
-            // A comparison cannot tell a setting that only the old version had from a default.
-            (Verdict::Met, Some((version, true))) => Cow::Owned(Verdict::Altered(format!(
-                "it runs version {version} of the overlay"
-            ))),
-            // The stored config is redacted. Its agreement with the delivery was judged before that.
-            (Verdict::Altered(_), Some((_, false)))
-                if matches!(self.agreement(), Match::Yes | Match::More) =>
-            {
-                Cow::Owned(Verdict::Met)
-            }
-            _ => Cow::Borrowed(reported),
+        let version = reached.and_then(|it| self.version_in(at, it));
+        match check.is_masking_due
+            || check
+                .versions()
+                .iter()
+                .any(|it| Some(it.number) == version && it.overlay.masking().is_some())
+        {
+            true => Masking::Due,
+            false => Masking::NotDue,
         }
     }
 
@@ -411,7 +507,11 @@ impl Agent<'_> {
             )
             .is_some(),
             lacks_components: !has_applied && self.missing_components().is_some(),
-            has_drifted: self.agreement() == Match::No,
+            has_drifted: self
+                .row
+                .delivery
+                .as_ref()
+                .is_some_and(|it| it.effective == Match::No),
             family_fault: None,
             has_applied,
         }
@@ -448,12 +548,5 @@ impl Agent<'_> {
                 self.row,
             )
         })
-    }
-
-    fn agreement(&self) -> Match {
-        self.row
-            .delivery
-            .as_ref()
-            .map_or(Match::Unknown, |it| it.effective)
     }
 }

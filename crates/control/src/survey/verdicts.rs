@@ -64,6 +64,7 @@ fn without_versions(demand: &Demand) -> Demand {
         Demand::Overlay(versions) => {
             for version in versions.iter_mut() {
                 (version.number, version.overlay.exceptions) = (0, vec![]);
+                version.overlay.tolerance_ppm = 0;
             }
             versions.dedup_by(|a, b| a.overlay == b.overlay);
         }
@@ -181,10 +182,11 @@ impl<'a> Judge<'a> {
 }
 
 fn size(verdict: &Verdict) -> usize {
-    match verdict {
-        Verdict::Broken(texts) => texts.iter().map(|text| OVERHEAD_BYTES + text.len()).sum(),
-        other => OVERHEAD_BYTES + other.detail().len(),
-    }
+    let further = verdict.breaches().iter().skip(1).map(String::as_str);
+    further
+        .chain([verdict.detail()])
+        .map(|it| OVERHEAD_BYTES + it.len())
+        .sum()
 }
 
 fn cache() -> MutexGuard<'static, Cache> {

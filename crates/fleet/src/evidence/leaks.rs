@@ -1,4 +1,4 @@
-//! The `leaks` check: do updated collectors export matches that an overlay should have masked?
+//! The `leaks` check: has the update taken masking from a collector, or does one export matches that should have been masked?
 //!
 //! It judges every member of a wave and not a sample, because one match is a failure.
 
@@ -24,6 +24,11 @@ pub struct Leaks {
     /// Members with a new match that is not stored yet.
     #[serde(default)]
     unstored: u32,
+    /// Failed members whose config has lost masking, and what one of them lacks.
+    #[serde(default)]
+    exposed: u32,
+    #[serde(default)]
+    lacking: String,
 }
 
 /// A member that was offered the revision.
@@ -94,6 +99,15 @@ impl Leaks {
         } += 1;
     }
 
+    /// Adds a member whose config has lost masking. Its counts cannot clear it, since they cover only counted pipelines.
+    pub fn add_exposed(&mut self, uid: [u8; 16], lacking: String) {
+        self.tally.failed += 1;
+        self.exposed += 1;
+        self.lacking = lacking;
+        self.examples
+            .extend((self.examples.len() < EXAMPLES_MAX).then_some(uid));
+    }
+
     pub fn merge(mut self, other: Leaks) -> Leaks {
         let (own, added) = (&mut self.tally, other.tally);
         own.passed += added.passed;
@@ -107,6 +121,8 @@ impl Leaks {
         self.matched += other.matched;
         self.silenced += other.silenced;
         self.unstored += other.unstored;
+        self.exposed += other.exposed;
+        self.lacking = self.lacking.max(other.lacking);
         self.examples.extend(other.examples);
         self.examples.truncate(EXAMPLES_MAX);
         self
@@ -115,7 +131,14 @@ impl Leaks {
     pub fn report(&self) -> Report {
         let tally = self.tally;
         let agents = (tally.pending + tally.collecting).into();
-        let (answer, summary) = if tally.failed > 0 {
+        let (answer, summary) = if self.exposed > 0 {
+            let summary = format!(
+                "{} can export without masking after the update ({})",
+                plural(self.exposed.into(), "agent"),
+                self.lacking
+            );
+            (CheckResult::Fail(summary.clone()), summary)
+        } else if tally.failed > 0 {
             let summary = format!(
                 "{} left {} unmasked after the update",
                 plural(self.matched, "matching record"),

@@ -102,6 +102,12 @@ pub struct Interval {
     /// This node has seen no earlier export of the process.
     pub is_first: bool,
     pub has_sent: bool,
+    /// When the running totals began. `None` if the collector sends only deltas.
+    pub totals_from_ms: Option<u64>,
+    /// It reports no exporter queue, like the last export of a process.
+    pub without_queues: bool,
+    /// By signal, the most records that one exporter has handled, as the export states them.
+    pub most_sent: [u64; 3],
     pub queued: Queued,
     /// One for each counter.
     pub steps: Vec<Step>,

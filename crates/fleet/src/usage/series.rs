@@ -1,7 +1,7 @@
 //! One agent's usage over the last hour, in a fixed amount of memory.
 
 use super::Usage;
-use super::components::{Components, Counters, Key, Kind, Layout, Layouts, Rates};
+use super::components::{Components, Counters, Key, Kind, Layout, Layouts, Rates, Signal};
 use super::counts::{self, Counts, Queued, Reading, Step};
 use super::exits::{Exit, Exits, Failed};
 use super::loss::Losses;
@@ -52,6 +52,15 @@ impl Totals {
         }
     }
 
+    /// The time since an earlier export of the same counters, or else since they began.
+    fn seconds_since(&self, last: Option<&Totals>) -> f64 {
+        match last {
+            None => self.seconds(),
+            Some(last) if self.uptime_seconds > 0.0 => self.seconds() - last.seconds(),
+            Some(last) => self.time_ms.saturating_sub(last.time_ms) as f64 / 1000.0,
+        }
+    }
+
     fn failed(&self, by_exporter: Vec<(String, u64)>) -> Failed {
         Failed {
             process: self.start_ms,
@@ -92,6 +101,19 @@ pub struct Export {
 }
 
 impl Export {
+    fn most_sent(&self) -> [u64; 3] {
+        [Signal::Traces, Signal::Metrics, Signal::Logs].map(|signal| {
+            let exporters = self
+                .components
+                .iter()
+                .filter(|it| (it.key.kind, it.key.signal) == (Kind::Exporter, signal));
+            exporters
+                .map(|it| it.passed.saturating_add(it.other))
+                .max()
+                .unwrap_or(0)
+        })
+    }
+
     fn exit(&self, started_ms: u64, at_ms: u64) -> Exit {
         let failed = self.components.iter();
         let failed = failed.filter(|it| it.key.kind == Kind::Exporter && it.other > 0);
@@ -183,11 +205,8 @@ impl Series {
         }
         let process = previous.filter(|_| now.continues(&last, export.reported_start_ms));
         let from_zero = now.delta || process.is_none();
-        let before = if from_zero { Totals::default() } else { last };
-        let seconds = match from_zero || now.uptime_seconds > 0.0 {
-            true => now.seconds() - before.seconds(),
-            false => now.time_ms.saturating_sub(last.time_ms) as f64 / 1000.0,
-        };
+
+        let seconds = now.seconds_since((!from_zero).then_some(&last));
         let is_too_short = seconds < SHORTEST_SECONDS && process.is_some();
         let seconds = seconds.max(SHORTEST_SECONDS);
         // Intervals never overlap, whatever the delays on the way here.
@@ -203,6 +222,7 @@ impl Series {
         let is_adjacent = process.is_some() && (!now.delta || now.start_ms == last.time_ms);
         let has_stopped = export.without_queues && self.had_queues && process.is_some();
         self.had_queues = has_stopped || !export.without_queues;
+        let (without_queues, most_sent) = (export.without_queues, export.most_sent());
         if !is_too_short {
             let before = (!from_zero).then_some(last);
             self.measure(
@@ -219,6 +239,11 @@ impl Series {
             from_ms: if is_adjacent { from_ms } else { counted_ms },
             to_ms,
             is_first: process.is_none(),
+            totals_from_ms: self
+                .has_totals()
+                .then(|| to_ms.saturating_sub((now.seconds() * 1000.0) as u64)),
+            without_queues,
+            most_sent,
             has_sent: self.latest().is_some_and(|it| it.exported() > 0.0),
             queued: if has_stopped {
                 Queued::Stopped

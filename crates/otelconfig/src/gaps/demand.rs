@@ -7,6 +7,7 @@ use crate::model::{Config, Kind};
 use crate::overlay::Overlay;
 use crate::search::{Allowlist, Topology};
 use crate::sensitive::branch;
+use crate::sensitive::exits::Exits;
 use crate::telemetry;
 use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
 use crate::value::{Map, Segment, Value};
@@ -26,6 +27,8 @@ pub enum Demand {
     Counter(Box<Overlay>),
     /// Nothing in the config keeps the collector's own metrics from Muster.
     OwnMetrics,
+    /// Some processor masks each of these patterns on every path, whichever overlay or version it is from.
+    Masks(Vec<String>),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -66,6 +69,18 @@ impl Verdict {
         Verdict::Unknown("its config has no pipelines, or a reference hides them".to_owned())
     }
 
+    pub fn is_met(&self) -> bool {
+        *self == Verdict::Met
+    }
+
+    /// Empty unless the demand is broken.
+    pub fn breaches(&self) -> &[String] {
+        match self {
+            Verdict::Broken(texts) => texts,
+            _ => &[],
+        }
+    }
+
     /// The first sentence; empty if the demand is met.
     pub fn detail(&self) -> &str {
         match self {
@@ -100,8 +115,14 @@ impl Demand {
         }
         move |merged| {
             let of_collector = |(_, config)| match self {
+                Demand::Overlay(_) | Demand::Counter(_) if Config::of(config).is_idle() => {
+                    Verdict::Unaffected
+                }
                 Demand::Rule(policy) => by_rule(config, policy),
                 Demand::NoProcessors(pipeline) => by_processors(config, pipeline),
+                Demand::Masks(patterns) => Exits::of(config).map_or_else(Verdict::hidden, |it| {
+                    it.verdict(patterns.iter().map(String::as_str))
+                }),
                 Demand::NoReaders => broken(telemetry::own_readers(config)),
                 Demand::OwnMetrics => broken(Vec::from_iter(
                     telemetry::why_silent(config).map(|it| it.to_string()),

@@ -16,11 +16,12 @@ pub enum Gap {
     Pending = 11,
     /// Stated beside the gaps, but no part of the watched share.
     NotSelected = 12,
+    Restored = 13,
 }
 
 /// Each cause with its name and its meaning. Certificates carry the names, so they must not change.
 #[rustfmt::skip]
-const WORDS: [(Gap, &str, &str); 12] = [
+const WORDS: [(Gap, &str, &str); 13] = [
     (Gap::NoOverlay, "no overlay", "agents ran without the overlay, or with a pipeline that is not counted"),
     (Gap::Starting, "starting", "new agents ran before their first config or their first counts"),
     (Gap::OlderVersion, "older version", "agents ran a version of the overlay that finds less"),
@@ -33,6 +34,7 @@ const WORDS: [(Gap, &str, &str); 12] = [
     (Gap::MissingRegion, "missing region", "a partition cannot be read, or its region was abandoned"),
     (Gap::Pending, "pending", "the counts had not all arrived yet"),
     (Gap::NotSelected, "not selected", "agents ran in a family or a role that the overlay does not select"),
+    (Gap::Restored, "restored", "a restore from a backup lost the evidence"),
 ];
 
 impl Gap {

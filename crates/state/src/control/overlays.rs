@@ -77,7 +77,7 @@ impl Documents {
             .map_or(0, |it| version_in(it, overlay))
     }
 
-    /// Whether two versions of an overlay differ at most in their exceptions. A family that has one needs no rollout for the other.
+    /// Whether two versions of an overlay differ at most in their exceptions and tolerance. A family that has one needs no rollout for the other.
     pub fn is_equivalent(&self, overlay: &str, one: u64, other: u64) -> bool {
         let content = |version| {
             let stored = &self.revisions.get(&(qualified(overlay), version))?.value;
@@ -91,6 +91,7 @@ impl Documents {
                 min_version,
                 sensitive,
                 exceptions: _,
+                tolerance_ppm: _,
             } = stored.overlay.as_ref()?;
             Some((
                 families,
@@ -197,6 +198,7 @@ pub fn overlay(version: &store::Revision) -> Option<Overlay> {
         min_version: Version::parse(&spec.min_version),
         sensitive: spec.sensitive.map(sensitive),
         exceptions: exceptions(&spec.exceptions),
+        tolerance_ppm: spec.tolerance_ppm,
     })
 }
 
@@ -293,6 +295,7 @@ pub fn overlay_to_store(overlay: &Overlay) -> store::Revision {
             min_version: overlay.min_version.iter().map(Version::to_string).collect(),
             sensitive: overlay.sensitive.clone().map(sensitive_to_store),
             exceptions: exceptions_to_store(&overlay.exceptions),
+            tolerance_ppm: overlay.tolerance_ppm,
         }),
         ..store::Revision::default()
     }

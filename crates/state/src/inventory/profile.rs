@@ -111,6 +111,7 @@ impl SharedProfile {
             config_error: _,
             effective: _,
             overlap: _,
+            first_exits: _,
         } = shared;
         SharedProfile {
             flags: [

@@ -7,6 +7,7 @@ use fleet::drift::{self, Identity};
 use fleet::offer::{Reported, State};
 use fleet::restored::LastFullReport;
 use otelconfig::host::Overlap;
+use otelconfig::sensitive::exits::Exits;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -247,6 +248,36 @@ pub fn stored_overlap(overlap: Overlap) -> store::Overlap {
         Overlap::Extensions => store::Overlap::Extensions,
         Overlap::Components => store::Overlap::Components,
         Overlap::Pipelines => store::Overlap::Pipelines,
+    }
+}
+
+/// Whether a Supervisor without a remote config runs local files. `None` if it has a remote config, or does not say.
+pub fn runs_local_files(agent: &store::Agent) -> Option<bool> {
+    let needed = AgentCapabilities::ReportsEffectiveConfig as u64
+        | AgentCapabilities::AcceptsRemoteConfig as u64;
+    if agent.capabilities & needed != needed
+        || agent.status.as_ref().is_some_and(|it| !it.hash.is_empty())
+    {
+        return None;
+    }
+    // A Supervisor that has nothing to run may start no collector, and then reports no config.
+    let has_config = agent
+        .effective
+        .iter()
+        .flat_map(|it| &it.files)
+        .any(|it| it.size > 0);
+    (has_config || is_healthy(agent)).then_some(has_config)
+}
+
+/// Where records left the agent before its first offer. Until that offer, it is known only if nothing runs.
+pub(super) fn first_exits(agent: &store::Agent) -> Option<Exits> {
+    match &agent.first_config {
+        Some(first) => Some(Exits {
+            pipelines: first.pipelines.clone(),
+            masked: first.masked.clone(),
+        }),
+        None => (agent.delivery.is_none() && runs_local_files(agent) == Some(false))
+            .then(Exits::default),
     }
 }
 

@@ -10,6 +10,7 @@ use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
 use otelconfig::bridge::{self, Managed};
 use otelconfig::host::Overlap;
+use otelconfig::sensitive::exits::Exits;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::opamp::AgentCapabilities;
@@ -22,8 +23,8 @@ use super::build::Build;
 use super::facts::{self, Fact, Merged};
 use super::queue_loss::Accounting;
 use super::record::{
-    is_healthy, last_full_report, old_key, overlap, previous_owner, reported, resolved, reverted,
-    state,
+    first_exits, is_healthy, last_full_report, old_key, overlap, previous_owner, reported,
+    resolved, reverted, state,
 };
 use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
@@ -171,6 +172,8 @@ pub struct SharedFields {
     pub effective: Arc<str>,
     /// What its host's local files shared with its first config.
     pub overlap: Overlap,
+    /// Where records left it before its first offer, if that is known.
+    pub first_exits: Option<Exits>,
 }
 
 /// What few agents have, kept out of the row to keep it small.
@@ -549,6 +552,7 @@ fn shared_fields(
             .and_then(|c| interner.build(&c.hash)),
         effective: interner.get(&effective_key(agent)),
         overlap: delivery.map_or(Overlap::Unknown, overlap),
+        first_exits: first_exits(agent),
     }
 }
 

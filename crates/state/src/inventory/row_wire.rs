@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use fleet::offer::Reported;
 use otelconfig::host::Overlap;
+use otelconfig::sensitive::exits::Exits;
 use primitives::digest::Digest;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -93,6 +94,8 @@ wire_row! {
         websocket: bool,
         #[serde(default)]
         overlap: Overlap,
+        #[serde(default)]
+        first_exits: Option<Exits>,
         #[serde(with = "crate::wire")]
         effective: Arc<str>,
     }

@@ -1,7 +1,7 @@
-//! The matches of one agent that should have been masked, in one document for each day.
+//! The matches of one agent that should have been masked, and its gaps, in one document for each day.
 
 use fleet::usage::counts::{Matches, Step};
-use proto::store::{LeakCount, MatchSpan};
+use proto::store::{GapSpan, LeakCount, MatchSpan};
 use proto::uid::Uid;
 
 use super::{DAY_S, counts};
@@ -84,6 +84,36 @@ pub fn to_step(span: &MatchSpan) -> Step {
         counter: span.counter,
         examined: [0; 3],
         matches: span.counts.iter().filter_map(matches).collect(),
+    }
+}
+
+/// Adds a gap, or replaces an earlier state of it.
+pub fn push_gap(gaps: &mut Vec<GapSpan>, gap: GapSpan) {
+    let is_alike = |a: &GapSpan, b: &GapSpan| {
+        (&a.overlay, &a.family, &a.team, a.exposed) == (&b.overlay, &b.family, &b.team, b.exposed)
+    };
+    match gaps
+        .iter_mut()
+        .find(|it| is_alike(it, &gap) && (it.seen_ms, it.gap) == (gap.seen_ms, gap.gap))
+    {
+        Some(earlier) => {
+            *earlier = GapSpan {
+                from_s: earlier.from_s.min(gap.from_s),
+                ..gap
+            }
+        }
+        None => gaps.push(gap),
+    }
+    if gaps.len() > SPANS_MAX {
+        let with_next = |at: usize| {
+            Some((
+                at,
+                (at + 1..gaps.len()).find(|next| is_alike(&gaps[at], &gaps[*next]))?,
+            ))
+        };
+        let (first, next) = (0..gaps.len()).find_map(with_next).unwrap_or_default();
+        gaps[next].from_s = gaps[next].from_s.min(gaps[first].from_s);
+        gaps.remove(first);
     }
 }
 

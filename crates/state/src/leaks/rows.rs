@@ -20,6 +20,8 @@ pub fn examined(row: &LeakRow) -> [u64; 3] {
 
 /// Matches and gaps that began before the bucket stay apart, because they also belong to an earlier period.
 fn key(row: &LeakRow, start_s: u64) -> impl Ord {
+    // So does each outage of the partition, unless two begin in the same minute.
+    let minute = (row.family == ANY).then_some(row.from_s / 60);
     let began_earlier = row.from_s < start_s && row.kind() != LeakRowKind::Clean;
     (
         row.kind,
@@ -28,6 +30,7 @@ fn key(row: &LeakRow, start_s: u64) -> impl Ord {
         &row.team,
         row.counter,
         began_earlier,
+        minute,
     )
 }
 

@@ -1,5 +1,7 @@
 //! The read behind the `leaks` check.
 
+use std::collections::BTreeMap;
+
 use fleet::bucket::Bucket;
 use fleet::evidence::leaks::{Leaks, Updated};
 use fleet::evidence::{first_sample_ms, running_since};
@@ -13,10 +15,12 @@ use partition::control::Documents;
 use partition::control::overlays::exceptions;
 use partition::ledger::now_ms;
 use proto::store;
+use proto::uid::Uid;
 use state::inventory::Row;
 use state::leaks::matches::to_step;
 use state::partition::status::StatusScan;
 
+use super::exposure;
 use super::query::{converged_ms, offered_ms};
 use crate::leaks::{Matches, current_process};
 
@@ -80,10 +84,7 @@ impl Query for CountMembers {
     fn run(&self, partition: &Partition) -> Leaks {
         let (rollout, snapshot) = (&self.rollout, partition.snapshot());
         let mut scan = StatusScan::of(rollout, &snapshot, now_ms(), partition.silent_after_ms());
-        let since_s = rollout.started_ms.saturating_sub(KEPT_MS) / 1000;
-        let matches = Matches::since(partition, since_s, |counter| {
-            self.gated.iter().any(|it| it.counter == counter)
-        });
+        let (matches, mut exposed) = self.stored(partition);
         let columns = partition.index().read();
         let usages = partition.usages();
         let members = columns
@@ -95,6 +96,10 @@ impl Query for CountMembers {
             .filter(|(_, it)| (it.role, it.wave, it.unchanged) == (self.role.0, self.wave, false));
         let mut leaks = Leaks::default();
         for (uid, member) in members {
+            if let Some(lacking) = exposed.remove(uid) {
+                leaks.add_exposed(*uid.as_bytes(), lacking);
+                continue;
+            }
             let (row, series) = (columns.rows.get(uid), usages.series(*uid));
             let delivery = row.and_then(|it| it.delivery.as_deref());
             let is_running = match row.map(|row| scan.bucket(row, member, true)) {
@@ -137,6 +142,17 @@ impl Query for CountMembers {
 }
 
 impl CountMembers {
+    /// The stored matches, and the members that have lost masking.
+    fn stored(&self, partition: &Partition) -> (Matches, BTreeMap<Uid, String>) {
+        let since_s = self.rollout.started_ms.saturating_sub(KEPT_MS) / 1000;
+        let gated = |counter| self.gated.iter().find(|it| it.counter == counter);
+        let matches = Matches::since(partition, since_s, |it| gated(it).is_some());
+        let exposed = exposure::members(partition, &self.rollout, &matches, |counter, row| {
+            gated(counter).is_some_and(|it| self.applies(it, Some(row)))
+        });
+        (matches, exposed)
+    }
+
     fn applies(&self, gated: &Gated, row: Option<&Row>) -> bool {
         let is_excepted = |row| {
             gated

@@ -1,9 +1,9 @@
 //! The present status of the agents without a stored match, from their configs and their latest exports.
 
-use fleet::desired_state::Snapshot;
+use fleet::protection::{Grade, Protection, Setup, Standing};
 use fleet::usage::counts::{Step, Subject};
 use fleet::usage::series::Series;
-use otelconfig::gaps::{Cause, Situation, Verdict, cause};
+use otelconfig::gaps::{Cause, Verdict};
 use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::status::{Evidence, Reporting, Status};
 use primitives::wording::plural;
@@ -11,10 +11,11 @@ use proto::opamp::AgentCapabilities;
 use proto::store::{LeakRowKind, Link};
 use state::inventory::Row;
 
-use super::{Reader, describe, kinds};
+use super::{Count, Reader, describe, kinds};
+use crate::leaks::examiner::{Examined, Examiner, OWN_METRICS, uncounted};
 use crate::leaks::report::{Agent, Report};
-use crate::leaks::{current_process, first_counts_ms, versions};
-use crate::survey::scope::runs_no_collector;
+use crate::leaks::{current_process, first_counts_ms};
+use crate::survey::scope;
 use crate::survey::short;
 use crate::survey::verdicts::Judge;
 
@@ -23,67 +24,72 @@ struct Counted<'a> {
     row: &'a Row,
     series: Option<&'a Series>,
     counter: &'a Sensitive,
-    /// On whether its effective config has that counter.
-    verdict: &'a Verdict,
-    /// On whether it can send its own metrics.
-    own_metrics: &'a Verdict,
+    scoped: scope::Agent<'a>,
+    examined: Examined<'a>,
+    verdicts: &'a [Verdict],
 }
 
 impl Reader<'_> {
     pub(super) fn add_statuses(&self, report: &mut Report) {
-        let (snapshot, demands) = (
-            self.partition.snapshot(),
-            versions::demands(&self.query.versions),
-        );
-        let selector = self.query.request.selector.as_ref();
-        let is_wanted = |row: &Row| !row.alias && selector.is_none_or(|it| it.matches(row));
+        let Count {
+            scope,
+            versions,
+            expected,
+            request,
+            ..
+        } = self.query;
+        let examiner = Examiner {
+            scope,
+            forms: versions,
+            expected,
+        };
+        let (snapshot, demands) = (self.partition.snapshot(), examiner.demands());
+        let is_wanted =
+            |row: &Row| !row.alias && request.selector.as_ref().is_none_or(|it| it.matches(row));
         Judge::new(demands.iter().collect()).scan(
             self.partition,
             is_wanted,
             |columns, verdicts| {
                 let usages = self.partition.usages();
                 for row in columns.rows.values().filter(|row| is_wanted(row)) {
-                    if let Some(agent) = self.counted(row, usages.series(row.uid), verdicts.of(row))
+                    let (scoped, series, verdicts) = (
+                        scope.agent(row, &snapshot),
+                        usages.series(row.uid),
+                        verdicts.of(row),
+                    );
+                    let examined = examiner.examine(&scoped, row, verdicts);
+                    if (request.family.is_empty() || request.family == scoped.owner.family)
+                        && let Some(counter) =
+                            examined.counter.or_else(|| self.last_counter(series))
                     {
-                        self.add(report, &agent, &snapshot);
+                        self.add(
+                            report,
+                            &Counted {
+                                row,
+                                series,
+                                counter,
+                                scoped,
+                                examined,
+                                verdicts,
+                            },
+                        );
                     }
                 }
             },
         );
     }
 
-    /// Its effective config tells which counter it has. If that has none whole, the one that it reported last does.
-    fn counted<'a>(
-        &'a self,
-        row: &'a Row,
-        series: Option<&'a Series>,
-        verdicts: &'a [Verdict],
-    ) -> Option<Counted<'a>> {
-        let (own_metrics, verdicts) = verdicts.split_last()?;
+    /// For a config that has no whole counter: the one that it reported last, or else the first.
+    fn last_counter(&self, series: Option<&Series>) -> Option<&Sensitive> {
         let steps = series.map_or(&[][..], Series::steps);
         let counters = self
             .query
             .versions
             .iter()
             .filter_map(|it| it.sensitive.as_ref());
-        let rank = |(counter, verdict): &(&Sensitive, &Verdict)| {
-            let is_there = matches!(verdict, Verdict::Met | Verdict::Altered(_));
-            (
-                is_there,
-                steps.iter().rposition(|it| it.counter == counter.counter),
-            )
-        };
-        // Of equals, the first.
-        let (counter, verdict) = counters
-            .zip(verdicts)
-            .min_by_key(|it| std::cmp::Reverse(rank(it)))?;
-        Some(Counted {
-            row,
-            series,
-            counter,
-            verdict,
-            own_metrics,
-        })
+        counters
+            .rev()
+            .max_by_key(|counter| steps.iter().rposition(|it| it.counter == counter.counter))
     }
 
     /// Matches under `mask` are left out, because only stored ones are shown.
@@ -108,37 +114,30 @@ impl Reader<'_> {
         }
     }
 
-    fn add(&self, report: &mut Report, agent: &Counted<'_>, snapshot: &Snapshot) {
-        let row = agent.row;
-        let has_counter = is_counted(agent) && row.owner().is_some();
-        let scoped = (!has_counter).then(|| self.query.scope.agent(row, snapshot));
-        let family = match &scoped {
-            Some(scoped) => &*scoped.owner.family,
-            None => row.owner().map_or("", |it| it.0),
-        };
-        if !self.query.request.family.is_empty() && self.query.request.family != family {
-            return;
-        }
+    fn add(&self, report: &mut Report, agent: &Counted<'_>) {
+        let (row, family, setup) = (agent.row, &*agent.scoped.owner.family, agent.examined.setup);
         self.add_steps(report, family, agent);
         let steps = self
             .steps(agent.series)
             .filter(|it| it.counter == agent.counter.counter);
-        let is_there = row.link == Link::Connected && !runs_no_collector(row);
-        let is_in_scope = *agent.verdict != Verdict::Unaffected
-            && scoped.as_ref().is_none_or(|it| it.is_subject_to(0));
-        report.absent += u64::from(is_in_scope && row.link != Link::Connected && !row.is_sdk());
+        let is_in_scope = setup != Setup::Exempt && setup.grade() != Some(Grade::Apart);
+        let is_there = is_in_scope && row.link == Link::Connected;
+        let exception = self.exception(family, row);
+        report.absent += u64::from(is_in_scope && !is_there);
+        report.collectors.all += u64::from(self.ran_in_period(&agent.scoped, row));
+        report.collectors.exposed_now +=
+            u64::from(is_there && exception.is_none() && setup.grade() == Some(Grade::Exposed));
         let evidence = self.evidence(agent, family, steps.clone());
         let has_matches =
             evidence.matched > 0 && self.query.expected.contains(&agent.counter.counter);
-        if !(is_there && is_in_scope || has_matches) || !self.matches.of(row.uid).is_empty() {
+        if !(is_there || has_matches) || !self.matches.of(row.uid).is_empty() {
             return;
         }
         let found = Status::of(evidence);
-        let exception = found
-            .is_unverified()
-            .then(|| self.exception(family, row))
-            .flatten();
+        let exception = exception.filter(|_| found.is_unverified());
         let status = exception.map_or(found, |_| Status::Excepted);
+        let protection = setup.protection(status, agent.counter.masks);
+        report.collectors.counting_now += u64::from(is_there && protection == Protection::Counted);
         let counts = report.family(family);
         counts.last_from_s = counts
             .last_from_s
@@ -153,13 +152,14 @@ impl Reader<'_> {
             name: short(&name).to_owned(),
             family: family.to_owned(),
             status,
+            protection,
             examined: evidence.examined,
             matched: evidence.matched,
             matched_s: None,
             native: evidence.is_counted && agent.counter.is_native(),
             detail: match exception {
                 Some(it) => format!("{} ({})", found.name(), it.terms()),
-                None => short(&self.detail(agent, found, steps, snapshot)).to_owned(),
+                None => short(&self.detail(agent, found, steps)).to_owned(),
             },
         };
         let rank = (status, evidence.matched, short(&name));
@@ -201,9 +201,12 @@ impl Reader<'_> {
                 .delivery
                 .as_ref()
                 .map_or(0, |it| it.converged_ms.max(it.offered_ms));
+            let since_ms = applied_ms
+                .max(agent.row.first_seen_ms)
+                .max(self.partition.usage_since_ms());
             let is_due = self.query.now_ms
-                >= applied_ms + first_counts_ms(self.query.intervals_ms.get(family));
-            return if *agent.own_metrics == Verdict::Met && !is_due {
+                >= since_ms + first_counts_ms(self.query.intervals_ms.get(family));
+            return if agent.verdicts[OWN_METRICS].breaches().is_empty() && !is_due {
                 Reporting::NotYet
             } else {
                 Reporting::No
@@ -236,7 +239,6 @@ impl Reader<'_> {
         agent: &Counted<'_>,
         status: Status,
         steps: impl Iterator<Item = &'a Step>,
-        snapshot: &Snapshot,
     ) -> String {
         let text = match status {
             Status::Matched => {
@@ -256,9 +258,9 @@ impl Reader<'_> {
                     }
                 }
             }
-            Status::Uncounted => return self.why_uncounted(agent, snapshot),
-            Status::Blind if matches!(agent.own_metrics, Verdict::Broken(_)) => {
-                agent.own_metrics.detail()
+            Status::Uncounted => return why_uncounted(agent),
+            Status::Blind if !agent.verdicts[OWN_METRICS].breaches().is_empty() => {
+                agent.verdicts[OWN_METRICS].detail()
             }
             Status::Blind => "its own metrics do not arrive",
             Status::Waiting => "its first counts have not arrived yet",
@@ -267,33 +269,35 @@ impl Reader<'_> {
         };
         text.to_owned()
     }
-
-    fn why_uncounted(&self, agent: &Counted<'_>, snapshot: &Snapshot) -> String {
-        let scoped = self.query.scope.agent(agent.row, snapshot);
-        let situation = Situation {
-            family_fault: scoped.family_fault(0),
-            ..scoped.situation()
-        };
-        let text = match cause(situation) {
-            _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
-                otelconfig::gaps::REPORT_ONLY
-            }
-            Cause::Unassigned => "no active family manages it",
-            Cause::Pinned => "it is pinned to a revision without the overlay",
-            Cause::Skipped => "its family lacks this version of the overlay",
-            Cause::MissingComponent => {
-                return format!(
-                    "its build lacks {}",
-                    scoped.missing_components().unwrap_or_default()
-                );
-            }
-            Cause::NotApplied => "it does not run its family's stable revision",
-            _ => agent.verdict.detail(),
-        };
-        text.to_owned()
-    }
 }
 
+fn why_uncounted(agent: &Counted<'_>) -> String {
+    let text = match &agent.examined.judgement.standing {
+        _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
+            otelconfig::gaps::REPORT_ONLY
+        }
+        Standing::Lacks(Cause::Unassigned, _) => "no active family manages it",
+        Standing::Lacks(Cause::Pinned, _) => "it is pinned to a revision without the overlay",
+        Standing::Lacks(Cause::Skipped, _) => "its family lacks this version of the overlay",
+        Standing::Lacks(Cause::MissingComponent, _) => {
+            return format!(
+                "its build lacks {}",
+                agent.scoped.missing_components().unwrap_or_default()
+            );
+        }
+        Standing::Lacks(Cause::NotApplied, _) => "it does not run its family's stable revision",
+        Standing::Lacks(_, detail) | Standing::Unknown(detail) => detail,
+        _ => uncounted(agent.verdicts),
+    };
+    text.to_owned()
+}
+
+/// Whether its counts decide its status. They cannot clear a config that is exposed or unknown.
 fn is_counted(agent: &Counted<'_>) -> bool {
-    versions::is_counted(agent.row, agent.verdict)
+    let Examined { setup, counter, .. } = agent.examined;
+    setup == Setup::Undecided
+        || counter.is_some()
+            && setup
+                .grade()
+                .is_none_or(|it| it.protection() == Protection::Exempt)
 }

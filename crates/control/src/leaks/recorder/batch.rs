@@ -5,7 +5,7 @@ use std::io;
 
 use partition::ledger::{Fatal, Log, put_any, table};
 use prost::Message;
-use proto::store::{AgentMatches, LeakCheckpoint, LeakCount, LeakRow, MatchSpan, Write};
+use proto::store::{AgentMatches, GapSpan, LeakCheckpoint, LeakCount, LeakRow, MatchSpan, Write};
 use proto::uid::Uid;
 use state::leaks::buckets::{self, Bucket};
 use state::leaks::{DAY_S, matches};
@@ -79,12 +79,30 @@ impl<'a> Batch<'a> {
         span: MatchSpan,
         name: impl FnOnce() -> String,
     ) -> Result<(), Fatal> {
+        self.update(uid, name, |it| matches::push(&mut it.spans, span))
+    }
+
+    pub fn add_gap(
+        &mut self,
+        uid: Uid,
+        gap: GapSpan,
+        name: impl FnOnce() -> String,
+    ) -> Result<(), Fatal> {
+        self.update(uid, name, |it| matches::push_gap(&mut it.gaps, gap))
+    }
+
+    fn update(
+        &mut self,
+        uid: Uid,
+        name: impl FnOnce() -> String,
+        change: impl FnOnce(&mut AgentMatches),
+    ) -> Result<(), Fatal> {
         let pending = self.agents.remove(&uid);
         let mut agent = pending.map_or_else(|| self.stored(uid, self.at_s), Ok)?;
         if agent.name.is_empty() {
             agent.name = name();
         }
-        matches::push(&mut agent.spans, span);
+        change(&mut agent);
         self.bytes += agent.encoded_len();
         self.agents.insert(uid, agent);
         Ok(())

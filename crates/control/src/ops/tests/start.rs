@@ -11,6 +11,7 @@ use crate::preview::Preview;
 /// Of revision 2, for three agents that the family already owns.
 fn preview() -> Preview {
     Preview {
+        ends_masking: None,
         revision: Default::default(),
         overlay: None,
         shown: api::PreviewResponse {

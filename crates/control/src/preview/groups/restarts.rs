@@ -17,14 +17,11 @@ use super::super::changes::Written;
 use super::super::{Error, located};
 use super::{Base, Comparer, Delivered, addresses, unread};
 use crate::Context;
+use crate::restart_risks::Hosts;
 use crate::restart_risks::Risks;
 
 /// Effective configs that are read for one role. Its other agents are judged by what they were sent.
 const READ_MAX: usize = 128;
-
-/// Effective configs by their addresses, each with a partition that stores it. Those that may have local components sort
-/// first, under `false`.
-pub(crate) type Hosts = BTreeMap<(bool, Arc<str>), usize>;
 
 /// The risks for the members that a rollout of `revision` would restart.
 pub(crate) fn of_members(

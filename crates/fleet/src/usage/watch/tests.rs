@@ -1,22 +1,27 @@
 use super::*;
 
-const OVERDUE_MS: u64 = 125_000;
+const INTERVAL_MS: u64 = 60_000;
+const UNMASKED: Setup = Setup::Lacking(Lapse {
+    gap: Gap::NoOverlay,
+    grade: Grade::Exposed,
+});
 
 /// An agent that has had the counter since second 100, and its time as `100-160 watched`.
 struct Agent(Watch, Vec<String>, Shown);
 
 impl Agent {
     fn new() -> Self {
-        Agent(
-            Watch::new(Setup::Counter(7), Gap::Starting, 100_000, 100_000),
-            vec![],
-            Shown::default(),
-        )
+        Agent::of(Watch::new(100_000, 100_000))
+    }
+
+    fn of(mut watch: Watch) -> Self {
+        watch.set(Setup::Counter(7), 0, 0);
+        Agent(watch, vec![], Shown::default())
     }
 
     fn note(&mut self, stretch: Option<Stretch>) {
         self.1.extend(stretch.map(|it| {
-            let name = it.gap.map_or("watched", |it| Gap::words(it as u32).0);
+            let name = it.lapse.map_or("watched", |it| Gap::words(it.gap as u32).0);
             format!("{}-{} {name}", it.from_ms / 1000, it.to_ms / 1000)
         }));
     }
@@ -27,15 +32,16 @@ impl Agent {
             to_ms: to_s * 1000,
             is_first,
             queued,
+            totals_from_ms: is_first.then_some(from_s * 1000),
             ..Interval::default()
         };
-        for stretch in self.0.record(&export, self.2, OVERDUE_MS) {
+        for stretch in self.0.record(&export, self.2, INTERVAL_MS) {
             self.note(stretch);
         }
     }
 
     fn advance(&mut self, now_s: u64) {
-        let stretch = self.0.advance(now_s * 1000, OVERDUE_MS);
+        let stretch = self.0.advance(now_s * 1000, INTERVAL_MS);
         self.note(stretch);
     }
 }
@@ -90,12 +96,7 @@ fn silence_becomes_a_gap_once_an_export_is_overdue() {
 fn a_config_without_the_counter_is_a_gap_since_the_last_export() {
     let mut agent = Agent::new();
     agent.export([100, 160], true, Queued::Nothing);
-    assert_eq!(
-        agent
-            .0
-            .set(Setup::Lacking(Gap::NoOverlay), 179_000, 180_000),
-        None
-    );
+    assert_eq!(agent.0.set(UNMASKED, 179_000, 180_000), None);
     let stretch = agent.0.set(Setup::Counter(7), 199_000, 200_000);
     agent.note(stretch);
     agent.export([198, 258], true, Queued::Nothing);
@@ -151,12 +152,96 @@ fn a_backlog_that_vanishes_while_its_collector_stops_is_expected_after_the_resta
 fn an_empty_queue_before_the_end_of_a_gap_does_not_clear_it() {
     let mut agent = Agent::new();
     agent.2.has_persistent_queue = true;
-    agent
-        .0
-        .set(Setup::Lacking(Gap::NoOverlay), 100_000, 100_000);
+    agent.0.set(UNMASKED, 100_000, 100_000);
     agent.0.set(Setup::Counter(7), 119_000, 122_000);
     agent.export([110, 120], false, Queued::Nothing);
     agent.export([121, 131], true, Queued::Stalled);
     assert_eq!(agent.1, ["122-131 backlog"]);
     assert!(agent.0.has_backlog());
+}
+
+#[test]
+fn running_totals_close_an_outage_only_for_their_own_process() {
+    for (started_s, expected) in [
+        (10, &["100-930 watched"][..]),
+        (500, &["100-500 outage", "500-930 watched"]),
+    ] {
+        let mut agent = Agent::of(Watch::resume(
+            Position {
+                until_ms: 100_000,
+                ..Position::default()
+            },
+            Gap::Outage,
+            900_000,
+        ));
+        agent.2.recovers_matches = true;
+        agent.advance(901);
+        agent.export([started_s, 930], true, Queued::Flowing);
+        assert_eq!(agent.1, expected);
+    }
+}
+
+#[test]
+fn a_restart_just_before_an_outage_leaves_no_gap() {
+    let mut agent = Agent::new();
+    agent.export([100, 160], true, Queued::Flowing);
+    assert_eq!(agent.0.position(150_000, 161_000), None);
+    agent.export([160, 170], false, Queued::Stopped);
+    let mut agent = Agent::of(Watch::resume(
+        agent.0.position(150_000, 175_000).unwrap(),
+        Gap::Outage,
+        200_000,
+    ));
+    agent.2.recovers_matches = true;
+    agent.export([173, 233], true, Queued::Flowing);
+    assert_eq!(agent.1, ["173-233 watched"]);
+}
+
+#[test]
+fn a_job_is_watched_by_its_only_export_and_unknown_without_one() {
+    for (exports, expected) in [(true, "101-110 watched"), (false, "100-113 starting")] {
+        let mut agent = Agent::new();
+        agent.0.expect_first_collector(101_000);
+        agent.0.disconnect(110_000);
+        if exports {
+            let last = Interval {
+                from_ms: 101_000,
+                to_ms: 110_000,
+                is_first: true,
+                without_queues: true,
+                ..Interval::default()
+            };
+            agent
+                .0
+                .record(&last, Shown::default(), INTERVAL_MS)
+                .into_iter()
+                .for_each(|it| agent.note(it));
+        }
+        agent.advance(120);
+        assert_eq!(agent.1, [expected]);
+    }
+}
+
+#[test]
+fn a_new_persistent_queue_is_a_gap_only_if_it_had_records() {
+    for (has_surplus, expected) in [(false, "100-160 watched"), (true, "100-160 backlog")] {
+        let mut agent = Agent::new();
+        (agent.2.has_persistent_queue, agent.2.has_surplus) = (true, has_surplus);
+        agent.export([100, 160], true, Queued::Flowing);
+        assert_eq!(agent.1, [expected]);
+    }
+}
+
+#[test]
+fn unknown_time_is_brief_for_ten_minutes() {
+    let mut watch = Agent::new().0;
+    let grades = [400, 700, 830].map(|now_s| {
+        watch
+            .advance(now_s * 1000, INTERVAL_MS)
+            .unwrap()
+            .lapse
+            .unwrap()
+            .grade
+    });
+    assert_eq!(grades, [Grade::Brief, Grade::Brief, Grade::Unknown]);
 }

@@ -6,14 +6,14 @@ use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
 use otelconfig::host::{Overlap, Removal};
+use otelconfig::sensitive::exits::Exits;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
-use proto::opamp::AgentCapabilities;
 use proto::store::{self, DeliveryState, RemovalCheck};
 
 use super::Evaluator;
-use crate::inventory::{effective_key, is_healthy, stored_overlap};
+use crate::inventory::{effective_key, runs_local_files, stored_overlap};
 use crate::partition::body;
 use crate::partition::config::{merged_config, removals};
 use crate::partition::merge::cut;
@@ -27,12 +27,13 @@ const NAMES_BYTES_MAX: usize = 300;
 impl Evaluator<'_> {
     /// Completes a new delivery.
     pub(super) fn watch_local_files(
-        &self,
+        &mut self,
         delivery: &mut store::Delivery,
         before: Option<&store::Delivery>,
         desired: &Desired,
     ) {
         let Some(before) = before else {
+            self.agent.first_config = self.first_config();
             return delivery.set_overlap(stored_overlap(self.first_overlap(delivery)));
         };
         delivery.overlap = before.overlap;
@@ -67,35 +68,35 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Before its first remote config, a host runs its local files alone.
+    /// `None` if it is unknown what the host has run.
+    fn first_config(&self) -> Option<store::FirstConfig> {
+        static FOUND: Memo<Exits> = Memo::new(CACHED_MAX);
+        let Exits { pipelines, masked } = match runs_local_files(&self.agent)? {
+            true => self.shared(&FOUND, &[], Exits::of)?,
+            false => Exits::default(),
+        };
+        Some(store::FirstConfig {
+            pipelines,
+            masked,
+            started_ms: self.agent.started_ms,
+            offered_ms: self.ctx.now_ms,
+        })
+    }
+
     fn first_overlap(&self, delivery: &store::Delivery) -> Overlap {
         static FOUND: Memo<Overlap> = Memo::new(CACHED_MAX);
-        let has_remote_config = self
-            .agent
-            .status
-            .as_ref()
-            .is_some_and(|it| !it.hash.is_empty());
-        let reports =
-            self.agent.capabilities & AgentCapabilities::ReportsEffectiveConfig as u64 != 0;
-        let mut files = self.agent.effective.iter().flat_map(|it| &it.files);
-        if has_remote_config || !reports {
-            return Overlap::Unknown;
+        match runs_local_files(&self.agent) {
+            None => Overlap::Unknown,
+            Some(false) => Overlap::Nothing,
+            Some(true) => self
+                .shared(&FOUND, &[&delivery.hash], |effective| {
+                    Some(Overlap::of(
+                        effective,
+                        &merged_config(&(self.ctx.config)(delivery)?)?,
+                    ))
+                })
+                .unwrap_or_default(),
         }
-        // A Supervisor that has nothing to run starts no collector, and reports no config.
-        if files.all(|it| it.size == 0) {
-            return if is_healthy(&self.agent) {
-                Overlap::Nothing
-            } else {
-                Overlap::Unknown
-            };
-        }
-        let found = self.shared(&FOUND, &[&delivery.hash], |effective| {
-            Some(Overlap::of(
-                effective,
-                &merged_config(&(self.ctx.config)(delivery)?)?,
-            ))
-        });
-        found.unwrap_or_default()
     }
 
     /// A removal that a superseded rollout did not achieve is still checked.

@@ -10,6 +10,9 @@ use super::Evaluator;
 /// Shorter than a Supervisor's 30 s interval, so that the first heartbeat ends the wait if its collector hangs.
 pub(super) const STARTUP_TIMEOUT_MS: u64 = 20_000;
 
+/// A collector reports this just before its config. Waiting for that config shows what the host runs without Muster.
+const STARTING: &str = "StatusStarting";
+
 impl Evaluator<'_> {
     /// Begins the wait at a first message that says nothing about the collector, and ends it at one that does.
     pub(super) fn track_startup(&mut self, message: &AgentToServer) {
@@ -40,10 +43,10 @@ impl Evaluator<'_> {
 
 /// A starting Supervisor sends an empty health report. Its effective config is blank or, in newer versions, absent.
 fn reports_on_collector(message: &AgentToServer) -> bool {
-    let has_health = message
-        .health
-        .as_ref()
-        .is_some_and(|health| *health != ComponentHealth::default());
+    let has_health = message.health.as_ref().is_some_and(|it| {
+        *it != ComponentHealth::default()
+            && (it.healthy || it.status != STARTING || !it.last_error.is_empty())
+    });
     let has_config = message
         .effective_config
         .iter()

@@ -1,7 +1,8 @@
 //! Turns one export into rows, and into a match that is stored with its agent.
 
+use fleet::protection::{Grade, Setup};
 use fleet::usage::counts::{Interval, Queued, Step, Subject};
-use fleet::usage::watch::{Setup, Shown};
+use fleet::usage::watch::{Shown, Stretch};
 use partition::Partition;
 use partition::ledger::{Fatal, table};
 use proto::store::{self, LeakCount, LeakRow, LeakRowKind, MatchSpan};
@@ -14,32 +15,48 @@ use crate::leaks::recorder::rules::{Group, Rules};
 use crate::leaks::{matches, versions};
 
 impl Tracked {
-    /// The rows for its time up to an export. `step` is this overlay's.
+    /// Its time up to an export, and the counter that watched it. `step` is this overlay's.
     fn divide_time(
         &mut self,
         rules: &Rules,
         export: &Interval,
         step: Option<&Step>,
         queues: impl FnOnce() -> Result<(bool, bool), Fatal>,
-    ) -> Result<[Option<LeakRow>; 2], Fatal> {
+    ) -> Result<([Option<Stretch>; 2], u32), Fatal> {
         let counter = match (step, self.watch.setup()) {
             (Some(it), _) => it.counter,
             (None, Setup::Counter(counter)) => counter,
             _ => 0,
         };
+        let masks = rules.counters.get(&counter).is_some_and(|it| it.masks);
+        let examined = step.map_or([0; 3], |it| it.examined.map(u64::from));
         let mut shown = Shown {
-            gap: rules.gap(export, step, counter),
-            has_matches: step.is_some_and(|it| !it.is_clean()),
+            lapse: rules.lapse(export, step, counter),
+            matches: step.filter(|it| !it.is_clean()).map(|_| {
+                if masks {
+                    Grade::Exposed
+                } else {
+                    Grade::BeforeMasking
+                }
+            }),
+            recovers_matches: masks,
+            has_surplus: export
+                .most_sent
+                .iter()
+                .zip(examined)
+                .any(|(sent, examined)| *sent > examined),
             ..Shown::default()
         };
         if counter != 0
             && self.watch.may_hold_unmasked()
-            && (export.is_first || export.queued == Queued::Flowing && !shown.has_matches)
+            && (export.is_first || export.queued == Queued::Flowing && shown.matches.is_none())
         {
             (shown.has_persistent_queue, shown.is_backed_up) = queues()?;
         }
-        let stretches = self.watch.record(export, shown, self.group.overdue_ms);
-        Ok(stretches.map(|it| Some(self.row(it?, counter))))
+        Ok((
+            self.watch.record(export, shown, self.group.interval_ms),
+            counter,
+        ))
     }
 }
 
@@ -51,7 +68,7 @@ impl Tracker {
         export: &Interval,
         batch: &mut Batch<'_>,
     ) -> Result<(), Fatal> {
-        let Some(agent) = self.agents.get_mut(&uid) else {
+        let Some(mut agent) = self.agents.remove(&uid) else {
             return Ok(());
         };
         let is_own = |it: &&Step| self.rules.counters.contains_key(&it.counter);
@@ -62,15 +79,25 @@ impl Tracker {
             .find(is_own)
             .filter(|it| !it.is_clean());
         let (is_new, group) = (agent.watch.is_new(export), agent.group.clone());
+        let open_ms = agent
+            .watch
+            .open_since_ms()
+            .unwrap_or(u64::MAX)
+            .min(self.from_ms);
         // Totals that a new leader found in its memory have no interval.
         if export.to_ms != 0 {
-            let rows = agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
-            self.rows.extend(rows.into_iter().flatten());
+            let (stretches, counter) =
+                agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
+            stretches
+                .into_iter()
+                .flatten()
+                .for_each(|it| self.add(uid, &agent, it, counter));
         }
+        self.agents.insert(uid, agent);
         let Some(latest) = step.or(totals) else {
             return Ok(());
         };
-        let (mut row, counter) = (self.counted(&group, latest, is_new), latest.counter);
+        let (mut row, counter) = (counted(&group, latest, is_new, open_ms), latest.counter);
         if row.kind() == LeakRowKind::Matched
             && versions::should_mask(&self.rules.counters, &self.rules.expected, counter)
         {
@@ -95,27 +122,27 @@ impl Tracker {
         );
         Ok(())
     }
+}
 
-    /// A step without its matches. Unless it `is_new`, its records may have been counted before, and are left out.
-    fn counted(&self, group: &Group, step: &Step, is_new: bool) -> LeakRow {
-        let [from_ms, to_ms] = [step.from_s, step.to_s].map(|it| u64::from(it) * 1000);
-        let kind = if step.is_clean() {
-            LeakRowKind::Clean
-        } else {
-            LeakRowKind::Matched
-        };
-        // Earlier time was either watched, with its matches stored, or is a gap.
-        let from_ms = from_ms.max(self.from_ms).min(to_ms.saturating_sub(1));
-        let mut row = group.row(kind, step.counter, [from_ms, to_ms]);
-        if is_new {
-            [row.spans, row.points, row.logs] = step.examined.map(u64::from);
-            row.counts = select(step, |it| {
-                matches!(it, Subject::Masked | Subject::Unreadable)
-            })
-            .collect();
-        }
-        row
+/// A step without its matches. Unless it `is_new`, its records may have been counted before, and are left out.
+fn counted(group: &Group, step: &Step, is_new: bool, open_ms: u64) -> LeakRow {
+    let [from_ms, to_ms] = [step.from_s, step.to_s].map(|it| u64::from(it) * 1000);
+    let kind = if step.is_clean() {
+        LeakRowKind::Clean
+    } else {
+        LeakRowKind::Matched
+    };
+    // Earlier time was either watched, with its matches stored, or is a gap.
+    let from_ms = from_ms.max(open_ms).min(to_ms.saturating_sub(1));
+    let mut row = group.row(kind, step.counter, [from_ms, to_ms]);
+    if is_new {
+        [row.spans, row.points, row.logs] = step.examined.map(u64::from);
+        row.counts = select(step, |it| {
+            matches!(it, Subject::Masked | Subject::Unreadable)
+        })
+        .collect();
     }
+    row
 }
 
 fn span(group: &Group, row: &LeakRow, process: u64, step: &Step) -> MatchSpan {

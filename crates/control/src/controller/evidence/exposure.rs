@@ -1,0 +1,90 @@
+//! Finds the members of a rollout whose effective config has lost masking.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::offer::Reported;
+use otelconfig::overlay::qualified;
+use partition::Partition;
+use proto::store::{self, Match};
+use proto::uid::Uid;
+use state::inventory::Row;
+
+use crate::leaks::Matches;
+use crate::survey::scope::{Check, Scope};
+use crate::survey::short;
+
+/// For each exposed member, what its config lacks. `gates` tells which overlays count for an agent, by their counters.
+/// Hold no lock.
+pub(super) fn members(
+    partition: &Partition,
+    rollout: &store::Rollout,
+    matches: &Matches,
+    gates: impl Fn(u32, &Row) -> bool,
+) -> BTreeMap<Uid, String> {
+    let suspects = suspects(partition, rollout);
+    if suspects.is_empty() {
+        return BTreeMap::new();
+    }
+    let (documents, snapshot) = (partition.control().read().clone(), partition.snapshot());
+    let masking = documents
+        .revision(&rollout.family, rollout.to)
+        .map_or(vec![], |it| documents.masking(&it.value));
+    let checks = masking.iter().map(|(used, _)| Check {
+        exceptions: vec![],
+        is_masking_due: true,
+        ..Check::of_overlay(&documents, &qualified(&used.name), &[used.version])
+    });
+    let scope = Scope::of_families(&documents, checks.collect(), |it| it == rollout.family);
+    // What a superseded rollout exposed is this one's failure too.
+    let replaced = rollout
+        .replaced
+        .iter()
+        .filter_map(|it| documents.rollouts.get(&it.id));
+    let started_ms = replaced
+        .map(|it| it.value.started_ms)
+        .fold(rollout.started_ms, u64::min);
+    scope.judge().scan(
+        partition,
+        |row| suspects.contains(&row.uid),
+        |columns, verdicts| {
+            let mut exposed = BTreeMap::new();
+            for row in suspects.iter().filter_map(|it| columns.rows.get(it)) {
+                for (at, (used, counter)) in masking.iter().enumerate() {
+                    let judged = scope.agent(row, &snapshot).judge(at, &verdicts.of(row)[at]);
+                    if judged.violates_masking()
+                        && gates(*counter, row)
+                        && !matches.was_exposed(row.uid, &used.name, started_ms)
+                    {
+                        exposed.extend(
+                            judged
+                                .standing
+                                .gap()
+                                .map(|it| (row.uid, short(it.1).to_owned())),
+                        );
+                    }
+                }
+            }
+            exposed
+        },
+    )
+}
+
+/// The updated members that do not run just what they were sent. That has the overlays, so most passes judge no config.
+fn suspects(partition: &Partition, rollout: &store::Rollout) -> BTreeSet<Uid> {
+    let columns = partition.index().read();
+    let members = columns
+        .lists
+        .get(&rollout.id)
+        .into_iter()
+        .flat_map(|it| it.iter());
+    let rows = members.filter_map(|(uid, _)| columns.rows.get(uid));
+    rows.filter(|row| {
+        row.delivery.as_ref().is_some_and(|it| {
+            matches!(it.effective, Match::No | Match::More)
+                && (*it.rollout == rollout.id || it.revision == rollout.to)
+                && row.reported == Some((it.hash, Reported::Applied))
+        })
+    })
+    .map(|it| it.uid)
+    .collect()
+}

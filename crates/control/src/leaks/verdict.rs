@@ -1,0 +1,315 @@
+//! Gives a report its verdict, and the facts that are stated beside it. The rules are in `fleet::protection::period`.
+
+use std::collections::BTreeSet;
+
+use fleet::protection::period::{Graded, Summary};
+use fleet::protection::{Grade, Protection};
+use otelconfig::sensitive::gap::Gap;
+use otelconfig::sensitive::status::Status;
+use partition::control::Documents;
+use primitives::wording::{duration, plural};
+use proto::api::{self, VerdictNote};
+
+use super::counts::protection;
+use super::report::NamedGap;
+use super::{Counts, Leaks, Request};
+use crate::Context;
+use crate::survey::starts::{REMEDY, Start, Starts};
+
+/// Blocks like any read of the partitions.
+pub(super) fn add(leaks: &mut Leaks, cx: &Context, documents: &Documents, request: &Request) {
+    let total = leaks.report.total();
+    let summary = summary(leaks, &total, request);
+    let versions = leaks
+        .period
+        .other_versions
+        .iter()
+        .copied()
+        .chain([leaks.version]);
+    let named = leaks
+        .report
+        .named
+        .iter()
+        .filter(|it| it.protection == Protection::Exposed || it.to_s > summary.masked_from_s());
+    leaks.verdict = api::LeakVerdict {
+        notes: [
+            allowed(documents, leaks, versions),
+            apart(leaks, &summary, &total),
+            interruptions(leaks, &summary),
+        ]
+        .concat(),
+        agents: named.map(agent).collect(),
+        exposed_starts: exposed_starts(leaks, cx, documents, request),
+        ..conclude(leaks, &summary)
+    };
+    leaks.period.headline.clone_from(&leaks.verdict.headline);
+    leaks.present = api::LeakVerdict {
+        notes: allowed(documents, leaks, [leaks.version].into_iter()),
+        ..conclude(leaks, &present(leaks, &total, summary))
+    };
+}
+
+fn clock(at_s: u64) -> String {
+    crate::time::second(at_s * 1000)
+}
+
+fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
+    let (collectors, period, [examined, matched]) =
+        (&leaks.report.collectors, &leaks.period, total.under(true));
+    let mut summary = Summary {
+        masks: leaks.masks(),
+        tolerance_ppm: leaks.overlay.tolerance_ppm,
+        is_recent: request.is_recent(),
+        ends_uncovered: false,
+        collectors: collectors.all.max(total.agents(|_| true)),
+        examined: if leaks.masks() {
+            examined.saturating_sub(matched)
+        } else {
+            total.examined()
+        },
+        examined_from_s: total
+            .masked_from_s
+            .filter(|_| leaks.masks())
+            .unwrap_or(total.period_ms()[0] / 1000),
+        sample_percent: total.sample_percent,
+        matched: total.matched(),
+        leaked: total.leaked,
+        leakers: total.agents(Status::is_violation),
+        last_match_s: total.last_match_s,
+        exposed: collectors.exposed,
+        exposed_now: collectors.exposed_now,
+        unverified_now: total.agents(|it| matches!(it, Status::Uncounted | Status::Blind)),
+        counting_now: collectors.counting_now,
+        has_exceptions: total.agents(|it| it == Status::Excepted) > 0,
+        watched_ms: total.watched_ms,
+        gaps: leaks.report.all_graded(),
+    };
+    summary.ends_uncovered = match request.until_ms == 0 || request.ends_now {
+        true if leaks.is_removed => true,
+        _ => request.until_ms != 0 && summary.masked_from_s() * 1000 >= period.to_ms,
+    };
+    if !request.selects_agents() {
+        // Forgotten agents have left only their time.
+        let average =
+            total.watched_ms / period.to_ms.saturating_sub(total.period_ms()[0]).max(1_000);
+        summary.collectors = summary.collectors.max(average).max(summary.examined.min(1));
+    }
+    summary
+}
+
+/// Leaves out what has ended: earlier gaps, and the matches of collectors that have stopped.
+fn present(leaks: &Leaks, total: &Counts, mut summary: Summary) -> Summary {
+    if summary.leakers > 0 {
+        (summary.examined, summary.examined_from_s) =
+            (leaks.period.examined_since, summary.last_match_s);
+    }
+    let leaking = leaks
+        .report
+        .agents
+        .iter()
+        .filter(|it| it.status == Status::Leaking);
+    Summary {
+        collectors: total.agents(|_| true),
+        leaked: leaking.map(|it| it.matched).sum(),
+        leakers: total.agents(|it| it == Status::Leaking),
+        gaps: Graded::from_iter(
+            summary
+                .gaps
+                .clone()
+                .into_iter()
+                .filter(|it| it.0.1 == Gap::MissingRegion as u32),
+        ),
+        ..summary
+    }
+}
+
+fn conclude(leaks: &Leaks, summary: &Summary) -> api::LeakVerdict {
+    let conclusion = summary.conclude(clock);
+    api::LeakVerdict {
+        protection: protection(conclusion.protection).into(),
+        headline: conclusion.headline,
+        collectors: summary.collectors,
+        from_ms: leaks.period.from_ms.max(if summary.masks {
+            summary.masked_from_s() * 1000
+        } else {
+            0
+        }),
+        to_ms: leaks.period.complete_ms,
+        unknown_agent_ms: summary.unknown_ms(),
+        tolerance: leaks.overlay.tolerance().unwrap_or_default(),
+        incomplete: conclusion.incomplete.unwrap_or_default(),
+        ..api::LeakVerdict::default()
+    }
+}
+
+fn note(kind: &str, text: String) -> VerdictNote {
+    VerdictNote {
+        kind: kind.to_owned(),
+        text,
+    }
+}
+
+/// What any of these versions lets through.
+fn allowed(
+    documents: &Documents,
+    leaks: &Leaks,
+    versions: impl Iterator<Item = u64>,
+) -> Vec<VerdictNote> {
+    let all = Vec::from_iter(versions.filter_map(|it| {
+        documents
+            .overlay_spec(&leaks.overlay.name, it)?
+            .sensitive
+            .as_ref()
+    }));
+    let keys = BTreeSet::from_iter(all.iter().flat_map(|it| &it.allowed_keys).cloned());
+    let values = BTreeSet::from_iter(all.iter().flat_map(|it| &it.allowed_values).cloned());
+    let lists = [("keys", keys), ("values", values)]
+        .into_iter()
+        .filter(|it| !it.1.is_empty());
+    lists
+        .map(|(what, all)| {
+            note(
+                "allowed",
+                format!("{what} {}", Vec::from_iter(all).join(", ")),
+            )
+        })
+        .collect()
+}
+
+/// The time that the verdict makes no claim about.
+fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
+    let agent_time = |cause: Gap| {
+        summary
+            .gaps
+            .get(&(Grade::Apart, cause as u32))
+            .map(|it| format!("{} of agent time", duration(it.agent_ms.max(1_000))))
+    };
+    let leaked = if summary.leakers > 0 {
+        summary.leaked
+    } else {
+        0
+    };
+    let matches = Some(total.under(true)[1].saturating_sub(leaked))
+        .filter(|it| *it > 0)
+        .map(|it| format!("{} left unmasked", plural(it, "matching record")));
+    let mut notes = Vec::from_iter(
+        [matches, agent_time(Gap::Excepted)]
+            .into_iter()
+            .flatten()
+            .map(|it| note("excepted", it + " under an accepted exception")),
+    );
+    notes.extend(agent_time(Gap::NotSelected).map(|it| {
+        note(
+            "not selected",
+            it + " in families or roles that the overlay leaves out",
+        )
+    }));
+    if let Some(it) = summary
+        .extent(Grade::BeforeMasking)
+        .filter(|_| summary.masks)
+    {
+        notes.push(note(
+            "not covered",
+            format!(
+                "the time before {}, when masking was in place everywhere",
+                clock(it.to_s)
+            ),
+        ));
+    }
+    if let Some(it) = summary.extent(Grade::Updating) {
+        notes.push(note(
+            "not covered",
+            format!(
+                "new rules while they were rolled out, for {} of agent time until {}",
+                duration(it.agent_ms.max(1_000)),
+                clock(it.to_s)
+            ),
+        ));
+    }
+    if let Some(tolerance) = leaks
+        .overlay
+        .tolerance()
+        .filter(|_| summary.unknown_ms() > 0)
+    {
+        notes.push(note("tolerance", format!("{} of agent time is unknown; up to {tolerance} may be, in stretches of up to ten minutes", duration(summary.unknown_ms().max(1_000)))));
+    }
+    notes
+}
+
+fn interruptions(leaks: &Leaks, summary: &Summary) -> Vec<VerdictNote> {
+    let restored = summary.gaps.get(&(Grade::Unknown, Gap::Restored as u32));
+    let restored = restored.map(|it| {
+        note(
+            "restore",
+            format!(
+                "a restore from a backup lost the evidence from {} to {}",
+                clock(it.from_s),
+                clock(it.to_s)
+            ),
+        )
+    });
+    let outages = leaks.report.outages.iter().map(|[from_s, to_s]| {
+        note(
+            "outage",
+            format!(
+                "Muster was down or changed its leader between {} and {}",
+                clock(*from_s),
+                clock(*to_s)
+            ),
+        )
+    });
+    restored.into_iter().chain(outages).collect()
+}
+
+fn agent(gap: &NamedGap) -> api::AgentGap {
+    let detail = match &*gap.detail {
+        "" if gap.protection == Protection::Exposed && gap.cause == Gap::Starting as u32 => {
+            "it ran its local config unmasked until its first offer"
+        }
+        "" => Gap::words(gap.cause).1,
+        detail => detail,
+    };
+    api::AgentGap {
+        uid: gap.uid.to_string(),
+        name: gap.name.clone(),
+        family: gap.family.clone(),
+        protection: protection(gap.protection).into(),
+        cause: gap.cause.cast_signed(),
+        detail: detail.to_owned(),
+        from_ms: gap.from_s * 1000,
+        to_ms: gap.to_s * 1000,
+    }
+}
+
+/// A host restarts with its last remote config, so a role of hosts is named only while new ones arrive.
+fn exposed_starts(
+    leaks: &Leaks,
+    cx: &Context,
+    documents: &Documents,
+    request: &Request,
+) -> Vec<api::ExposedStart> {
+    if request.until_ms != 0 || request.limit == 0 {
+        return vec![];
+    }
+    let query = Starts {
+        family: request.family.clone(),
+        selector: request.selector.clone(),
+    };
+    let had_one = |it: &Start| {
+        leaks.report.families.get(&it.family).is_some_and(|it| {
+            it.graded
+                .contains_key(&(Grade::Exposed, Gap::Starting as u32))
+        })
+    };
+    let all = query.exposed(cx, documents, &leaks.overlay, |family| {
+        documents.stable_revision(family)
+    });
+    all.into_iter()
+        .filter(|it| it.has_pods || had_one(it))
+        .map(|it| api::ExposedStart {
+            family: it.family,
+            role: it.role,
+            remedy: REMEDY.to_owned(),
+        })
+        .collect()
+}

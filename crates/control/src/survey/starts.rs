@@ -1,0 +1,220 @@
+//! What agents ran before their first offer. A new pod runs the same, and so does an agent whose local files are uncovered.
+
+use std::collections::BTreeMap;
+
+use otelconfig::exception;
+use otelconfig::host::LocalConfig;
+use otelconfig::model::Config;
+use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::exits::Exits;
+use partition::client::Query;
+use partition::control::Documents;
+use partition::ledger::now_ms;
+use partition::{Partition, merged_config};
+use primitives::selector::{Facts, Selector};
+use primitives::wording::plural;
+use proto::store::{self, Link};
+use serde::{Deserialize, Serialize};
+use state::control::config_map;
+use state::control::overlays::uses;
+
+use crate::Context;
+
+pub(crate) const REMEDY: &str = "print their Supervisor's config again with `muster supervisor-config --safe-start`, or unset the chart's `fallbackConfig`";
+/// In one partition's reply.
+const GROUPS_MAX: usize = 10_000;
+
+/// Agents of one role that started alike.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Start {
+    pub family: String,
+    pub role: String,
+    /// `None` if it is unknown.
+    exits: Option<Exits>,
+    connected: u64,
+    newest_ms: u64,
+    pub has_pods: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Starts {
+    /// Empty for all.
+    pub family: String,
+    pub selector: Option<Selector>,
+}
+
+partition::client::register!(Starts, "first_configs");
+
+impl Query for Starts {
+    type Reply = Vec<Start>;
+
+    fn run(&self, partition: &Partition) -> Vec<Start> {
+        let (columns, mut groups) = (partition.index().read(), BTreeMap::new());
+        for row in columns
+            .rows
+            .values()
+            .filter(|row| !row.alias && self.selector.as_ref().is_none_or(|it| it.matches(*row)))
+        {
+            let Some((family, role)) = row
+                .owner()
+                .filter(|it| self.family.is_empty() || it.0 == self.family)
+            else {
+                continue;
+            };
+            let start = groups
+                .entry((family, role, &row.first_exits))
+                .or_insert_with(|| Start {
+                    family: family.to_owned(),
+                    role: role.to_owned(),
+                    exits: row.first_exits.clone(),
+                    has_pods: row.get("k8s.pod.name").is_some(),
+                    ..Start::default()
+                });
+            start.connected += u64::from(row.link == Link::Connected);
+            start.newest_ms = start.newest_ms.max(row.first_seen_ms);
+        }
+        groups.into_values().take(GROUPS_MAX).collect()
+    }
+}
+
+impl Start {
+    fn is_exposed(&self, overlay: &Overlay) -> bool {
+        self.exits
+            .as_ref()
+            .zip(overlay.masking())
+            .is_some_and(|(exits, it)| !exits.verdict(it.names()).breaches().is_empty())
+    }
+
+    fn must_have(&self, overlay: &Overlay, revision: &store::Revision) -> bool {
+        uses(revision)
+            .iter()
+            .any(|it| it.name == overlay.name && !it.exempt_roles.contains(&self.role))
+            && exception::of_family(&overlay.exceptions, &self.family, now_ms()).is_none()
+    }
+}
+
+impl Starts {
+    pub fn of(family: &str) -> Self {
+        Starts {
+            family: family.to_owned(),
+            selector: None,
+        }
+    }
+
+    /// Blocks like any read of the partitions. A node of 0.4.0 does not know this query.
+    fn read(&self, cx: &Context, documents: &Documents) -> Vec<Start> {
+        match documents.node_before("0.5.0") {
+            None => cx.gather(self).flatten().collect(),
+            Some(_) => vec![],
+        }
+    }
+
+    /// The roles whose newest agent started without this overlay's masking. `revision` is that of a family.
+    pub fn exposed<'r>(
+        &self,
+        cx: &Context,
+        documents: &Documents,
+        overlay: &Overlay,
+        revision: impl Fn(&str) -> Option<&'r store::Revision>,
+    ) -> Vec<Start> {
+        let mut all = overlay
+            .masking()
+            .map_or(vec![], |_| self.read(cx, documents));
+        all.sort_by(|a, b| {
+            (&a.family, &a.role, b.newest_ms).cmp(&(&b.family, &b.role, a.newest_ms))
+        });
+        all.dedup_by(|a, b| (&a.family, &a.role) == (&b.family, &b.role));
+        all.retain(|it| {
+            it.is_exposed(overlay)
+                && revision(&it.family).is_some_and(|revision| it.must_have(overlay, revision))
+        });
+        all
+    }
+}
+
+/// The stable versions of the overlays that mask a revision.
+fn masking(documents: &Documents, revision: &store::Revision) -> Vec<Overlay> {
+    let load = |(used, _): (&store::OverlayUse, u32)| {
+        let stable = documents.head(&qualified(&used.name))?.value.stable;
+        documents.overlay(&used.name, stable.max(used.version))
+    };
+    documents
+        .masking(revision)
+        .into_iter()
+        .filter_map(load)
+        .collect()
+}
+
+/// Says what the family's agents would export unmasked if they ran their local files alone.
+pub(crate) fn without_family(cx: &Context, documents: &Documents, family: &str) -> Option<String> {
+    let stable = documents.stable_revision(family)?;
+    let overlays = Some(masking(documents, stable)).filter(|it| !it.is_empty())?;
+    let starts = Starts::of(family).read(cx, documents);
+    let newest_ms = starts.iter().map(|it| it.newest_ms).max()?;
+    let current = starts
+        .iter()
+        .filter(|it| it.connected > 0 || it.newest_ms == newest_ms);
+    let lost = overlays.iter().find(|overlay| {
+        current.clone().any(|it| {
+            it.must_have(overlay, stable) && (it.exits.is_none() || it.is_exposed(overlay))
+        })
+    })?;
+    Some(format!(
+        "agents of family {family} could run their local pipelines without overlay {}",
+        lost.name
+    ))
+}
+
+/// Says which local pipeline a revision would uncover, so that it exports unmasked.
+pub(crate) fn uncovered(
+    cx: &Context,
+    documents: &Documents,
+    next: &store::Revision,
+) -> Option<String> {
+    let stable = documents.stable_revision(&next.family)?;
+    if next.baseline_of != 0 && next.roles.iter().any(|it| it.baseline.is_empty()) {
+        return without_family(cx, documents, &next.family);
+    }
+    let overlays = Some(masking(documents, stable)).filter(|it| !it.is_empty())?;
+    let mut found: BTreeMap<_, u64> = BTreeMap::new();
+    let starts = Starts::of(&next.family).read(cx, documents);
+    for start in starts.iter().filter(|it| it.connected > 0) {
+        if let Some(overlay) = overlays
+            .iter()
+            .find(|it| start.must_have(it, stable) && start.is_exposed(it))
+            && let Some(id) = bare(start, next)
+                .into_iter()
+                .find(|it| !bare(start, stable).contains(it))
+        {
+            *found.entry((id, &overlay.name)).or_default() += start.connected;
+        }
+    }
+    let ((id, overlay), agents) = found.pop_first()?;
+    Some(format!(
+        "the local pipeline {id} of {} would export without overlay {overlay}: keep its name, or set `localConfig: replace` on the role",
+        plural(agents, "agent")
+    ))
+}
+
+/// The local pipelines that a revision neither clears nor overrides. The agents of a renamed role could be in any other.
+fn bare<'s>(start: &'s Start, revision: &store::Revision) -> Vec<&'s String> {
+    let is_kept = revision.roles.iter().any(|it| it.name == start.role);
+    let files = revision
+        .roles
+        .iter()
+        .filter(|it| !is_kept || it.name == start.role)
+        .map(|it| config_map(&it.config));
+    let merging = Vec::from_iter(
+        files
+            .filter(|it| LocalConfig::of(it) == LocalConfig::Merge)
+            .map(|it| merged_config(&it).unwrap_or_default()),
+    );
+    let local = start.exits.iter().flat_map(|it| &it.pipelines);
+    local
+        .filter(|id| {
+            merging
+                .iter()
+                .any(|it| Config::of(it).pipeline(id).is_none())
+        })
+        .collect()
+}

@@ -1,0 +1,293 @@
+//! The verdict on all agents of one overlay, for a period.
+
+use std::collections::BTreeMap;
+
+use otelconfig::sensitive::gap::Gap;
+use primitives::wording::{duration, plural, thousands};
+
+use super::{Grade, Protection};
+
+/// From the start of the first of some gaps to the end of the last, in Unix seconds.
+#[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
+pub struct Extent {
+    pub from_s: u64,
+    pub to_s: u64,
+    /// Summed over the agents; 0 if their number is unknown.
+    pub agent_ms: u64,
+}
+
+/// Gaps by their grade and the number of their cause.
+pub type Graded = BTreeMap<(Grade, u32), Extent>;
+
+/// What the evidence of a period adds up to. Times are Unix seconds.
+#[derive(Clone, Debug, Default)]
+pub struct Summary {
+    /// Otherwise the overlay only counts.
+    pub masks: bool,
+    pub tolerance_ppm: u32,
+    /// The question is about the present, so earlier time without masking need not be covered.
+    pub is_recent: bool,
+    /// The overlay is no longer in place at the end of the period, or not yet.
+    pub ends_uncovered: bool,
+    pub collectors: u64,
+    /// Under `mask`, the records that masking versions examined without a match.
+    pub examined: u64,
+    pub examined_from_s: u64,
+    pub sample_percent: Option<u32>,
+    /// Under any action or exception.
+    pub matched: u64,
+    /// Matches that should have been masked, and the collectors that had them.
+    pub leaked: u64,
+    pub leakers: u64,
+    pub last_match_s: u64,
+    /// Collectors whose config exposed them at some time, as far as they are named.
+    pub exposed: u64,
+    pub exposed_now: u64,
+    /// Collectors whose counts are missing now.
+    pub unverified_now: u64,
+    /// Collectors that have only a counting version now.
+    pub counting_now: u64,
+    pub has_exceptions: bool,
+    pub watched_ms: u64,
+    pub gaps: Graded,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Conclusion {
+    pub protection: Protection,
+    pub headline: String,
+    /// Why it does not cover all that was asked for.
+    pub incomplete: Option<String>,
+}
+
+/// Writes a Unix second for people.
+pub type Clock = fn(u64) -> String;
+
+type Rule = fn(&Summary, Clock) -> Option<String>;
+
+/// The first that applies decides.
+const RULES: [(Protection, Rule); 9] = [
+    (Protection::Exposed, Summary::records_leaked),
+    (Protection::Exposed, Summary::a_config_lacked_masking),
+    (Protection::Counted, Summary::it_only_counts),
+    (Protection::Unknown, Summary::masking_is_not_in_place),
+    (Protection::Unknown, Summary::counts_are_missing_now),
+    (Protection::Unknown, Summary::time_is_unknown),
+    (Protection::Exempt, Summary::all_are_excepted),
+    (Protection::Unknown, Summary::nothing_was_examined),
+    (Protection::Protected, Summary::nothing_matched),
+];
+
+impl Extent {
+    pub fn add_to<K: Ord>(self, all: &mut BTreeMap<K, Extent>, key: K) {
+        all.entry(key)
+            .and_modify(|it| *it = it.join(self))
+            .or_insert(self);
+    }
+
+    #[must_use]
+    pub fn join(self, other: Extent) -> Extent {
+        Extent {
+            from_s: self.from_s.min(other.from_s),
+            to_s: self.to_s.max(other.to_s),
+            agent_ms: self.agent_ms + other.agent_ms,
+        }
+    }
+}
+
+impl Summary {
+    pub fn conclude(&self, clock: Clock) -> Conclusion {
+        let (protection, text) = RULES
+            .iter()
+            .find_map(|(protection, rule)| Some((*protection, rule(self, clock)?)))
+            .unwrap_or_default();
+        let (word, incomplete) = match protection {
+            Protection::Exposed => ("Exposed", None),
+            Protection::Unknown => ("Unknown", None),
+            Protection::Counted => ("Found", self.uncounted(clock)),
+            Protection::Exempt => ("Exempt", self.uncovered(clock)),
+            Protection::Protected => ("Protected", self.uncovered(clock)),
+        };
+        Conclusion {
+            protection,
+            headline: format!("{word}: {text}"),
+            incomplete,
+        }
+    }
+
+    pub fn extent(&self, grade: Grade) -> Option<Extent> {
+        self.gaps
+            .iter()
+            .filter(|it| it.0.0 == grade)
+            .map(|it| *it.1)
+            .reduce(Extent::join)
+    }
+
+    /// Since when every selected family has had masking; 0 if they had it throughout.
+    pub fn masked_from_s(&self) -> u64 {
+        self.extent(Grade::BeforeMasking).map_or(0, |it| it.to_s)
+    }
+
+    /// The verdict makes no claim about the time before masking, so gaps that ended by then are left out.
+    fn unknown(&self) -> impl Iterator<Item = (&(Grade, u32), &Extent)> {
+        let from_s = self.masked_from_s();
+        self.gaps.iter().filter(move |((grade, _), it)| {
+            grade.protection() == Protection::Unknown && it.to_s > from_s
+        })
+    }
+
+    pub fn unknown_ms(&self) -> u64 {
+        self.unknown().map(|it| it.1.agent_ms).sum()
+    }
+
+    fn tolerates(&self, agent_ms: u64) -> bool {
+        u128::from(agent_ms) * 1_000_000
+            <= u128::from(self.tolerance_ppm) * u128::from(self.watched_ms + agent_ms)
+    }
+
+    fn sample(&self) -> String {
+        self.sample_percent
+            .map_or(String::new(), |it| format!(", in a sample of {it}%"))
+    }
+
+    fn records_leaked(&self, clock: Clock) -> Option<String> {
+        let lacking = match self.exposed_now {
+            0 => String::new(),
+            now => format!("; {} can export without masking", plural(now, "collector")),
+        };
+        (self.leakers > 0).then(|| {
+            format!(
+                "{} leaked on {}, until {}{}{lacking}",
+                plural(self.leaked, "record"),
+                plural(self.leakers, "collector"),
+                clock(self.last_match_s),
+                self.sample()
+            )
+        })
+    }
+
+    fn a_config_lacked_masking(&self, clock: Clock) -> Option<String> {
+        if self.exposed_now > 0 {
+            return Some(format!(
+                "{} can export without masking",
+                plural(self.exposed_now, "collector")
+            ));
+        }
+        let until = clock(self.extent(Grade::Exposed)?.to_s);
+        Some(match self.exposed {
+            0 => format!("collectors could export without masking, until {until}"),
+            named => format!(
+                "{} could export without masking, until {until}",
+                plural(named, "collector")
+            ),
+        })
+    }
+
+    fn it_only_counts(&self, clock: Clock) -> Option<String> {
+        (!self.masks && self.examined > 0).then(|| {
+            let (records, collectors) = (
+                plural(self.examined, "record"),
+                plural(self.collectors, "collector"),
+            );
+            format!(
+                "{} of {records} matched on {collectors} since {}{}",
+                thousands(self.matched),
+                clock(self.examined_from_s),
+                self.sample()
+            )
+        })
+    }
+
+    fn masking_is_not_in_place(&self, _: Clock) -> Option<String> {
+        match self.counting_now {
+            _ if !self.masks => None,
+            0 => self
+                .ends_uncovered
+                .then(|| "the overlay was not in place at the end of this period".to_owned()),
+            counting => Some(format!(
+                "matches are counted but not masked on {}",
+                plural(counting, "collector")
+            )),
+        }
+    }
+
+    fn counts_are_missing_now(&self, _: Clock) -> Option<String> {
+        (self.unverified_now > 0).then(|| {
+            format!(
+                "the traffic of {} is not verified",
+                plural(self.unverified_now, "collector")
+            )
+        })
+    }
+
+    fn time_is_unknown(&self, clock: Clock) -> Option<String> {
+        let ((grade, cause), worst) = self
+            .unknown()
+            .max_by_key(|((grade, _), it)| (*grade, it.agent_ms))?;
+        if *grade == Grade::Brief && self.tolerates(self.unknown_ms()) {
+            return None;
+        }
+        let ((name, meaning), until) = (Gap::words(*cause), clock(worst.to_s));
+        Some(
+            match worst.agent_ms == 0 || *cause == Gap::Restored as u32 {
+                true => format!("{meaning}, from {} to {until}", clock(worst.from_s)),
+                false => format!(
+                    "{} of agent time is not verified ({name}), until {until}",
+                    duration(self.unknown_ms().max(1_000))
+                ),
+            },
+        )
+    }
+
+    fn all_are_excepted(&self, _: Clock) -> Option<String> {
+        (self.examined == 0 && self.has_exceptions)
+            .then(|| "only collectors with an accepted exception exported records".to_owned())
+    }
+
+    fn nothing_was_examined(&self, _: Clock) -> Option<String> {
+        (self.examined == 0).then(|| "no record was examined".to_owned())
+    }
+
+    fn nothing_matched(&self, clock: Clock) -> Option<String> {
+        let (collectors, records) = (
+            plural(self.collectors, "collector"),
+            plural(self.examined, "record"),
+        );
+        (self.examined > 0).then(|| {
+            format!(
+                "{collectors}, no match in {records} since {}{}",
+                clock(self.examined_from_s),
+                self.sample()
+            )
+        })
+    }
+
+    /// The part of a chosen period in which a family did not have a rule yet.
+    fn uncovered(&self, clock: Clock) -> Option<String> {
+        match (self.masked_from_s(), self.extent(Grade::Updating)) {
+            _ if self.is_recent => None,
+            (0, Some(it)) if !self.tolerates(it.agent_ms + self.unknown_ms()) => Some(format!(
+                "some collectors lacked a new rule until {}",
+                clock(it.to_s)
+            )),
+            (0, _) => None,
+            (from_s, _) => Some(format!(
+                "the verdict covers only the time since {}",
+                clock(from_s)
+            )),
+        }
+    }
+
+    fn uncounted(&self, clock: Clock) -> Option<String> {
+        let has_gaps = self
+            .gaps
+            .keys()
+            .any(|(grade, cause)| *grade != Grade::Apart && *cause != ONLY_COUNTED);
+        self.counts_are_missing_now(clock).or_else(|| {
+            (has_gaps && !self.is_recent).then(|| "parts of the period were not watched".to_owned())
+        })
+    }
+}
+
+/// In place of a cause in [`Graded`]: time that was watched by a version which does not mask.
+pub const ONLY_COUNTED: u32 = 0;
