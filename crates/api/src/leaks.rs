@@ -90,8 +90,11 @@ impl Api {
         let statement = names
             .first()
             .and_then(|name| of_period(&self.node, &documents, name, asked, actor));
-        let statement =
+        let mut statement =
             statement.ok_or_else(|| Status::not_found("no overlay counts sensitive data"))?;
+        if !request.with_verdict && request.format() != api::CertificateFormat::Html {
+            statement.remove_verdict();
+        }
         match request.family.is_empty()
             || !statement.families.is_empty()
             || documents.families.contains_key(&request.family)

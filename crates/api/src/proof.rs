@@ -8,7 +8,7 @@ use fleet::governance::actor::Act;
 use formats::certificate::document::{Caveat, Document, Kind, Line};
 use formats::certificate::key::PrivateKey;
 use formats::certificate::overlay::{Counts, PASSED, UPDATED};
-use formats::certificate::period;
+use formats::certificate::{period, verdict};
 use futures::stream::BoxStream;
 use partition::control::rollout_state;
 use partition::ledger::{ProposeError, act, entry, now_ms, once, put, table};
@@ -66,7 +66,12 @@ impl ProofService for Api {
                 .counts
                 .as_ref()
                 .map(|it| counts(it, &statement.caveats)),
-            caveats: statement.caveats.into_iter().map(Into::into).collect(),
+            caveats: statement
+                .caveats
+                .into_iter()
+                .filter(|it| it.kind != verdict::VERDICT)
+                .map(Into::into)
+                .collect(),
             merkle_root: document.merkle_root,
             key_fingerprint: document.key_fingerprint,
             families: narrow(overlay.families_with(UPDATED)),
@@ -253,12 +258,15 @@ impl Api {
 }
 
 fn counts(counts: &Counts, caveats: &[Caveat]) -> api::CertificateCounts {
+    let (protection, headline) = verdict::of_caveats(caveats).unwrap_or_default();
     api::CertificateCounts {
         examined: counts.total.examined,
         matched: counts.total.matched,
         leaking: counts.total.leaking,
         not_verified: counts.total.not_verified,
         summary: counts.headline(caveats),
+        protection: protection.into(),
+        headline: headline.to_owned(),
     }
 }
 

@@ -5,6 +5,7 @@ pub mod key;
 pub mod overlay;
 mod page;
 pub mod period;
+pub mod verdict;
 
 use fleet::certificate::Hash;
 

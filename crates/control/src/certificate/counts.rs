@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 
 use formats::certificate::document::{AgentCounts, Caveat, Kind, Line};
 use formats::certificate::overlay::{Counts, LAST_MATCH, Records};
+use formats::certificate::verdict::{self, ALLOWED};
 use otelconfig::sensitive::status::Status;
 use partition::control::Documents;
+use primitives::wording::plural;
+use proto::api::{LeakGap, LeakGapCause, Protection};
 use proto::store;
 
 use super::caveats::NOT_VERIFIED;
@@ -86,18 +89,46 @@ pub(super) fn statement(leaks: &Leaks) -> Counts {
     }
 }
 
-/// A caveat and not a field, because a verifier before 0.4.0 refuses fields that it does not know.
-pub(super) fn last_match(leaks: &Leaks) -> Option<Caveat> {
+/// The verdict on the state that the rollout reached, and what follows it. They are caveats and not fields, because
+/// earlier verifiers refuse fields that they do not know.
+pub(super) fn facts(leaks: &Leaks) -> Vec<Caveat> {
+    let present = &leaks.present;
+    let mut found = vec![verdict::to_caveat(present.protection(), &present.headline)];
+    let allowed = present.notes.iter().filter(|it| it.kind == ALLOWED);
+    found.extend(allowed.map(|it| Caveat {
+        by: String::new(),
+        detail: it.text.clone(),
+        kind: ALLOWED.to_owned(),
+        subject: "sensitive data".to_owned(),
+    }));
+    found.extend(last_match(leaks));
+    found
+}
+
+fn last_match(leaks: &Leaks) -> Option<Caveat> {
     let period = Some(&leaks.period).filter(|it| it.last_match_ms != 0)?;
+    let since = match period.examined_since {
+        0 => String::new(),
+        records => format!(". 0 of {} since", plural(records, "record")),
+    };
     Some(Caveat {
         by: String::new(),
-        detail: period.headline.clone(),
+        detail: format!("Last match at {}{since}", second(period.last_match_ms)),
         kind: LAST_MATCH.to_owned(),
         subject: "live traffic".to_owned(),
     })
 }
 
-fn gap(gap: &proto::api::LeakGap) -> Caveat {
+/// A backlog outlasts the time before the rule, since its records can still leave.
+fn is_caveat(gap: &LeakGap) -> bool {
+    match gap.cause() {
+        LeakGapCause::Backlog => true,
+        LeakGapCause::NotSelected => false,
+        _ => !matches!(gap.protection(), Protection::Exempt | Protection::Protected),
+    }
+}
+
+fn gap(gap: &LeakGap) -> Caveat {
     Caveat {
         by: String::new(),
         detail: gap.detail.clone(),
@@ -137,10 +168,28 @@ pub(super) fn caveats(leaks: &Leaks) -> Vec<Caveat> {
             subject: format!("traffic of {}{more}", names.join(", ")),
         })
     };
-    let gaps = leaks
-        .period
-        .causes
-        .iter()
-        .filter(|it| it.cause() != proto::api::LeakGapCause::NotSelected);
+    let gaps = leaks.period.causes.iter().filter(|it| is_caveat(it));
     groups.filter_map(caveat).chain(gaps.map(gap)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_before_the_rule_is_no_caveat_but_its_backlog_is() {
+        for (cause, protection, expected) in [
+            (LeakGapCause::NoOverlay, Protection::Exempt, false),
+            (LeakGapCause::NoOverlay, Protection::Exposed, true),
+            (LeakGapCause::NoCounts, Protection::Unknown, true),
+            (LeakGapCause::Backlog, Protection::Exempt, true),
+        ] {
+            let gap = LeakGap {
+                cause: cause.into(),
+                protection: protection.into(),
+                ..LeakGap::default()
+            };
+            assert_eq!(is_caveat(&gap), expected, "{cause:?} {protection:?}");
+        }
+    }
 }

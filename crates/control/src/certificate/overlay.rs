@@ -7,6 +7,8 @@ use formats::certificate::overlay::{
     EXCLUDED, FAILED, Family, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED,
     Test, TestedConfig, UPDATED,
 };
+use formats::certificate::verdict::LIMIT;
+use otelconfig::overlay::qualified;
 use otelconfig::redact::redact_text;
 use partition::control::Documents;
 use partition::control::files;
@@ -51,7 +53,7 @@ pub(super) fn complete(
         tests: tests(&with_tests(documents, rollout), &families),
         families,
     };
-    let mut found = Vec::from_iter(leaks.and_then(counts::last_match));
+    let mut found = leaks.map(counts::facts).unwrap_or_default();
     found.extend(family_caveats(&overlay, planned));
     found.extend(super::elsewhere::caveat(lines));
     found.extend(leaks.into_iter().flat_map(counts::caveats));
@@ -61,17 +63,13 @@ pub(super) fn complete(
             .iter()
             .map(|it| caveat(ACCEPTED, it.subject(), &it.terms())),
     );
-    let outdated = manifest::why_outdated(&spec).map(str::to_owned);
-    found.extend(
-        spec.limits()
-            .into_iter()
-            .chain(outdated)
-            .map(|it| caveat(NOT_VERIFIED, "sensitive data".to_owned(), &it)),
-    );
+    let of_detector = |kind: &str, detail: &str| caveat(kind, "sensitive data".to_owned(), detail);
+    found.extend(spec.limits().map(|it| of_detector(LIMIT, &it)));
+    found.extend(manifest::why_outdated(&spec).map(|it| of_detector(NOT_VERIFIED, it)));
     // Most tests accept the same fields.
     let mut seen = BTreeSet::new();
     found.extend(
-        test_caveats(&overlay)
+        test_caveats(&overlay, &spec)
             .into_iter()
             .filter(|it| seen.insert(it.clone())),
     );
@@ -299,24 +297,42 @@ fn family_caveats(overlay: &Overlay, planned: &[store::OverlayFamily]) -> Vec<Ca
     found
 }
 
-fn test_caveats(overlay: &Overlay) -> Vec<Caveat> {
+/// Whether Muster wrote the test, so that the fields it accepts are the detector's limits and not an author's choice.
+fn is_generated(test: &Test, spec: &otelconfig::overlay::Overlay) -> bool {
+    let generated = spec.sensitive.as_ref().map_or(0, |it| it.generated_tests);
+    let last = spec.tests.iter().rposition(|it| it.value == test.value);
+    test.origin == qualified(&spec.name) && last.is_some_and(|it| it < generated)
+}
+
+fn test_caveats(overlay: &Overlay, spec: &otelconfig::overlay::Overlay) -> Vec<Caveat> {
     let mut found = Vec::new();
     for test in &overlay.tests {
         let families = named(test.configs.iter().map(|it| it.family.as_str()).collect());
         let subject = format!("leak test of {} in {families}", test.origin);
-        let mut add = |detail: String| found.push(caveat(NOT_VERIFIED, subject.clone(), &detail));
+        let mut add =
+            |kind: &str, detail: String| found.push(caveat(kind, subject.clone(), &detail));
         if test.outcome != PASSED {
-            add(format!("{} ({})", test.outcome, test.detail));
+            add(NOT_VERIFIED, format!("{} ({})", test.outcome, test.detail));
             continue;
         }
         if !test.accepted.is_empty() {
-            add(format!(
-                "the value is exported in accepted fields: {}",
-                test.accepted.join(", ")
-            ));
+            let kind = match is_generated(test, spec) {
+                true => LIMIT,
+                false => NOT_VERIFIED,
+            };
+            add(
+                kind,
+                format!(
+                    "the value is exported in accepted fields: {}",
+                    test.accepted.join(", ")
+                ),
+            );
         }
         if !test.bypassed.is_empty() {
-            add(format!("it ran without {}", test.bypassed.join(", ")));
+            add(
+                NOT_VERIFIED,
+                format!("it ran without {}", test.bypassed.join(", ")),
+            );
         }
     }
     let configs = overlay.tests.iter().flat_map(|it| &it.configs);
@@ -427,7 +443,7 @@ mod tests {
             ..Overlay::default()
         };
         assert_eq!((overlay.tests.len(), overlay.tests_with(PASSED)), (2, 2));
-        let subjects: Vec<_> = test_caveats(&overlay)
+        let subjects: Vec<_> = test_caveats(&overlay, &Default::default())
             .into_iter()
             .map(|it| it.subject)
             .collect();

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use formats::certificate::document::Caveat;
 use formats::certificate::overlay::SKIPPED;
 use formats::certificate::period::{Agent, Gap, Interval, METHOD, Records, Statement, Version};
+use formats::certificate::verdict::{self, AgentGap, Note, Verdict};
 use otelconfig::overlay::{Overlay, qualified};
+use otelconfig::sensitive::gap::Gap as Cause;
 use otelconfig::sensitive::status::Status;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
@@ -35,7 +37,7 @@ pub fn of_period(
 ) -> Option<Statement> {
     let issued_ms = now_ms();
     if request.until_ms == 0 {
-        request.until_ms = issued_ms;
+        (request.until_ms, request.ends_now) = (issued_ms, true);
     }
     (request.limit, request.history) = (LISTED_MAX, true);
     let leaks = leaks::of(cx, documents, name, &request)?;
@@ -65,11 +67,7 @@ pub fn of_period(
         family: request.family,
         from: second(period.from_ms),
         gaps: period.gaps.iter().map(gap).collect(),
-        headline: format!(
-            "{}. {} of agent time was watched",
-            period.headline,
-            percent(period.watched)
-        ),
+        headline: leaks.verdict.headline.clone(),
         intervals: leaks.history().iter().map(interval).collect(),
         issued_at: second(issued_ms),
         issued_to: actor.to_owned(),
@@ -79,9 +77,49 @@ pub fn of_period(
         sample_percent: total.sample_percent.unwrap_or(100),
         to: second(period.to_ms),
         total: records(&total),
+        verdict: Some(stated(&leaks.verdict)),
         versions: versions(documents, &own),
         watched: percent(period.watched),
     })
+}
+
+fn stated(found: &api::LeakVerdict) -> Verdict {
+    let agent = |it: &api::AgentGap| AgentGap {
+        cause: Cause::words(it.cause.cast_unsigned()).0.to_owned(),
+        detail: it.detail.clone(),
+        family: it.family.clone(),
+        from: optional(it.from_ms),
+        name: it.name.clone(),
+        protection: verdict::name(it.protection()).to_owned(),
+        to: optional(it.to_ms),
+        uid: it.uid.clone(),
+    };
+    let note = |it: &api::VerdictNote| Note {
+        kind: it.kind.clone(),
+        text: it.text.clone(),
+    };
+    Verdict {
+        agents: found.agents.iter().map(agent).collect(),
+        collectors: found.collectors,
+        from: optional(found.from_ms),
+        incomplete: found.incomplete.clone(),
+        notes: found.notes.iter().map(note).collect(),
+        protection: verdict::name(found.protection()).to_owned(),
+        to: optional(found.to_ms),
+        tolerance: found.tolerance.clone(),
+        unknown_agent_seconds: found.unknown_agent_ms.div_ceil(1000),
+    }
+}
+
+/// An approval that may not have come from another person says so.
+fn approvers(documents: &Documents, rollout: &Rollout) -> Vec<String> {
+    let revision = documents.revision(&rollout.family, rollout.to);
+    let given = revision.iter().flat_map(|it| &it.value.given);
+    let names = BTreeSet::from_iter(given.map(|it| match it.caveat.as_str() {
+        "" => it.by.clone(),
+        caveat => format!("{} (not verified: {caveat})", it.by),
+    }));
+    names.into_iter().collect()
 }
 
 /// For each family and overlay, the last rollout that completed before the period, and then those that ran in it.
@@ -115,8 +153,13 @@ fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {
             .overlay(&rollout.family, rollout.to)
             .unwrap_or_default();
         let (sensitive, is_new) = (overlay.sensitive.as_ref(), shown.insert(rollout.to));
+        let rules = sensitive.map(|it| it.rules.clone()).unwrap_or_default();
         Version {
             action: sensitive.map_or("", |it| it.action()).to_owned(),
+            allowed_keys: rules.allowed_keys,
+            allowed_values: rules.allowed_values,
+            approved_by: approvers(documents, rollout),
+            break_glass: rollout.debt.is_some(),
             ended_at: optional(rollout.ended_ms),
             limits: overlay.limits().unwrap_or_default(),
             manifest: if is_new && sensitive.is_some() {
@@ -299,6 +342,7 @@ fn gap(gap: &api::LeakGap) -> Gap {
         detail: gap.detail.clone(),
         family: gap.family.clone(),
         from: second(gap.from_ms),
+        protection: verdict::name(gap.protection()).to_owned(),
         region: gap.region.clone(),
         to: second(gap.to_ms),
     }

@@ -86,7 +86,7 @@ pub struct Caveat {
     /// The cause, or the operator's reason.
     pub detail: String,
     /// `not verified`, `not enforced`, `overridden`, `missing region`, `skipped`, `excluded`, `accepted exception`,
-    /// `matched`, `leaked`, `delivered elsewhere`, `data lost` or `restart risk`.
+    /// `matched`, `leaked`, `delivered elsewhere`, `data lost` or `restart risk`; or one of [`super::verdict`].
     pub kind: String,
     pub subject: String,
 }
@@ -220,6 +220,26 @@ pub enum Invalid {
     Count { found: u64, expected: u64 },
     #[error("its statement or an agent line was changed after signing")]
     Altered,
+}
+
+impl Statement {
+    /// Who approved the revision, and who started its rollout.
+    pub fn approval(&self) -> String {
+        let approvers = Vec::from_iter(self.approvals.iter().map(|it| it.by.clone()));
+        approval(&approvers, &self.started_by, self.break_glass)
+    }
+}
+
+pub(super) fn approval(approvers: &[String], started_by: &str, break_glass: bool) -> String {
+    let given = match approvers.is_empty() {
+        true => "no approval".to_owned(),
+        false => format!("approved by {}", approvers.join(", ")),
+    };
+    let skipped = match break_glass {
+        true => "; the required approvals were skipped (break glass)",
+        false => "",
+    };
+    format!("{given}; started by {started_by}{skipped}")
 }
 
 impl Document {

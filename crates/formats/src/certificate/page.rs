@@ -8,6 +8,7 @@ use std::fmt::{self, Write};
 use primitives::wording::{plural, thousands};
 
 use super::document::{Document, Kind, Line, Statement};
+use super::verdict::{LIMIT, is_warning};
 
 const HEAD: &str = r#"<!doctype html>
 <html lang="en">
@@ -19,8 +20,12 @@ body { font: 15px/1.5 system-ui, sans-serif; color: #1b1f24; background: #fff; m
 h2 { margin: 2rem 0 .25rem; font-size: 1.15rem }
 h3 { margin: 1rem 0 .25rem; font-size: 1rem }
 h3 code { font-size: inherit }
-.verdict { border: 2px solid #1b1f24; padding: 0 1rem }
+.verdict { border: 2px solid var(--tone, #1b1f24); padding: 0 1rem }
 .verdict p { font-size: 1.2rem }
+.protected { --tone: #116329 }
+.exposed { --tone: #a40e26 }
+.unknown { --tone: #7d4e00 }
+.verdict p b { color: var(--tone, #1b1f24) }
 pre { font: 12px/1.4 ui-monospace, monospace; background: #f6f8fa; padding: .75rem; white-space: pre-wrap; overflow-wrap: anywhere }
 table { border-collapse: collapse; width: 100%; font-size: 13px }
 th, td { text-align: left; vertical-align: top; padding: .3rem .75rem .3rem 0; border-bottom: 1px solid #d8dee4 }
@@ -165,20 +170,37 @@ fn section(kind: Kind) -> (&'static str, &'static str) {
 }
 
 fn caveats(out: &mut String, statement: &Statement) -> fmt::Result {
-    if statement.caveats.is_empty() {
+    let warnings = Vec::from_iter(statement.caveats.iter().filter(|it| is_warning(&it.kind)));
+    if warnings.is_empty() {
         return Ok(());
     }
-    let count = plural(statement.caveats.len() as u64, "caveat");
+    let count = plural(warnings.len() as u64, "caveat");
     writeln!(
         out,
         "<p>This certificate has <b>{count}</b>:</p>\n<table>\n<tr><th>Subject<th>Caveat<th>Cause or reason<th>Decided by"
     )?;
-    for caveat in &statement.caveats {
+    for caveat in warnings {
         let cells = [&caveat.subject, &caveat.kind, &caveat.detail, &caveat.by];
         let [subject, kind, detail, by] = cells.map(|cell| Text(cell));
         writeln!(out, "<tr><td>{subject}<td>{kind}<td>{detail}<td>{by}")?;
     }
     writeln!(out, "</table>")
+}
+
+fn limits(out: &mut String, statement: &Statement) -> fmt::Result {
+    let limits = Vec::from_iter(statement.caveats.iter().filter(|it| it.kind == LIMIT));
+    if limits.is_empty() {
+        return Ok(());
+    }
+    writeln!(
+        out,
+        "<h2>Method and limits</h2>\n<ul>\n<li>{}",
+        super::period::METHOD
+    )?;
+    for limit in limits {
+        writeln!(out, "<li>{}: {}", Text(&limit.subject), Text(&limit.detail))?;
+    }
+    writeln!(out, "</ul>")
 }
 
 fn summary(out: &mut String, document: &Document) -> fmt::Result {
@@ -314,6 +336,7 @@ fn details(out: &mut String, document: &Document) -> fmt::Result {
         Some(overlay) => overlay::details(out, overlay)?,
         None => roles(out, &document.statement)?,
     }
+    limits(out, &document.statement)?;
     signature(
         out,
         [

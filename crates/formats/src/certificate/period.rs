@@ -2,13 +2,16 @@
 //!
 //! As in [`super::document`], fields are in alphabetical order, and unknown ones are refused. Times are in RFC 3339.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod answers;
 
-use primitives::wording::{duration, plural, thousands};
+use std::collections::BTreeMap;
+
+use proto::api::Protection;
 use serde::{Deserialize, Serialize};
 
 use super::document::{Caveat, Invalid, leaf};
 use super::key::{PrivateKey, PublicKey};
+use super::verdict::{self, Verdict};
 
 pub const FORMAT: &str = "muster.period-certificate.v1";
 
@@ -58,6 +61,9 @@ pub struct Statement {
     pub sample_percent: u32,
     pub to: String,
     pub total: Records,
+    /// Since 0.5.0, like the other optional fields. `headline` is its sentence.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verdict: Option<Verdict>,
     /// Oldest first.
     pub versions: Vec<Version>,
     pub watched: String,
@@ -99,6 +105,8 @@ pub struct Gap {
     pub detail: String,
     pub family: String,
     pub from: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub protection: String,
     pub region: String,
     pub to: String,
 }
@@ -119,6 +127,16 @@ pub struct Interval {
 pub struct Version {
     /// `mask` or `count`. Empty if it does neither, like a removal.
     pub action: String,
+    /// The keys of `spec.sensitive.allow`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed_keys: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allowed_values: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub approved_by: Vec<String>,
+    /// Required approvals were skipped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub break_glass: bool,
     /// Empty if it is open.
     pub ended_at: String,
     pub limits: String,
@@ -178,145 +196,24 @@ impl Document {
     }
 }
 
-impl Gap {
-    fn summary(&self) -> String {
-        match self.agent_seconds {
-            0 => self.cause.clone(),
-            seconds => format!(
-                "{} ({})",
-                self.cause,
-                duration(seconds.saturating_mul(1000))
-            ),
-        }
-    }
-}
-
 impl Statement {
-    /// What an auditor asks first, each with its answer.
-    pub fn answers(&self) -> Vec<(&'static str, String)> {
-        let pending = match self.complete_to < self.to {
-            true => format!("; counts after {} had not all arrived", self.complete_to),
-            false => String::new(),
-        };
-        let only = if self.family.is_empty() {
-            String::new()
-        } else {
-            format!(", in family {} only", self.family)
-        };
-        let causes = Vec::from_iter(self.causes.iter().map(Gap::summary)).join(", ");
-        let mut kinds = BTreeMap::<&str, u64>::new();
-        self.caveats
-            .iter()
-            .for_each(|it| *kinds.entry(&it.kind).or_default() += 1);
-        let caveats = Vec::from_iter(
-            kinds
-                .iter()
-                .map(|(kind, count)| format!("{kind} ({count})")),
-        )
-        .join(", ");
-        let or_none = |text: String| {
-            if text.is_empty() {
-                "none".to_owned()
-            } else {
-                text
-            }
-        };
-        vec![
-            ("Overlay", self.overlay.clone() + &only),
-            ("Period", format!("{} to {}{pending}", self.from, self.to)),
-            ("Protected", self.protected()),
-            (
-                "Watched",
-                format!(
-                    "{} of agent time; {} with masking",
-                    self.watched, self.masked
-                ),
-            ),
-            ("Leaked", self.leaked()),
-            ("Gaps", or_none(causes)),
-            ("Caveats", or_none(caveats)),
-            ("Method", self.method.clone()),
-        ]
+    pub fn protection(&self) -> Protection {
+        let stated = self.verdict.as_ref();
+        stated.map_or(Protection::Unspecified, |it| verdict::parse(&it.protection))
     }
 
-    /// By the newest version that masked. It says so if the others differ.
-    fn protected(&self) -> String {
-        let masking = Vec::from_iter(self.versions.iter().filter(|it| it.action == "mask"));
-        let completed = masking.iter().rfind(|it| it.state == "completed");
-        let Some(newest) = completed.or(masking.last()) else {
-            return "nothing: no version of this period masks".to_owned();
-        };
-        if self.total.examined == 0 {
-            return "not shown: no record was examined".to_owned();
+    /// Removes the fields that a verifier before 0.5.0 refuses.
+    pub fn remove_verdict(&mut self) {
+        self.verdict = None;
+        for gap in self.causes.iter_mut().chain(&mut self.gaps) {
+            gap.protection.clear();
         }
-        let stable = self.versions.iter().rfind(|it| it.state == "completed");
-        let ended = stable.filter(|it| it.action != "mask" && it.started_at > newest.started_at);
-        let kinds = BTreeSet::from_iter(
-            self.versions
-                .iter()
-                .map(|it| (&it.action, &it.patterns, &it.scope)),
-        );
-        let others = match (ended, kinds.len()) {
-            (Some(it), _) => format!(
-                ", until version {} ended masking at {}",
-                it.version, it.started_at
-            ),
-            (_, 1) => String::new(),
-            _ => format!(
-                " (version {}, started {}; other versions of the period differ)",
-                newest.version, newest.started_at
-            ),
-        };
-        format!(
-            "{}, in {}{others}",
-            newest.patterns.join(", "),
-            newest.scope
-        )
-    }
-
-    fn leaked(&self) -> String {
-        let Records {
-            examined,
-            leaked,
-            matched,
-            ..
-        } = self.total;
-        let mut text = format!(
-            "{} of {}",
-            thousands(leaked),
-            plural(examined, "examined record")
-        );
-        let agents = self.agents.iter().filter(|it| !it.excepted);
-        if let Some((from, to)) = agents
-            .clone()
-            .map(|it| &it.from)
-            .min()
-            .zip(agents.clone().map(|it| &it.to).max())
-        {
-            let kinds = BTreeSet::from_iter(agents.clone().flat_map(|it| it.detail.split(", ")));
-            let to = if *to >= self.to {
-                "the end of the period"
-            } else {
-                to
-            };
-            let more = if self.agents_unlisted > 0 {
-                "at least "
-            } else {
-                ""
-            };
-            text += &format!(
-                " ({}), on {more}{}, from {from} until {to}",
-                Vec::from_iter(kinds).join(", "),
-                plural(agents.count() as u64, "agent")
-            );
+        for version in &mut self.versions {
+            version.allowed_keys.clear();
+            version.allowed_values.clear();
+            version.approved_by.clear();
+            version.break_glass = false;
         }
-        if matched > leaked {
-            text += &format!(
-                "; {} more left unmasked under `count` or an exception",
-                thousands(matched - leaked)
-            );
-        }
-        text
     }
 }
 
@@ -352,5 +249,74 @@ mod tests {
             Document::verify(&json, &other.public()),
             Err(Invalid::OtherKey { .. })
         ));
+    }
+
+    fn exposed() -> Statement {
+        let version = |version| Version {
+            version,
+            started_by: "ci".into(),
+            ..Version::default()
+        };
+        let lenient = Version {
+            allowed_keys: vec!["sender".into()],
+            allowed_values: vec![".*@example.com".into()],
+            approved_by: vec!["security".into()],
+            break_glass: true,
+            ..version(1)
+        };
+        let agent = verdict::AgentGap {
+            name: "<web-1>".into(),
+            protection: "exposed".into(),
+            ..Default::default()
+        };
+        let note = |kind: &str, text: &str| verdict::Note {
+            kind: kind.into(),
+            text: text.into(),
+        };
+        Statement {
+            verdict: Some(Verdict {
+                agents: vec![agent],
+                collectors: 48,
+                notes: vec![
+                    note("outage", "first"),
+                    note("outage", "second"),
+                    note("restore", "third"),
+                ],
+                protection: "exposed".into(),
+                ..Verdict::default()
+            }),
+            versions: vec![lenient, version(2)],
+            ..Statement::default()
+        }
+    }
+
+    #[test]
+    fn the_first_screen_has_the_population_and_every_versions_allow_and_approver() {
+        let key = PrivateKey::from_seed(&[1; 32]).unwrap();
+        let page = Document::sign(exposed(), &key).unwrap().page();
+        let first = page.split("<h2>").next().unwrap();
+        for text in [
+            "class=\"verdict exposed\"",
+            "48 collectors; collectors that never connected",
+            "<dt>Exposed<dd>&#60;web-1&#62;",
+            "version 1: keys sender; values .*@example.com",
+            "version 1: approved by security",
+            "version 2: no approval",
+            "<dt>Outage<dd>first\n<dt>Outage<dd>second\n<dt>Restore<dd>third",
+            "<dt>Tolerance<dd>none",
+        ] {
+            assert!(first.contains(text), "{text}: {first}");
+        }
+    }
+
+    #[test]
+    fn a_statement_without_a_verdict_has_only_the_fields_of_0_4_0() {
+        let mut statement = exposed();
+        statement.remove_verdict();
+        let json = serde_json::to_string(&statement).unwrap();
+        for field in ["verdict", "allowed", "approved", "break_glass"] {
+            assert!(!json.contains(field), "{json}");
+        }
+        assert!(statement.answers().iter().all(|it| it.0 != "Allowed"));
     }
 }

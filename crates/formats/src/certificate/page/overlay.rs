@@ -10,6 +10,7 @@ use crate::certificate::overlay::{
     Counts, EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, Records,
     SKIPPED, Test, UPDATED,
 };
+use crate::certificate::verdict::{self as stated, ALLOWED, NEVER_CONNECTED, is_warning};
 
 pub(super) fn verdict(out: &mut String, statement: &Statement, overlay: &Overlay) -> fmt::Result {
     let name = statement.family.trim_start_matches("overlay/");
@@ -18,11 +19,20 @@ pub(super) fn verdict(out: &mut String, statement: &Statement, overlay: &Overlay
         out,
         "<title>Overlay certificate: {name} version {version}</title>\n<h1>Overlay certificate: {name}, version {version}</h1>"
     )?;
-    writeln!(
-        out,
-        "<div class=\"verdict\">\n<p><b>{}</b></p>\n<ul>",
-        headline(statement, overlay)
-    )?;
+    let coverage = headline(statement, overlay);
+    match stated::of_caveats(&statement.caveats) {
+        Some((protection, sentence)) => writeln!(
+            out,
+            "<div class=\"verdict {}\">\n<p><b>{}.</b></p>\n<ul>\n<li>{coverage}\n<li>Not covered: {NEVER_CONNECTED}.\n<li>Allowed: {}.",
+            stated::name(protection),
+            Text(sentence),
+            Text(&allowed(statement)),
+        )?,
+        None => writeln!(
+            out,
+            "<div class=\"verdict\">\n<p><b>{coverage}</b></p>\n<ul>"
+        )?,
+    }
     for sentence in findings(statement, overlay) {
         writeln!(out, "<li>{}", Text(&sentence))?;
     }
@@ -37,6 +47,15 @@ pub(super) fn verdict(out: &mut String, statement: &Statement, overlay: &Overlay
         "</ul>\n</div>\n<p>An overlay is a change to the telemetry collectors of many teams. Each collector is an <i>agent</i>, and a <i>family</i> is a group of agents that one team configures. This page states what the agents themselves had reported at {}. It says nothing about earlier or later times, or about collectors that Muster does not know.</p>",
         Text(&statement.observed_at)
     )
+}
+
+fn allowed(statement: &Statement) -> String {
+    let allowed = statement.caveats.iter().filter(|it| it.kind == ALLOWED);
+    let texts = Vec::from_iter(allowed.map(|it| it.detail.as_str()));
+    match texts.is_empty() {
+        true => "nothing".to_owned(),
+        false => texts.join("; "),
+    }
 }
 
 fn headline(statement: &Statement, overlay: &Overlay) -> String {
@@ -56,7 +75,8 @@ fn headline(statement: &Statement, overlay: &Overlay) -> String {
         .as_ref()
         .is_some_and(|it| it.total.examined > 0);
     let is_tested = overlay.removal || is_counted || overlay.tests_with(PASSED) > 0;
-    let is_whole = statement.agents == statement.members && statement.caveats.is_empty();
+    let is_whole = statement.agents == statement.members
+        && !statement.caveats.iter().any(|it| is_warning(&it.kind));
     match statement.exceptions {
         0 if !is_tested => format!("{claim}. Its effect on data was not verified."),
         0 if is_whole => format!("{claim}."),
@@ -101,14 +121,13 @@ fn findings(statement: &Statement, overlay: &Overlay) -> Vec<String> {
             .unwrap_or("none, so the overlay is not tested");
         sentences.push(format!("Leak tests: {tests}."));
     }
-    if overlay.tests.iter().any(|test| !test.accepted.is_empty()) {
+    let has_verdict = stated::of_caveats(&statement.caveats).is_some();
+    if !has_verdict && overlay.tests.iter().any(|test| !test.accepted.is_empty()) {
         sentences.push(
             "A test value is still exported in some fields, which the test accepts.".to_owned(),
         );
     }
-    if statement.break_glass {
-        sentences.push("The required approvals were skipped (break glass).".to_owned());
-    }
+    sentences.push(format!("Rollout: {}.", statement.approval()));
     sentences
 }
 
@@ -297,5 +316,28 @@ mod tests {
         let mut out = String::new();
         details(&mut out, &tested(PASSED)).unwrap();
         assert!(out.contains("a: &#60;script&#62;\nb: 2\n"), "{out}");
+    }
+
+    #[test]
+    fn the_verdict_leads_in_its_colour_and_is_no_caveat() {
+        let statement = Statement {
+            members: 3,
+            agents: 3,
+            caveats: vec![stated::to_caveat(
+                proto::api::Protection::Protected,
+                "Protected: <3>",
+            )],
+            ..Statement::default()
+        };
+        let mut out = String::new();
+        verdict(&mut out, &statement, &tested(PASSED)).unwrap();
+        assert!(
+            out.contains("verdict protected\">\n<p><b>Protected: &#60;3&#62;."),
+            "{out}"
+        );
+        assert!(
+            out.contains("3 of 3 agents in scope ran this overlay."),
+            "{out}"
+        );
     }
 }

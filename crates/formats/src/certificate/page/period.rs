@@ -7,6 +7,7 @@ use primitives::wording::{duration, thousands};
 
 use super::{HEAD, Text, signature};
 use crate::certificate::period::{Document, Gap, Statement};
+use crate::certificate::verdict;
 
 /// Rows of one table. The JSON has all of them.
 const ROWS_MAX: usize = 1_000;
@@ -16,7 +17,7 @@ impl Document {
     pub fn page(&self) -> String {
         let (mut out, statement) = (HEAD.to_owned(), &self.statement);
         // Writing to a string cannot fail.
-        let _ = [summary, chart, findings, versions, families]
+        let _ = [summary, chart, unprotected, findings, versions, families]
             .iter()
             .try_for_each(|part| part(&mut out, statement));
         let _ = signature(
@@ -44,7 +45,8 @@ fn summary(out: &mut String, statement: &Statement) -> fmt::Result {
     )?;
     writeln!(
         out,
-        "<div class=\"verdict\">\n<p><b>{headline}.</b></p>\n<dl>"
+        "<div class=\"verdict {}\">\n<p><b>{headline}.</b></p>\n<dl>",
+        verdict::name(statement.protection())
     )?;
     for (name, answer) in statement.answers() {
         writeln!(out, "<dt>{name}<dd>{}", Text(&answer))?;
@@ -140,6 +142,36 @@ fn agent_time(gap: &Gap) -> String {
     }
 }
 
+fn unprotected(out: &mut String, statement: &Statement) -> fmt::Result {
+    let Some(stated) = statement
+        .verdict
+        .as_ref()
+        .filter(|it| !it.agents.is_empty())
+    else {
+        return Ok(());
+    };
+    let rows = stated.agents.iter().map(|it| {
+        let name = if it.name.is_empty() {
+            &it.uid
+        } else {
+            &it.name
+        };
+        [
+            name.clone(),
+            family(&it.family),
+            it.protection.clone(),
+            it.cause.clone(),
+            it.detail.clone(),
+            it.from.clone(),
+            it.to.clone(),
+        ]
+    });
+    let headers = [
+        "Agent", "Family", "Verdict", "Cause", "Detail", "First", "Last",
+    ];
+    table(out, "Gaps by agent", headers, rows)
+}
+
 fn findings(out: &mut String, statement: &Statement) -> fmt::Result {
     let agents = statement.agents.iter().map(|it| {
         let name = if it.name.is_empty() {
@@ -195,9 +227,10 @@ fn versions(out: &mut String, statement: &Statement) -> fmt::Result {
             "" => "neither masks nor counts".to_owned(),
             action => format!("{action}s {}, in {}", it.patterns.join(", "), it.scope),
         };
+        let allowed = it.allowed().map(|it| format!("; allows {it}"));
         [
             it.version.to_string(),
-            effect,
+            effect + &allowed.unwrap_or_default(),
             format!("{} by {}", it.started_at, it.started_by),
             format!("{} {}", it.state, it.ended_at),
         ]

@@ -1,0 +1,271 @@
+//! The first screen of a period's certificate, for the CLI and the page.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use primitives::wording::{duration, plural, thousands};
+use proto::api::Protection;
+
+use super::{Gap, Records, Statement, Version};
+use crate::certificate::document::approval;
+use crate::certificate::verdict::{self, ALLOWED, NEVER_CONNECTED, Verdict};
+
+/// Agents that one answer names.
+const NAMED_MAX: usize = 10;
+
+type Answer = (&'static str, String);
+
+impl Gap {
+    /// `starting (4s, protected)`.
+    fn summary(&self) -> String {
+        let time =
+            (self.agent_seconds > 0).then(|| duration(self.agent_seconds.saturating_mul(1000)));
+        let protection = Some(self.protection.clone()).filter(|it| !it.is_empty());
+        let details = Vec::from_iter(time.into_iter().chain(protection));
+        match details.is_empty() {
+            true => self.cause.clone(),
+            false => format!("{} ({})", self.cause, details.join(", ")),
+        }
+    }
+}
+
+impl Version {
+    /// `keys a, b; values c`. `None` if it allows nothing, or the statement does not say.
+    pub(crate) fn allowed(&self) -> Option<String> {
+        let lists = [
+            ("keys", &self.allowed_keys),
+            ("values", &self.allowed_values),
+        ];
+        let given = lists.iter().filter(|it| !it.1.is_empty());
+        let parts = Vec::from_iter(given.map(|(what, all)| format!("{what} {}", all.join(", "))));
+        (!parts.is_empty()).then(|| parts.join("; "))
+    }
+}
+
+fn or_none(parts: &[String]) -> String {
+    match parts.is_empty() {
+        true => "none".to_owned(),
+        false => parts.join(", "),
+    }
+}
+
+impl Statement {
+    /// What an auditor asks first, each with its answer. A name can repeat.
+    pub fn answers(&self) -> Vec<(&'static str, String)> {
+        let pending = match self.complete_to < self.to {
+            true => format!("; counts after {} had not all arrived", self.complete_to),
+            false => String::new(),
+        };
+        let only = match self.family.is_empty() {
+            true => String::new(),
+            false => format!(", in family {} only", self.family),
+        };
+        let mut kinds = BTreeMap::<&str, u64>::new();
+        for caveat in &self.caveats {
+            *kinds.entry(&caveat.kind).or_default() += 1;
+        }
+        let caveats = Vec::from_iter(
+            kinds
+                .iter()
+                .map(|(kind, count)| format!("{kind} ({count})")),
+        );
+        let causes = Vec::from_iter(self.causes.iter().map(Gap::summary));
+        let mut answers = vec![
+            ("Overlay", self.overlay.clone() + &only),
+            ("Period", format!("{} to {}{pending}", self.from, self.to)),
+        ];
+        answers.extend(self.verdict.iter().flat_map(|it| self.population(it)));
+        answers.extend([
+            ("Masks", self.masks()),
+            ("Leaked", self.leaked()),
+            ("Masked", self.masked_records()),
+        ]);
+        answers.extend(self.verdict.iter().flat_map(|it| self.terms(it)));
+        let watched = format!(
+            "{} of agent time; {} with masking",
+            self.watched, self.masked
+        );
+        answers.extend([
+            ("Watched", watched),
+            ("Gaps", or_none(&causes)),
+            ("Caveats", or_none(&caveats)),
+            ("Method", self.method.clone()),
+        ]);
+        answers
+    }
+
+    /// Which collectors and time the verdict covers, and which of them were not protected.
+    fn population(&self, stated: &Verdict) -> Vec<Answer> {
+        let mut answers = Vec::new();
+        if !stated.incomplete.is_empty() {
+            answers.push(("Incomplete", stated.incomplete.clone()));
+        }
+        let collectors = plural(stated.collectors, "collector");
+        answers.push(("Covered", format!("{collectors}; {NEVER_CONNECTED}")));
+        for (label, protection) in [
+            ("Exposed", Protection::Exposed),
+            ("Unknown", Protection::Unknown),
+        ] {
+            let gaps = stated
+                .agents
+                .iter()
+                .filter(|it| it.protection == verdict::name(protection));
+            let leaked = self
+                .agents
+                .iter()
+                .filter(|it| protection == Protection::Exposed && !it.excepted);
+            let all = gaps
+                .map(|it| (&it.name, &it.uid))
+                .chain(leaked.map(|it| (&it.name, &it.uid)));
+            let all = BTreeSet::from_iter(
+                all.map(|(name, uid)| if name.is_empty() { uid } else { name }),
+            );
+            let names = Vec::from_iter(all.iter().take(NAMED_MAX).map(|it| it.as_str())).join(", ");
+            match all.len() {
+                0 => {}
+                1..=NAMED_MAX => answers.push((label, names)),
+                count => answers.push((label, format!("{names} and {} more", count - NAMED_MAX))),
+            }
+        }
+        answers
+    }
+
+    /// What was allowed and tolerated, who approved it, and what is stated apart.
+    fn terms(&self, stated: &Verdict) -> Vec<Answer> {
+        let mut answers = self.by_version("Allowed", Version::allowed);
+        // The versions say the same as these notes, unless their rollouts are no longer kept.
+        let has_allowed = !answers.is_empty();
+        let has_note = |kind: &str| stated.notes.iter().any(|it| it.kind == kind);
+        if !has_allowed && !has_note(ALLOWED) {
+            answers.push(("Allowed", "nothing".to_owned()));
+        }
+        answers.extend(self.by_version("Approval", |it| {
+            Some(approval(&it.approved_by, &it.started_by, it.break_glass))
+        }));
+        if !has_note("tolerance") {
+            let tolerance = match stated.tolerance.as_str() {
+                "" => "none".to_owned(),
+                share => format!("{share} of agent time may be unknown"),
+            };
+            answers.push(("Tolerance", tolerance));
+        }
+        let notes = stated
+            .notes
+            .iter()
+            .filter(|it| !has_allowed || it.kind != ALLOWED);
+        answers.extend(notes.map(|it| (verdict::label(&it.kind), it.text.clone())));
+        answers
+    }
+
+    /// Versions with the same text share an answer.
+    fn by_version(
+        &self,
+        label: &'static str,
+        describe: fn(&Version) -> Option<String>,
+    ) -> Vec<Answer> {
+        let mut groups = BTreeMap::<String, BTreeSet<u64>>::new();
+        for version in &self.versions {
+            if let Some(text) = describe(version) {
+                groups.entry(text).or_default().insert(version.version);
+            }
+        }
+        let mut groups = Vec::from_iter(groups);
+        groups.sort_by_key(|it| it.1.first().copied());
+        let answer = |(text, numbers): (String, BTreeSet<u64>)| {
+            let noun = if numbers.len() == 1 {
+                "version"
+            } else {
+                "versions"
+            };
+            let numbers = Vec::from_iter(numbers.iter().map(u64::to_string));
+            (label, format!("{noun} {}: {text}", numbers.join(", ")))
+        };
+        groups.into_iter().map(answer).collect()
+    }
+
+    fn masked_records(&self) -> String {
+        match self.total.masked {
+            0 => "none counted; only the native engine counts what it masks".to_owned(),
+            masked => format!("{}, by the native engine", plural(masked, "record")),
+        }
+    }
+
+    /// By the newest version that masked. It says so if the others differ.
+    fn masks(&self) -> String {
+        let masking = Vec::from_iter(self.versions.iter().filter(|it| it.action == "mask"));
+        let completed = masking.iter().rfind(|it| it.state == "completed");
+        let Some(newest) = completed.or(masking.last()) else {
+            return "nothing: no version of this period masks".to_owned();
+        };
+        if self.total.examined == 0 {
+            return "not shown: no record was examined".to_owned();
+        }
+        let stable = self.versions.iter().rfind(|it| it.state == "completed");
+        let ended = stable.filter(|it| it.action != "mask" && it.started_at > newest.started_at);
+        let kinds = BTreeSet::from_iter(
+            self.versions
+                .iter()
+                .map(|it| (&it.action, &it.patterns, &it.scope)),
+        );
+        let others = match (ended, kinds.len()) {
+            (Some(it), _) => format!(
+                ", until version {} ended masking at {}",
+                it.version, it.started_at
+            ),
+            (_, 1) => String::new(),
+            _ => format!(
+                " (version {}, started {}; other versions of the period differ)",
+                newest.version, newest.started_at
+            ),
+        };
+        format!(
+            "{}, in {}{others}",
+            newest.patterns.join(", "),
+            newest.scope
+        )
+    }
+
+    fn leaked(&self) -> String {
+        let Records {
+            examined,
+            leaked,
+            matched,
+            ..
+        } = self.total;
+        let mut text = format!(
+            "{} of {}",
+            thousands(leaked),
+            plural(examined, "examined record")
+        );
+        let agents = self.agents.iter().filter(|it| !it.excepted);
+        if let Some((from, to)) = agents
+            .clone()
+            .map(|it| &it.from)
+            .min()
+            .zip(agents.clone().map(|it| &it.to).max())
+        {
+            let kinds = BTreeSet::from_iter(agents.clone().flat_map(|it| it.detail.split(", ")));
+            let to = if *to >= self.to {
+                "the end of the period"
+            } else {
+                to
+            };
+            let more = if self.agents_unlisted > 0 {
+                "at least "
+            } else {
+                ""
+            };
+            text += &format!(
+                " ({}), on {more}{}, from {from} until {to}",
+                Vec::from_iter(kinds).join(", "),
+                plural(agents.count() as u64, "agent")
+            );
+        }
+        if matched > leaked {
+            text += &format!(
+                "; {} more left unmasked under `count` or an exception",
+                thousands(matched - leaked)
+            );
+        }
+        text
+    }
+}
