@@ -65,6 +65,8 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
     };
     let health = response.health.as_ref().map(|health| tree(health, style));
     let recent = (!response.history.is_empty()).then(|| history(&response.history, style));
+    let effective = (!response.effective.is_empty())
+        .then(|| format!("muster agents get {} --effective\n", clean(&agent.uid)));
     let sections = [
         (
             "Logged",
@@ -82,7 +84,7 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
         ("Labels", labels(response)),
         ("Attributes", attributes(response)),
         ("Components", components(response)),
-        ("Effective config", files(&response.effective)),
+        ("Effective config", effective.unwrap_or_default()),
         ("Last transitions", recent.unwrap_or_default()),
     ];
     head(agent, response, style) + usage + &style.sections(sections)
@@ -307,6 +309,11 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(detail(&one, Part::Effective, &Style::default()), "a: 1\n");
+        let all = detail(&one, Part::All, &Style::default());
+        assert!(
+            all.contains("--effective") && !all.contains("a: 1"),
+            "{all}"
+        );
         let two = api::AgentDetail {
             delivered: vec![file("a"), file("b")],
             ..Default::default()
