@@ -84,7 +84,7 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
         .call(&action, Proof::get_certificate, &request)
         .await?;
     if !to_stdout && args.json.is_none() && args.html.is_none() {
-        out.show(&summary, render::summary)?;
+        out.show(&summary, |it, style| render::summary(it, None, style))?;
         notice("to export and verify it, add --json FILE or --html FILE");
         return Ok(());
     }
@@ -107,7 +107,9 @@ pub async fn export(args: CertificateArgs, client: &Client, out: Output) -> Resu
     }
     match to_stdout {
         true => std::io::stdout().write_all(escape_controls(&text).as_bytes())?,
-        false => out.show(&summary, render::summary)?,
+        false => out.show(&summary, |it, style| {
+            render::summary(it, Some(&document.statement), style)
+        })?,
     }
     notice(format_args!(
         "verified: the signature and {} match the server's key {}",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use fleet::usage::counts::KEPT_MS;
-use proto::api::{self, LeakGapCause, LeakStatus};
+use proto::api::{self, LeakGapCause, LeakStatus, Protection};
 
 use crate::exit::{Code, Failure};
 use crate::operator::certificate::export_period;
@@ -18,18 +18,20 @@ use crate::render::text::{clean, plural};
 const DEFAULT_LIMIT: u32 = 50;
 /// The most that the server lists.
 const LIMIT_MAX: u32 = 10_000;
+/// Agents that an error names.
+const NAMED_MAX: usize = 10;
 
 const EXAMPLES: &str = "\
-Shows what the collectors have counted for each overlay with spec.sensitive. Exits with 9 if a record
-matched that should have been masked. Otherwise it exits with 10 if an agent is uncounted or blind, or
-if no record was examined, and with 3 if there is no such overlay. For any other period than the last
-hour or less, a gap also gives 10. With --certificate or --html, it exits with 0 once they are written.
+Gives the verdict for each overlay with spec.sensitive: protected, exposed or unknown. Exits with 9 if
+a match left or a pipeline could export without masking. Otherwise it exits with 3 if there is no such
+overlay, and with 10 if the verdict is unknown or does not cover all that was asked for. With
+--certificate or --html, it exits with 0 once they are written.
 
 Examples:
   muster leaks
   muster leaks personal-data --family checkout --since 10m --all
   muster leaks --since 2026-07-01 --until 2026-10-01 --certificate q3.json --html q3.html
-  muster leaks -o json | jq '.overlays[].total.matched'";
+  muster leaks -o json | jq '.overlays[].verdict.headline'";
 
 #[derive(Args)]
 #[command(after_help = EXAMPLES)]
@@ -97,57 +99,23 @@ pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Fa
     let leaks = client
         .call("read the counts", Overlays::get_leaks, &request)
         .await?;
-    show(&leaks, (1..=KEPT_MS).contains(&period_ms), out)
+    show(&leaks, (1..=KEPT_MS).contains(&period_ms), args.all, out)
 }
 
 /// `is_recent`: the period is the last hour, or less.
-fn show(leaks: &api::Leaks, is_recent: bool, out: Output) -> Result<(), Failure> {
+fn show(leaks: &api::Leaks, is_recent: bool, all: bool, out: Output) -> Result<(), Failure> {
     if !is_recent && leaks.overlays.iter().any(|it| it.period.is_none()) {
         return Err(Failure::usage("this server keeps counts for an hour")
             .hint("use --since 1s to 1h, or upgrade it to 0.4.0"));
     }
     warn_unreadable(&leaks.unreadable);
-    out.show(leaks, render::report)?;
-    if leaks.overlays.iter().any(|it| it.unlisted > 0) {
+    out.show(leaks, |it, style| render::report(it, all, style))?;
+    let wants_all = all || out.is_machine_readable() || out.style().wide;
+    let is_cut = |it: &api::OverlayLeaks| it.unlisted > 0 && (wants_all || !render::is_settled(it));
+    if leaks.overlays.iter().any(is_cut) {
         notice("not all agents are listed; raise --limit, or narrow it with -l or --family");
     }
-    let verdict = verdict(leaks);
-    let has_leaked = verdict
-        .as_ref()
-        .is_err_and(|it| it.code() == Code::NotCovered);
-    if let Some(it) = leaks
-        .overlays
-        .iter()
-        .find(|it| it.removed && is_recent && !has_leaked)
-    {
-        let failure = Failure::new(
-            Code::NotFound,
-            format!(
-                "overlay {} no longer counts sensitive data",
-                clean(&it.name)
-            ),
-        );
-        return Err(failure.hint("read an earlier period with --since and --until"));
-    }
-    verdict?;
-    let mut causes = leaks
-        .overlays
-        .iter()
-        .flat_map(|it| &it.period)
-        .flat_map(|it| &it.causes);
-    match !is_recent
-        && causes.any(|it| {
-            !matches!(
-                it.cause(),
-                LeakGapCause::Excepted | LeakGapCause::NotSelected
-            )
-        }) {
-        true => Err(Failure::new(
-            Code::Partial,
-            "parts of the period were not watched",
-        )),
-        false => Ok(()),
-    }
+    outcome(leaks, is_recent)
 }
 
 async fn certify(
@@ -168,6 +136,7 @@ async fn certify(
         since_ms: asked.since_ms,
         until_ms: asked.until_ms,
         format: api::CertificateFormat::Json.into(),
+        with_verdict: true,
     };
     out.show(
         &export_period(&request, files, client).await?,
@@ -175,50 +144,73 @@ async fn certify(
     )
 }
 
-/// Idle and new agents do not keep it from succeeding, since a large fleet always has some.
-fn verdict(leaks: &api::Leaks) -> Result<(), Failure> {
-    use LeakStatus::{Blind, Leaked, Leaking, Uncounted};
+/// The exit code for the server's verdicts.
+fn outcome(leaks: &api::Leaks, is_recent: bool) -> Result<(), Failure> {
+    use Protection::{Exposed, Unknown, Unspecified};
     if leaks.overlays.is_empty() {
         let failure = Failure::new(Code::NotFound, "no overlay counts sensitive data");
         return Err(failure.hint("apply an Overlay with spec.sensitive, and roll it out"));
     }
-    let totals = leaks.overlays.iter().filter_map(|it| it.total.as_ref());
-    let agents = |wanted: [LeakStatus; 2]| {
-        let statuses = totals.clone().flat_map(|it| &it.statuses);
-        let agents = statuses
-            .filter(|it| wanted.contains(&it.status()))
-            .map(|it| it.agents);
-        Some(agents.sum::<u64>())
-            .filter(|it| *it > 0)
-            .map(|it| plural(it, "agent"))
+    let protection = |it: &api::OverlayLeaks| match &it.verdict {
+        Some(verdict) => verdict.protection(),
+        None => without_verdict(it, is_recent),
     };
-    if let Some(agents) = agents([Leaking, Leaked]) {
-        return Err(Failure::new(
-            Code::NotCovered,
-            format!("sensitive data left {agents} unmasked"),
-        ));
-    }
-    let is_excepted = |it: &api::LeakCounts| {
-        it.statuses
+    let first = |test: &dyn Fn(&api::OverlayLeaks) -> bool| {
+        leaks
+            .overlays
             .iter()
-            .any(|it| it.status() == LeakStatus::Excepted)
+            .find(|it| test(it))
+            .map(|it| clean(&it.name))
     };
-    let partial = match agents([Uncounted, Blind]) {
-        Some(agents) => format!("the traffic of {agents} is not verified"),
-        None if !leaks.unreadable.is_empty() => "some partitions could not be read".to_owned(),
-        None if totals
-            .clone()
-            .any(|it| it.examined == 0 && !is_excepted(it)) =>
-        {
-            "no record was examined".to_owned()
-        }
-        None => return Ok(()),
+    if let Some(name) = first(&|it| protection(it) == Exposed) {
+        let what = format!("sensitive data was exposed under overlay {name}");
+        return Err(Failure::new(Code::NotCovered, what));
+    }
+    if let Some(name) = first(&|it| it.removed && is_recent) {
+        let what = format!("overlay {name} no longer counts sensitive data");
+        return Err(Failure::new(Code::NotFound, what)
+            .hint("read an earlier period with --since and --until"));
+    }
+    let what = if let Some(name) = first(&|it| matches!(protection(it), Unknown | Unspecified)) {
+        format!("the verdict for overlay {name} is unknown")
+    } else if let Some(name) = first(&|it| it.verdict.iter().any(|it| !it.incomplete.is_empty())) {
+        format!("the verdict for overlay {name} is incomplete")
+    } else if !leaks.unreadable.is_empty() {
+        "some partitions could not be read".to_owned()
+    } else {
+        return Ok(());
     };
-    Err(Failure::new(Code::Partial, partial))
+    Err(Failure::new(Code::Partial, what))
 }
 
-/// Reports what the certificate of an overlay's completed rollout says about live traffic. Fails if an agent leaks.
-pub async fn check_completed(rollout: &api::Rollout, client: &Client) -> Result<(), Failure> {
+/// Keeps the released exit codes with a server before 0.5.0.
+fn without_verdict(leaks: &api::OverlayLeaks, is_recent: bool) -> Protection {
+    use LeakStatus::{Blind, Excepted, Leaked, Leaking, Uncounted};
+    let total = leaks.total.clone().unwrap_or_default();
+    let has = |status: LeakStatus| total.statuses.iter().any(|it| it.status() == status);
+    let mut causes = leaks.period.iter().flat_map(|it| &it.causes);
+    let has_gap = !is_recent
+        && causes.any(|it| {
+            !matches!(
+                it.cause(),
+                LeakGapCause::Excepted | LeakGapCause::NotSelected
+            )
+        });
+    if has(Leaking) || has(Leaked) {
+        Protection::Exposed
+    } else if has(Uncounted) || has(Blind) || has_gap || (total.examined == 0 && !has(Excepted)) {
+        Protection::Unknown
+    } else {
+        Protection::Protected
+    }
+}
+
+/// Prints the verdict in the certificate of an overlay's completed rollout. Fails if it is exposed.
+pub async fn check_completed(
+    rollout: &api::Rollout,
+    client: &Client,
+    out: Output,
+) -> Result<(), Failure> {
     if !rollout.family.starts_with(PREFIX) {
         return Ok(());
     }
@@ -238,20 +230,38 @@ pub async fn check_completed(rollout: &api::Rollout, client: &Client) -> Result<
     let Some(counts) = &summary.counts else {
         return Ok(());
     };
-    notice(clean(&counts.summary));
-    if counts.leaking == 0 {
-        return Ok(());
-    }
-    let named = summary
-        .named
+    notice(match counts.headline.as_str() {
+        "" => clean(&counts.summary),
+        sentence => render::headline(counts.protection(), sentence, &out.stderr_style()),
+    });
+    check_exposure(counts, &summary.named)
+}
+
+fn check_exposure(
+    counts: &api::CertificateCounts,
+    named: &[api::CertificateAgent],
+) -> Result<(), Failure> {
+    // A certificate from before 0.5.0 has only the number.
+    let found = match (counts.leaking, counts.protection()) {
+        (0, Protection::Exposed) => "sensitive data can still leave unmasked".to_owned(),
+        (0, _) => return Ok(()),
+        (agents, _) => format!("sensitive data still leaves {}", plural(agents, "agent")),
+    };
+    let mut exceptions = Vec::from_iter(named.iter().filter(|it| it.kind == "exception"));
+    exceptions.sort_by_key(|it| it.status != "leaking");
+    let names: String = exceptions
         .iter()
-        .filter(|it| it.status == "leaking")
-        .take(10);
-    let names: String = named
-        .map(|it| format!("\n  {}: {}", clean(&it.name), clean(&it.detail)))
+        .take(NAMED_MAX)
+        .map(|it| {
+            format!(
+                "\n  {}: {} ({})",
+                clean(&it.name),
+                clean(&it.detail),
+                clean(&it.status)
+            )
+        })
         .collect();
-    let agents = plural(counts.leaking, "agent");
-    let what = format!("the rollout completed, but sensitive data still leaves {agents}{names}");
+    let what = format!("the rollout completed, but {found}{names}");
     Err(Failure::new(Code::NotCovered, what).hint("see all of them: muster leaks"))
 }
 
@@ -260,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_examined_records_and_counted_agents_succeed() {
+    fn without_a_verdict_only_examined_records_and_counted_agents_succeed() {
         use LeakStatus::*;
         for (status, examined, code) in [
             (Clean, 9, Code::Ok),
@@ -287,8 +297,47 @@ mod tests {
                 }],
                 unreadable: vec![],
             };
-            let found = verdict(&leaks).map_or_else(|it| it.code(), |()| Code::Ok);
+            let found = outcome(&leaks, true).map_or_else(|it| it.code(), |()| Code::Ok);
             assert_eq!(found, code, "{status:?}");
         }
+    }
+
+    #[test]
+    fn the_exit_code_follows_the_servers_verdict() {
+        use Protection::*;
+        for (protection, incomplete, removed, code) in [
+            (Protected, "", false, Code::Ok),
+            (Counted, "", false, Code::Ok),
+            (Exempt, "", false, Code::Ok),
+            (Protected, "not recorded", false, Code::Partial),
+            (Unknown, "", false, Code::Partial),
+            (Unspecified, "", false, Code::Partial),
+            (Unknown, "", true, Code::NotFound),
+            (Exposed, "not recorded", true, Code::NotCovered),
+        ] {
+            let verdict = Some(api::LeakVerdict {
+                protection: protection.into(),
+                incomplete: incomplete.into(),
+                ..Default::default()
+            });
+            let leaks = api::Leaks {
+                overlays: vec![api::OverlayLeaks {
+                    verdict,
+                    removed,
+                    ..Default::default()
+                }],
+                unreadable: vec![],
+            };
+            let found = outcome(&leaks, true).map_or_else(|it| it.code(), |()| Code::Ok);
+            assert_eq!(found, code, "{protection:?}");
+        }
+    }
+
+    #[test]
+    fn a_rollout_that_ends_exposed_fails_without_a_match() {
+        let mut counts = api::CertificateCounts::default();
+        assert!(check_exposure(&counts, &[]).is_ok());
+        counts.set_protection(Protection::Exposed);
+        assert!(check_exposure(&counts, &[]).is_err_and(|it| it.code() == Code::NotCovered));
     }
 }

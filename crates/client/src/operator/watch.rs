@@ -37,7 +37,7 @@ pub async fn run(
 ) -> Result<(), Failure> {
     let last = to_end(watched, until, client, out).await?;
     verdict(&last)?;
-    super::leaks::check_completed(&last, client).await?;
+    super::leaks::check_completed(&last, client, out).await?;
     check_returned(&last, client, out).await
 }
 

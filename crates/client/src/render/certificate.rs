@@ -5,14 +5,16 @@ use formats::certificate::overlay::{
     EXCLUDED, FAILED, INCONCLUSIVE, NOT_TESTED, NOT_UPDATED, Overlay, PASSED, SKIPPED, UPDATED,
 };
 use formats::certificate::period;
+use formats::certificate::verdict::{self, ALLOWED, LIMIT, NEVER_CONNECTED};
 use primitives::wording::{plural, thousands};
-use proto::api;
+use proto::api::{self, Protection};
 use serde::Serialize;
 
+use crate::render::Style;
+use crate::render::leaks::headline;
 use crate::render::overlays::PREFIX;
 use crate::render::table::facts;
 use crate::render::text::{clean, head, prefixed, revision, timestamp};
-use crate::render::{Style, Tone};
 
 /// An overlay can have a caveat for each of its families. `-o wide` lists them all.
 const CAVEATS: usize = 30;
@@ -27,7 +29,12 @@ pub struct Verified<'a> {
     pub excerpt: Option<&'a Line>,
 }
 
-pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
+/// Only the `exported` statement has the approvers.
+pub fn summary(
+    summary: &api::CertificateSummary,
+    exported: Option<&Statement>,
+    style: &Style,
+) -> String {
     let statuses = summary
         .statuses
         .iter()
@@ -36,7 +43,9 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
         true => text,
         false => String::new(),
     };
-    facts([
+    let counts = summary.counts.as_ref().filter(|it| !it.headline.is_empty());
+    let stated = counts.map(|it| (it.protection(), it.headline.as_str()));
+    let facts = facts([
         ("Rollout", clean(&summary.rollout)),
         (
             "Revision",
@@ -44,6 +53,10 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
         ),
         ("Revision hash", clean(&summary.revision_hash)),
         ("Completed", timestamp(summary.observed_ms)),
+        (
+            "Approval",
+            exported.map(|it| clean(&it.approval())).unwrap_or_default(),
+        ),
         ("Families", of_overlay(summary.families.to_string())),
         (
             "Leak tests",
@@ -64,22 +77,13 @@ pub fn summary(summary: &api::CertificateSummary, style: &Style) -> String {
         ),
         ("Merkle root", clean(&summary.merkle_root)),
         ("Signing key", clean(&summary.key_fingerprint)),
-    ]) + &caveats(summary.caveats.iter().cloned(), style)
+    ]);
+    lead(stated, &summary.caveats, style) + &facts + &caveats(&summary.caveats, style)
 }
 
 pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
     let statement = verified.statement;
     let overlay = statement.overlay.as_ref();
-    let scope = match verified.excerpt {
-        Some(_) => format!(
-            "an excerpt with 1 of {}",
-            plural(statement.agents, "agent line")
-        ),
-        None => format!(
-            "the whole certificate, with {}",
-            plural(statement.agents, "agent line")
-        ),
-    };
     let agent = verified.excerpt.map(agent);
     let statuses = statement
         .statuses
@@ -98,6 +102,7 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ),
         ("Revision hash", clean(&statement.revision_hash)),
         ("Completed", clean(&statement.observed_at)),
+        ("Approval", clean(&statement.approval())),
         ("Families", overlay.map(families).unwrap_or_default()),
         ("Leak tests", overlay.map(tests).unwrap_or_default()),
         (
@@ -117,27 +122,58 @@ pub fn verified(verified: &Verified<'_>, style: &Style) -> String {
         ("Merkle root", clean(verified.merkle_root)),
         ("Signing key", clean(verified.key_fingerprint)),
     ]);
-    let caveats = caveats(statement.caveats.iter().cloned().map(Into::into), style);
+    let all = Vec::from_iter(statement.caveats.iter().cloned().map(api::Caveat::from));
     format!(
-        "{}: {scope}\n{facts}{caveats}",
-        style.paint(Tone::Good, "verified")
+        "verified: {}\n{}{facts}{}",
+        scope(verified),
+        lead(verdict::of_caveats(&statement.caveats), &all, style),
+        caveats(&all, style)
+    )
+}
+
+fn scope(verified: &Verified<'_>) -> String {
+    let lines = plural(verified.statement.agents, "agent line");
+    match verified.excerpt {
+        Some(_) => format!("an excerpt with 1 of {lines}"),
+        None => format!("the whole certificate, with {lines}"),
+    }
+}
+
+/// A rollout's verdict, and what it leaves out. Empty if the certificate has none.
+fn lead(stated: Option<(Protection, &str)>, caveats: &[api::Caveat], style: &Style) -> String {
+    let Some((protection, sentence)) = stated else {
+        return String::new();
+    };
+    let allowed = caveats.iter().filter(|it| it.kind == ALLOWED);
+    let mut terms = Vec::from_iter(allowed.map(|it| ("Allowed", clean(&it.detail))));
+    if terms.is_empty() {
+        terms.push(("Allowed", "nothing".to_owned()));
+    }
+    terms.push(("Not covered", NEVER_CONNECTED.to_owned()));
+    format!(
+        "{}\n{}\n",
+        headline(protection, sentence, style),
+        facts(terms)
     )
 }
 
 pub fn verified_period(document: &period::Document, style: &Style) -> String {
     format!(
-        "{}: the signature and the statement\n{}",
-        style.paint(Tone::Good, "verified"),
+        "verified: the signature and the statement\n{}",
         self::period(&document.statement, style)
     )
 }
 
-pub fn period(statement: &period::Statement, _: &Style) -> String {
+pub fn period(statement: &period::Statement, style: &Style) -> String {
     let answers = statement
         .answers()
         .into_iter()
         .map(|(name, text)| (name, clean(&text)));
-    format!("{}\n{}", clean(&statement.headline), facts(answers))
+    format!(
+        "{}\n{}",
+        headline(statement.protection(), &statement.headline, style),
+        facts(answers)
+    )
 }
 
 fn agent(line: &Line) -> String {
@@ -165,17 +201,23 @@ fn tests(overlay: &Overlay) -> String {
     )
 }
 
-fn caveats(caveats: impl Iterator<Item = api::Caveat>, style: &Style) -> String {
-    let line = |caveat: api::Caveat| {
+fn caveats(caveats: &[api::Caveat], style: &Style) -> String {
+    let line = |caveat: &api::Caveat| {
         let (by, detail) = (prefixed(" by ", &caveat.by), prefixed(": ", &caveat.detail));
         let text = format!("{} ({}{by}{detail})", caveat.subject, caveat.kind);
-        format!("  {}\n", clean(&text))
+        clean(&text) + "\n"
     };
     let limit = if style.wide { usize::MAX } else { CAVEATS };
-    match caveats.map(line).collect::<String>() {
-        lines if lines.is_empty() => lines,
-        lines => format!("\nCaveats\n{}", head(&lines, limit)),
-    }
+    let warnings = caveats.iter().filter(|it| verdict::is_warning(&it.kind));
+    let limits = caveats.iter().filter(|it| it.kind == LIMIT);
+    let limits = limits.map(|it| format!("{}: {}\n", clean(&it.subject), clean(&it.detail)));
+    style.sections([
+        (
+            "Caveats",
+            head(&warnings.map(line).collect::<String>(), limit),
+        ),
+        ("Limits", head(&limits.collect::<String>(), limit)),
+    ])
 }
 
 fn members<'a>(total: u64, statuses: impl Iterator<Item = (u64, &'a str)>) -> String {

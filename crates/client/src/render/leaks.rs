@@ -1,8 +1,9 @@
 //! The output of `muster leaks`.
 
 use formats::certificate::period::METHOD;
+use formats::certificate::verdict;
 use primitives::wording::{duration, percent};
-use proto::api::{self, LeakStatus};
+use proto::api::{self, LeakStatus, Protection};
 
 use crate::render::table::table;
 use crate::render::text::{clean, head, or_dash, plural, thousands, timestamp};
@@ -10,62 +11,151 @@ use crate::render::{Style, Tone};
 
 /// `-o wide` shows every family and source, and details in full.
 const FAMILY_LINES: usize = 40;
+const BRIEF_LINES: usize = 11;
 const DETAIL_WIDTH: usize = 70;
 const NAME_WIDTH: usize = 50;
 
-pub fn report(leaks: &api::Leaks, style: &Style) -> String {
-    let overlays = leaks.overlays.iter().map(|it| overlay(it, style));
-    overlays.collect::<Vec<_>>().join("\n")
+/// `all`: the caller asked for every agent.
+pub fn report(leaks: &api::Leaks, all: bool, style: &Style) -> String {
+    let overlays = leaks.overlays.iter().map(|it| overlay(it, all, style));
+    let mut parts = Vec::from_iter(overlays);
+    if parts.is_empty() {
+        return String::new();
+    }
+    let mut last = format!("Method:  {METHOD}\n");
+    for it in &leaks.overlays {
+        last += &match leaks.overlays.len() {
+            1 => format!("Limits:  {}\n", clean(&it.limits)),
+            _ => format!("Limits of {}: {}\n", clean(&it.name), clean(&it.limits)),
+        };
+    }
+    parts.push(last);
+    parts.join("\n")
 }
 
-fn overlay(leaks: &api::OverlayLeaks, style: &Style) -> String {
+/// The server's sentence, in the colour of its verdict.
+pub fn headline(protection: Protection, sentence: &str, style: &Style) -> String {
+    let tone = match protection {
+        Protection::Protected => Tone::Good,
+        Protection::Exposed => Tone::Bad,
+        Protection::Unknown => Tone::InProgress,
+        Protection::Counted | Protection::Exempt | Protection::Unspecified => Tone::Title,
+    };
+    style.paint(tone, &clean(sentence))
+}
+
+/// Whether the verdict leaves nothing to look into, so that the details wait for `-o wide`.
+pub fn is_settled(leaks: &api::OverlayLeaks) -> bool {
+    let stated = leaks.verdict.as_ref();
+    stated.is_some_and(|it| it.protection() == Protection::Protected && it.incomplete.is_empty())
+}
+
+fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
     let total = leaks.total.clone().unwrap_or_default();
-    let statuses = total.statuses.iter().map(|it| {
-        let (name, tone) = status(it.status());
-        style.paint(tone, &format!("{} {name}", thousands(it.agents)))
+    let stated = leaks.verdict.clone().unwrap_or_else(|| api::LeakVerdict {
+        headline: figures(&total),
+        ..Default::default()
     });
+    let is_brief = is_settled(leaks) && !all && !style.wide;
+    let detail = |text: String| if is_brief { String::new() } else { text };
+    let mut text = headline(stated.protection(), &stated.headline, style) + "\n";
+    if !stated.incomplete.is_empty() {
+        text += &format!("Incomplete: {}\n", clean(&stated.incomplete));
+    }
+    let mut listed = leaks.agents.clone();
+    listed.retain(|it| !is_brief || !matches!(it.status(), LeakStatus::Idle | LeakStatus::Waiting));
+    let named = style.sections([
+        ("Agents", agents(&listed, style)),
+        ("Gaps by agent", detail(agent_gaps(&stated.agents, style))),
+        (
+            "New agents start exposed",
+            stated.exposed_starts.iter().map(exposed_start).collect(),
+        ),
+    ]);
+    if !named.is_empty() {
+        text += &(named + "\n");
+    }
+    for note in &stated.notes {
+        text += &format!("{}: {}\n", verdict::label(&note.kind), clean(&note.text));
+    }
+    let lines = match (style.wide, is_brief) {
+        (true, _) => usize::MAX,
+        (_, true) => BRIEF_LINES,
+        _ => FAMILY_LINES,
+    };
+    text += &summary(leaks, &total, is_brief);
+    text + &style.sections([
+        ("By pattern", detail(patterns(&total))),
+        ("By family", detail(head(&families(&leaks.families), lines))),
+        ("By source", head(&sources(&leaks.sources, style), lines)),
+        (
+            "Gaps",
+            detail(leaks.period.iter().map(|it| gaps(it, style)).collect()),
+        ),
+    ])
+}
+
+fn summary(leaks: &api::OverlayLeaks, total: &api::LeakCounts, is_brief: bool) -> String {
+    let statuses = total
+        .statuses
+        .iter()
+        .map(|it| format!("{} {}", thousands(it.agents), status(it.status())));
     let absent = (leaks.absent > 0).then(|| format!("{} absent", thousands(leaks.absent)));
-    let mut summary = format!(
-        "{}\nOverlay: {}\nAgents:  {}\nLimits:  {}\nMethod:  {METHOD}\n",
-        leaks
-            .period
-            .as_ref()
-            .map_or_else(|| headline(&total, style), |it| period(it, &total, style)),
-        version(leaks),
-        Some(statuses.chain(absent).collect::<Vec<_>>().join(", "))
-            .filter(|it| !it.is_empty())
-            .as_deref()
-            .unwrap_or(if total.examined > 0 {
-                "none leaked"
-            } else {
-                "none"
-            }),
-        clean(&leaks.limits),
-    );
+    let statuses = Vec::from_iter(statuses.chain(absent)).join(", ");
+    let agents = match statuses.as_str() {
+        "" if total.examined > 0 => "none with a counted leak",
+        "" => "none",
+        statuses => statuses,
+    };
+    let mut text = format!("Overlay: {}\nAgents:  {agents}\n", version(leaks));
+    if let Some(it) = &leaks.period {
+        text += &(period(it, total) + "\n");
+        if is_brief && !it.causes.is_empty() {
+            let causes = Vec::from_iter(it.causes.iter().map(|it| clean(&it.name)));
+            text += &format!("Gaps:    {}; none changes the verdict\n", causes.join(", "));
+        }
+    }
     if total.masked > 0 {
-        summary += &format!(
+        text += &format!(
             "Masked:  {}, by the native engine\n",
             plural(total.masked, "record")
         );
     }
     if !leaks.outdated.is_empty() {
-        summary += &format!(
-            "Refresh: {}\n",
-            style.paint(Tone::Bad, &refresh(&leaks.outdated))
-        );
+        text += &format!("Refresh: {}\n", refresh(&leaks.outdated));
     }
-    let lines = if style.wide { usize::MAX } else { FAMILY_LINES };
-    summary
-        + &style.sections([
-            ("By pattern", patterns(&total)),
-            ("By family", head(&families(&leaks.families), lines)),
-            ("By source", head(&sources(&leaks.sources, style), lines)),
-            (
-                "Gaps",
-                leaks.period.iter().map(|it| gaps(it, style)).collect(),
-            ),
-            ("Agents", agents(&leaks.agents, style)),
-        ])
+    text
+}
+
+fn exposed_start(start: &api::ExposedStart) -> String {
+    clean(&format!(
+        "{}/{}: {}",
+        start.family, start.role, start.remedy
+    )) + "\n"
+}
+
+fn agent_gaps(gaps: &[api::AgentGap], style: &Style) -> String {
+    if gaps.is_empty() {
+        return String::new();
+    }
+    let row = |it: &api::AgentGap| {
+        vec![
+            clean(if it.name.is_empty() {
+                &it.uid
+            } else {
+                &it.name
+            }),
+            or_dash(&it.family),
+            or_dash(verdict::name(it.protection())),
+            timestamp(it.from_ms),
+            timestamp(it.to_ms),
+            style.fit(or_dash(&it.detail), DETAIL_WIDTH),
+        ]
+    };
+    table(
+        &["NAME", "FAMILY", "VERDICT", "FIRST", "LAST", "DETAIL"],
+        gaps.iter().map(row),
+    )
 }
 
 fn version(leaks: &api::OverlayLeaks) -> String {
@@ -107,15 +197,9 @@ pub(super) fn refresh(reason: &str) -> String {
     )
 }
 
-fn period(period: &api::LeakPeriod, total: &api::LeakCounts, style: &Style) -> String {
-    let tone = match (period.leaked, total.matched, total.examined) {
-        (1.., ..) => Tone::Bad,
-        (_, 0, 1..) => Tone::Good,
-        _ => Tone::InProgress,
-    };
+fn period(period: &api::LeakPeriod, total: &api::LeakCounts) -> String {
     let mut text = format!(
-        "{}\nWatched: {} of agent time, from {} to {}",
-        style.paint(tone, &clean(&period.headline)),
+        "Watched: {} of agent time, from {} to {}",
         percent(period.watched),
         timestamp(period.from_ms),
         timestamp(period.to_ms),
@@ -142,7 +226,7 @@ fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
     if period.causes.is_empty() {
         return String::new();
     }
-    let columns = if style.wide { 7 } else { 5 };
+    let columns = if style.wide { 8 } else { 6 };
     let row = |it: &api::LeakGap| {
         let time = if it.agent_ms == 0 {
             "unknown".to_owned()
@@ -155,6 +239,7 @@ fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
             timestamp(it.from_ms),
             timestamp(it.to_ms),
             time,
+            or_dash(verdict::name(it.protection())),
             detail,
             or_dash(&it.family),
             or_dash(&it.region),
@@ -172,6 +257,7 @@ fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
             "FIRST",
             "LAST",
             ">AGENT TIME",
+            "VERDICT",
             "DETAIL",
             "FAMILY",
             "REGION",
@@ -180,34 +266,19 @@ fn gaps(period: &api::LeakPeriod, style: &Style) -> String {
     )
 }
 
-/// For a server that stores no evidence.
-fn headline(total: &api::LeakCounts, style: &Style) -> String {
+/// In place of a verdict, which a server before 0.5.0 does not give.
+fn figures(total: &api::LeakCounts) -> String {
     if total.examined == 0 {
-        return style.paint(Tone::InProgress, "No record was examined");
+        return "No record was examined".to_owned();
     }
-    let figure = format!(
-        "{} of {} matched",
-        thousands(total.matched),
-        plural(total.examined, "examined record")
-    );
     let sample = match total.sample_percent {
         100 => String::new(),
         percent => format!(", in a sample of {percent}%"),
     };
-    let last = match total.last_from_ms > total.from_ms {
-        true => format!(" (the last agent from {})", timestamp(total.last_from_ms)),
-        false => String::new(),
-    };
     format!(
-        "{}{sample}, from {}{last} to {}",
-        style.paint(
-            if total.matched == 0 {
-                Tone::Good
-            } else {
-                Tone::Bad
-            },
-            &figure
-        ),
+        "{} of {} matched{sample}, from {} to {}",
+        thousands(total.matched),
+        plural(total.examined, "examined record"),
         timestamp(total.from_ms),
         timestamp(total.to_ms)
     )
@@ -291,7 +362,7 @@ fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
                 &it.name
             }),
             or_dash(&it.family),
-            status(it.status()).0.to_owned(),
+            status(it.status()).to_owned(),
             thousands(it.examined),
             thousands(it.matched),
             style.fit(or_dash(&it.detail), DETAIL_WIDTH),
@@ -315,17 +386,69 @@ fn agents(agents: &[api::AgentLeaks], style: &Style) -> String {
     table(&headers, agents.iter().map(row))
 }
 
-fn status(status: LeakStatus) -> (&'static str, Tone) {
+fn status(status: LeakStatus) -> &'static str {
     match status {
-        LeakStatus::Leaking => ("leaking", Tone::Bad),
-        LeakStatus::Leaked => ("leaked", Tone::Bad),
-        LeakStatus::Matched => ("matched", Tone::Bad),
-        LeakStatus::Uncounted => ("uncounted (not verified)", Tone::InProgress),
-        LeakStatus::Blind => ("blind (not verified)", Tone::InProgress),
-        LeakStatus::Waiting => ("waiting (not verified)", Tone::InProgress),
-        LeakStatus::Idle => ("idle (not verified)", Tone::InProgress),
-        LeakStatus::Excepted => ("excepted", Tone::Quiet),
-        LeakStatus::Clean => ("clean", Tone::Good),
-        LeakStatus::Unspecified => ("other", Tone::InProgress),
+        LeakStatus::Leaking => "leaking",
+        LeakStatus::Leaked => "leaked",
+        LeakStatus::Matched => "matched",
+        LeakStatus::Uncounted => "uncounted (not verified)",
+        LeakStatus::Blind => "blind (not verified)",
+        LeakStatus::Waiting => "waiting",
+        LeakStatus::Idle => "idle",
+        LeakStatus::Excepted => "excepted",
+        LeakStatus::Clean => "clean",
+        LeakStatus::Unspecified => "other",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(protection: Protection) -> String {
+        let stated = api::LeakVerdict {
+            protection: protection.into(),
+            headline: "The verdict".into(),
+            agents: vec![api::AgentGap {
+                name: "web-1\u{1b}[2J".into(),
+                ..Default::default()
+            }],
+            notes: vec![api::VerdictNote {
+                kind: "allowed".into(),
+                text: "keys sender".into(),
+            }],
+            ..Default::default()
+        };
+        let leaks = api::Leaks {
+            overlays: vec![api::OverlayLeaks {
+                verdict: Some(stated),
+                ..Default::default()
+            }],
+            unreadable: vec![],
+        };
+        report(
+            &leaks,
+            false,
+            &Style {
+                colour: true,
+                ..Style::default()
+            },
+        )
+    }
+
+    #[test]
+    fn an_exposure_leads_in_red_then_come_agents_notes_and_the_method() {
+        let text = shown(Protection::Exposed);
+        assert!(text.starts_with("\u{1b}[31mThe verdict"), "{text}");
+        let parts = ["web-1 [2J", "Allowed: keys sender", "Method:"];
+        assert!(parts.map(|it| text.find(it).unwrap()).is_sorted(), "{text}");
+    }
+
+    #[test]
+    fn a_protected_fleet_has_one_colour_and_no_table() {
+        let text = shown(Protection::Protected);
+        let (first, rest) = text.split_once('\n').unwrap();
+        assert!(first.starts_with("\u{1b}[32mThe verdict"), "{text}");
+        assert!(!rest.contains('\u{1b}') && !rest.contains("NAME"), "{text}");
     }
 }
