@@ -7,6 +7,8 @@ import { expect, test } from './support/test'
 
 test.use({ requireTokens: true })
 
+const notice = (page: Page, tone: string) => page.getByRole('main').locator(`.notice[data-tone=${tone}]`)
+
 async function rollOut(page: Page, version: string) {
   await expect(heading(page, `Preview of ${version}`)).toBeVisible()
   const first = page.url()
@@ -35,17 +37,17 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
   await expect(row(/^logs/)).toContainText('email in logs')
   await expect(row(/^edge/)).toContainText('1 clean')
-  const gap = (row: Element) =>
-    row.getBoundingClientRect().right - (row.lastElementChild?.getBoundingClientRect().right ?? 0)
-  expect(await page.locator('.stats').evaluate(gap)).toBeLessThan(2)
+  await expect(notice(page, 'info')).toContainText('Found: ')
   await loadAxe(page)
   await expectAccessible(page, 'leaks')
   await act(page, 'Mask')
   await expect(page.getByText('+ sensitive.action: mask')).toBeInViewport()
   await expect(page.getByRole('main')).not.toContainText('muster.count')
   await rollOut(page, 'v2')
-  await expect(card(page, 'Certificate')).toContainText('Last match at')
-  await expect(card(page, 'Certificate')).not.toContainText('Not verified: sensitive data')
+  await expect(card(page, 'Certificate')).toContainText('Protected: 2 collectors')
+  await expect(notice(page, 'warn')).toHaveCount(0)
+  await goTo(page, 'Overview')
+  await expect(notice(page, 'ok')).toContainText('Protected: 2 collectors')
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 0')).toBeVisible()
 
@@ -53,7 +55,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await expect(row(/^logs/)).toContainText('1 clean')
   await expect(page.getByRole('img', { name: /peaked at (?!0%).*, and is now 0%/ })).toBeVisible()
   await expect(button(page, 'Mask')).toHaveCount(0)
-  await expect(page.getByRole('main')).toContainText(/Last match at .*\. 0 of [\d,]+ records since/)
+  await expect(notice(page, 'ok')).toContainText(/Protected: 2 collectors, no match in [\d,]+ records since/)
   await expect(page.locator('.rollout-mark')).toHaveCount(2)
 
   await page.getByLabel('Period').selectOption('last year')
@@ -62,11 +64,31 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   const [saved] = await Promise.all([page.waitForEvent('download'), button(page, 'Download Certificate').click()])
   const certificate = await page.context().newPage()
   await certificate.setContent(await readFile(await saved.path(), 'utf8'))
-  for (const answer of ['Protected', 'Watched', 'Leaked'])
+  for (const answer of [/^Covered/, 'Allowed', 'Approval', 'Watched', 'Leaked'])
     await expect(certificate.getByRole('term').filter({ hasText: answer })).toBeInViewport()
 
   await page.getByLabel('Period').selectOption('between dates')
   await page.getByLabel('First day').fill('2020-02-01')
   await page.getByLabel('Last day').fill('2020-01-01')
   await expect(page.getByRole('main')).toContainText('ends before it begins')
+})
+
+test('a leak leads every page in red, and names its agent', async ({ page, server }) => {
+  await server.simulate({ agent: 1 }, 'agents: [{role: agent, does: [unmaskable_data]}]')
+  await server.apply([plan('quick'), family({ spec: 'telemetry: {interval: 1s}' })].join('---\n'))
+  await server.rollOut('logs', 'quick')
+  await server.apply(await readFile(new URL('../../deploy/overlays/personal-data.yaml', import.meta.url), 'utf8'))
+  await page.goto('/overlays/personal-data')
+  await signIn(page, await server.operatorToken('editor'))
+  await button(page, 'Preview v1').click()
+  await rollOut(page, 'v1')
+  await expect(card(page, 'Certificate').locator('.figure[data-tone=bad]')).toContainText('Exposed: ')
+  for (const name of ['Overview', 'Leaks']) {
+    await goTo(page, name)
+    await expect(notice(page, 'bad')).toContainText(/Exposed: [\d,]+ records? leaked on 1 collector/)
+  }
+  await expect(card(page, 'Agents that are not clean').getByRole('row', { name: /leaking/ })).toBeInViewport()
+  await expect(page.getByRole('main').locator('[data-tone=ok]')).toHaveCount(0)
+  await loadAxe(page)
+  await expectAccessible(page, 'a leak')
 })

@@ -57,7 +57,7 @@ test('screenshots', async ({ page }) => {
     const { origin } = new URL(/Console: (\S+)/.exec(demo.output())?.[1] ?? '')
 
     await page.goto(`${origin}/leaks`)
-    await expect(page.getByRole('main')).toContainText('examined')
+    await expect(page.getByRole('main')).toContainText('Protected: ')
     await save(page, 'leaks')
     await page.goto(`${origin}/flows`)
     await expect(card(page, 'Rates')).toContainText('/s')
@@ -69,6 +69,7 @@ test('screenshots', async ({ page }) => {
       .first()
       .click()
     await expect(card(page, 'Certificate')).toContainText('unassigned')
+    await expect(page.locator('.notice[data-tone=warn]')).toHaveCount(0)
     await save(page, 'certificate')
 
     const id = await startRollout(origin)

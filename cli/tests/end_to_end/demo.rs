@@ -26,6 +26,8 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "family checkout done",
         "email in logs",
         "Requested by local/demo",
+        "Found: ",
+        "Protected: ",
         " records since. In all, ",
         "verified: the signature and ",
         "Console: http://127.0.0.1:",

@@ -1,8 +1,8 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
-import { CertificateSummarySchema } from '../gen/muster/v1/proof_pb'
+import { CaveatSchema, CertificateSummarySchema } from '../gen/muster/v1/proof_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { discrepancies, statusSegments, verdict } from './certificate'
+import { discrepancies, placeOf, statusSegments, verdict } from './certificate'
 
 const summary = create(CertificateSummarySchema, {
   family: 'logs',
@@ -30,4 +30,15 @@ test('only counts that differ from the certificate are explained', () => {
     expect.stringContaining('7 agents were absent at the start, and 6 still at the end'),
     expect.stringContaining('count 1 not reached.'),
   ])
+})
+
+test.each([
+  ['limit', 'sensitive data', true, 'limit'],
+  ['not verified', 'leak tests', true, 'note'],
+  ['not verified', 'leak tests', false, 'warning'],
+  ['not verified', 'approval in family web', true, 'warning'],
+  ['overridden', 'check leaks', true, 'warning'],
+  ['a newer kind', '', true, 'warning'],
+])('a caveat "%s: %s" (verdict: %s) is a %s', (kind, subject, hasVerdict, place) => {
+  expect(placeOf(create(CaveatSchema, { kind, subject }), hasVerdict)).toBe(place)
 })

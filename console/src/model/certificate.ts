@@ -1,4 +1,4 @@
-import type { CertificateAgent, CertificateSummary } from '../gen/muster/v1/proof_pb'
+import type { Caveat, CertificateAgent, CertificateSummary } from '../gen/muster/v1/proof_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { count, plural } from './format'
 import { overlayName, revisionOf } from './overlay'
@@ -13,6 +13,18 @@ export function verdict({ family, revision, members, exceptions }: CertificateSu
   if (members === 0n) return `No agent needed ${what}`
   const share = exceptions > 0n ? `${count(members - exceptions)} of ` : members > 1n ? 'All ' : ''
   return `${share}${plural(members, 'agent')} ran ${what}${exceptions > 0n ? `, with ${plural(exceptions, 'exception')}` : ''}`
+}
+
+/** Kinds of caveat that say what a verdict leaves out. The others report a failure or an override. */
+const STATED_APART = ['not verified', 'accepted exception', 'excluded', 'delivered elsewhere']
+
+/** Where a caveat is shown. */
+export function placeOf({ kind, subject }: Caveat, hasVerdict: boolean) {
+  if (kind === 'allowed' || kind === 'limit') return kind
+  if (kind === 'matched') return 'live traffic'
+  // Before 0.5.0, the detector's limits had the kind `not verified`.
+  if (subject === 'sensitive data') return hasVerdict ? 'warning' : 'note'
+  return hasVerdict && !subject.startsWith('approval') && STATED_APART.includes(kind) ? 'note' : 'warning'
 }
 
 const exceptionTone = (status: string) => (bucketTone(status) === 'bad' ? 'bad' : 'warn')

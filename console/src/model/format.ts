@@ -64,6 +64,10 @@ export const revision = (number: bigint) => (number > 0n ? `r${number}` : 'none'
 
 export const shortHash = (hash: string) => hash.slice(0, 12)
 
+/** Shows the RFC 3339 times in a server's text like every other time. */
+export const withTimes = (text: string) =>
+  text.replace(/\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => timestamp(Date.parse(time)))
+
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1)
 
 /** Drops a terminal's colour codes, and spells out the characters that would reorder or hide an agent's text. */

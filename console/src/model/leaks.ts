@@ -1,15 +1,7 @@
 import { parseDocument } from 'yaml'
-import { LeakGapCause, LeakStatus, type LeakCounts, type OverlayLeaks } from '../gen/muster/v1/leaks_pb'
-import { count, parseUtc, plural, sum, timestamp } from './format'
-import type { Status } from './status'
-
-const { LEAKING, LEAKED, UNCOUNTED, BLIND, WAITING, IDLE } = LeakStatus
-
-export const VIOLATIONS = [LEAKING, LEAKED]
-export const NOT_VERIFIED = [UNCOUNTED, BLIND, WAITING, IDLE]
-
-export const agentsWith = (counts: LeakCounts | undefined, wanted: LeakStatus[]) =>
-  sum((counts?.statuses ?? []).filter(({ status }) => wanted.includes(status)).map(({ agents }) => agents))
+import type { LeakCounts, OverlayLeaks } from '../gen/muster/v1/leaks_pb'
+import { count, parseUtc, plural, withTimes } from './format'
+import { leakLabel, protectionStatus, type Status } from './status'
 
 const HOUR_MS = 3_600_000n
 const DAY_MS = 24n * HOUR_MS
@@ -42,20 +34,15 @@ export function toPeriod(key: string, first: string, last: string, nowMs: number
 
 export const isRecent = ({ periodMs }: Period) => periodMs <= HOUR_MS
 
-/** The verdict in one sentence. Zero matches are good news only if every agent was verified, all the time. */
-export function headline({ total, period }: OverlayLeaks): Status {
-  if (!total?.examined && !total?.matched) return { label: 'No record was examined', tone: 'muted' }
-  const sample = total.samplePercent < 100 ? `, in a sample of ${total.samplePercent}%` : ''
-  const since = period?.examinedSince ? `. 0 of ${plural(period.examinedSince, 'record')} since` : ''
-  const label =
-    (period?.lastMatchMs ? `Last match at ${timestamp(period.lastMatchMs)}${since}` : matchedShare(total)) + sample
-  if (agentsWith(total, VIOLATIONS) > 0n) return { label, tone: 'bad' }
-  if (agentsWith(total, [LeakStatus.MATCHED]) > 0n) return { label, tone: 'warn' }
-  const isWhole =
-    total.matched + agentsWith(total, NOT_VERIFIED) === 0n &&
-    !period?.causes.some(({ cause }) => cause !== LeakGapCause.NOT_SELECTED)
-  return { label, tone: isWhole ? 'ok' : 'info' }
-}
+/** The server's sentence in its colour. During an upgrade, an older leader gives none. */
+export const headline = ({ verdict }: OverlayLeaks): Status =>
+  verdict
+    ? { label: withTimes(verdict.headline), tone: protectionStatus(verdict.protection).tone }
+    : { label: 'No verdict until every server is upgraded', tone: 'muted' }
+
+/** `1 leaking, 2 clean`. */
+export const describeAgents = (counts: LeakCounts | undefined) =>
+  (counts?.statuses ?? []).map(({ status, agents }) => `${count(agents)} ${leakLabel(status)}`).join(', ')
 
 export const matchedShare = ({ matched, examined }: LeakCounts) =>
   `${count(matched)} of ${plural(examined, 'examined record')} matched`

@@ -1,5 +1,5 @@
 import { GapKind } from '../gen/muster/v1/coverage_pb'
-import { LeakStatus } from '../gen/muster/v1/leaks_pb'
+import { LeakStatus, Protection } from '../gen/muster/v1/leaks_pb'
 import { WebhookDeliveryState, type WebhookDelivery } from '../gen/muster/v1/notifications_pb'
 import { FamilyStatus, GapCause, TestOutcome } from '../gen/muster/v1/overlay_types_pb'
 import {
@@ -149,12 +149,14 @@ export const testStatus = statusOf<TestOutcome>(TestOutcome, {
   bad: [TestOutcome.FAILED],
 })
 
-export const leakStatus = statusOf<LeakStatus>(LeakStatus, {
-  ok: [LeakStatus.CLEAN],
-  info: [LeakStatus.WAITING, LeakStatus.IDLE],
-  warn: [LeakStatus.MATCHED, LeakStatus.UNCOUNTED, LeakStatus.BLIND],
-  bad: [LeakStatus.LEAKING, LeakStatus.LEAKED],
+export const protectionStatus = statusOf<Protection>(Protection, {
+  ok: [Protection.PROTECTED],
+  info: [Protection.COUNTED],
+  warn: [Protection.UNKNOWN],
+  bad: [Protection.EXPOSED],
 })
+
+export const leakLabel = (status: LeakStatus) => enumLabel(LeakStatus, status)
 
 export const causeStatus = (cause: GapCause): Status => ({
   label: enumLabel(GapCause, cause),

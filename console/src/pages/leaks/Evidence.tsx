@@ -4,6 +4,7 @@ import type { LeakGap, LeakPeriod } from '../../gen/muster/v1/leaks_pb'
 import { CertificateFormat } from '../../gen/muster/v1/proof_pb'
 import { capitalize, duration, timestamp } from '../../model/format'
 import type { Period } from '../../model/leaks'
+import { protectionStatus } from '../../model/status'
 import type { Column } from '../../ui/DataTable'
 import { LongTable } from '../../ui/LongTable'
 import { Card } from '../../ui/Page'
@@ -13,7 +14,8 @@ const NAMED_MAX = 3
 
 /** The certificate covers the whole fleet, so a team's role has none. */
 export function CertificateFiles({ overlay, period }: { overlay: string; period: Period }) {
-  const load = (format: CertificateFormat) => () => exportPeriodCertificate({ overlay, format, ...period })
+  const load = (format: CertificateFormat) => () =>
+    exportPeriodCertificate({ overlay, format, withVerdict: true, ...period })
   return (
     useReadsFleet() && (
       <>
@@ -39,6 +41,7 @@ function places(gaps: LeakGap[]): string {
 export function Gaps({ overlay, period: { causes, gaps } }: { overlay: string; period: LeakPeriod }) {
   const columns: Column<LeakGap>[] = [
     { header: 'Cause', layout: 'wrap', cell: ({ detail }) => capitalize(detail) },
+    { header: 'Verdict', cell: ({ protection }) => protectionStatus(protection).label },
     { header: 'Where', layout: 'wrap', cell: ({ cause }) => places(gaps.filter((gap) => gap.cause === cause)) || '–' },
     { header: 'Agent time', layout: 'number', cell: ({ agentMs }) => (agentMs > 0n ? duration(agentMs) : 'unknown') },
     { header: 'First', cell: ({ fromMs }) => timestamp(fromMs) },

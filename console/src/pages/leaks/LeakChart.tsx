@@ -2,6 +2,7 @@ import { scaleLinear, scaleUtc } from 'd3-scale'
 import { area, line } from 'd3-shape'
 import type { LeakInterval, LeakRollout } from '../../gen/muster/v1/leaks_pb'
 import { timestamp } from '../../model/format'
+import type { Tone } from '../../model/status'
 import { useWidth } from '../../ui/hooks'
 
 const HEIGHT = 160
@@ -25,7 +26,15 @@ interface Point {
 }
 
 /** It shows a share, because the newest counts are incomplete: a number of matches would always seem to fall. */
-export function LeakChart({ history, rollouts }: { history: LeakInterval[]; rollouts: LeakRollout[] }) {
+export function LeakChart({
+  history,
+  rollouts,
+  tone,
+}: {
+  history: LeakInterval[]
+  rollouts: LeakRollout[]
+  tone: Tone
+}) {
   const [measure, width] = useWidth()
   const points = history.flatMap(({ fromMs, toMs, examined, matched }) =>
     [fromMs, toMs].map((ms): Point => ({ ms: Number(ms), share: examined > 0 ? matched / examined : undefined })),
@@ -91,7 +100,7 @@ export function LeakChart({ history, rollouts }: { history: LeakInterval[]; roll
               {clock(tick)}
             </text>
           ))}
-        <g data-tone={shares.at(-1) === 0 ? 'ok' : 'bad'}>
+        <g data-tone={tone}>
           <path className="area" d={area<Point>(atX, y(0), atY).defined(isKnown)(points) ?? ''} />
           <path className="curve" d={line<Point>(atX, atY).defined(isKnown)(points) ?? ''} />
         </g>

@@ -6,26 +6,15 @@ import { FamilyLink } from '../../components/links'
 import { SelectorFilter } from '../../components/SelectorFilter'
 import { Unreadable } from '../../components/Unreadable'
 import {
-  LeakStatus,
+  Protection,
   type AgentLeaks,
   type FamilyLeaks,
   type LeakSource,
   type OverlayLeaks,
 } from '../../gen/muster/v1/leaks_pb'
-import { capitalize, count, duration, plural, sum, timestamp } from '../../model/format'
-import {
-  agentsWith,
-  describeMatches,
-  headline,
-  isRecent,
-  matchedShare,
-  NOT_VERIFIED,
-  toPeriod,
-  VIOLATIONS,
-  type Period,
-} from '../../model/leaks'
-import { version } from '../../model/overlay'
-import { leakStatus } from '../../model/status'
+import { capitalize, count, plural, sum, timestamp } from '../../model/format'
+import { describeAgents, describeMatches, isRecent, toPeriod, type Period } from '../../model/leaks'
+import { leakLabel, protectionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import type { Column } from '../../ui/DataTable'
@@ -33,13 +22,13 @@ import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
-import { Empty, Notice } from '../../ui/Notice'
+import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
-import { Stat } from '../../ui/Stat'
 import { CertificateFiles, Gaps } from './Evidence'
 import { Outdated, StartCounting, StartMasking } from './LeakActions'
 import { LeakChart } from './LeakChart'
 import { PeriodFilter } from './PeriodFilter'
+import { AgentGaps, AGENTS_SHOWN, ExposedStarts, Scope, Verdict } from './Verdict'
 
 /** A longer period changes slowly, and costs more to read. */
 const SLOW_POLL_MS = 60_000
@@ -51,18 +40,16 @@ const FAMILY_COLUMNS: Column<FamilyLeaks>[] = [
   { header: 'Examined', layout: 'number', cell: ({ counts }) => count(counts?.examined ?? 0n) },
   { header: 'Matched', layout: 'number', cell: ({ counts }) => count(counts?.matched ?? 0n) },
   { header: 'Matches', layout: 'wrap', cell: ({ counts }) => describeMatches(counts) || '–' },
-  {
-    header: 'Agents',
-    layout: 'wrap',
-    cell: ({ counts }) =>
-      counts?.statuses.map(({ status, agents }) => `${count(agents)} ${leakStatus(status).label}`).join(', '),
-  },
+  { header: 'Agents', layout: 'wrap', cell: ({ counts }) => describeAgents(counts) },
 ]
 
 const AGENT_COLUMNS: Column<AgentLeaks>[] = [
   { header: 'Agent', cell: ({ uid, name }) => <Link to={paths.agent(uid)}>{name || uid}</Link> },
   { header: 'Family', cell: ({ family }) => familyLink(family) },
-  { header: 'Status', cell: ({ status }) => <Badge {...leakStatus(status)} /> },
+  {
+    header: 'Status',
+    cell: ({ status, protection }) => <Badge label={leakLabel(status)} tone={protectionStatus(protection).tone} />,
+  },
   { header: 'Examined', layout: 'number', cell: ({ examined }) => count(examined) },
   { header: 'Matched', layout: 'number', cell: ({ matched }) => count(matched) },
   { header: 'Last leak', cell: ({ lastMatchMs }) => (lastMatchMs > 0n ? timestamp(lastMatchMs) : '–') },
@@ -128,57 +115,43 @@ export default function LeaksPage() {
 }
 
 function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Period; isFiltered: boolean }) {
-  const { name, masks, patterns, total, period, history, families, sources, agents, unlisted } = leaks
+  const { name, masks, patterns, verdict, period, history, families, sources, agents, unlisted } = leaks
   const isPresent = !asked.untilMs && !leaks.removed
-  const { label, tone } = headline(leaks)
+  const leadsWithAgents = verdict?.protection === Protection.EXPOSED || verdict?.protection === Protection.UNKNOWN
+  const named = (
+    <>
+      {agents.length > 0 && (
+        <Card title="Agents that are not clean" flush>
+          <LongTable
+            label={`Agents of ${name}`}
+            rows={agents}
+            rowId={({ uid }) => uid}
+            columns={AGENT_COLUMNS}
+            step={AGENTS_SHOWN}
+          />
+          {unlisted > 0n && <p className="pager muted">Use a selector to see {plural(unlisted, 'more agent')}.</p>}
+        </Card>
+      )}
+      {verdict && <AgentGaps overlay={name} verdict={verdict} />}
+    </>
+  )
   return (
     <>
-      <Notice
-        tone={tone}
-        title={label}
-        action={!masks && isPresent && <StartMasking name={name} patterns={patterns} />}
-      >
-        <>
-          <Link to={paths.overlay(name)}>{name}</Link> {version(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
-          {patterns.join(', ')}. {leaks.removed && <b>It has been removed, and no longer does. </b>}
-          {period &&
-            period.otherVersions.length > 0 &&
-            `The period also had ${period.otherVersions.map(version).join(', ')}. `}
-          {period &&
-            `${Math.floor(period.watched * 10_000) / 100}% of agent time was watched, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}. `}
-          {period &&
-            period.completeMs < period.toMs &&
-            `Counts for the last ${duration(period.toMs - period.completeMs)} are still to come. `}
-          {period &&
-            total &&
-            total.matched > 0n &&
-            `In all, ${matchedShare(total)}, of which ${count(period.leaked)} should have been masked. `}
-          {!period && total && total.toMs > 0n && `From ${timestamp(total.fromMs)} to ${timestamp(total.toMs)}. `}
-          {total && total.masked > 0n && `The native engine masked ${plural(total.masked, 'record')}. `}
-          One detector masks and counts, and a record is counted at each collector that it passes.{' '}
-          {capitalize(leaks.limits)}.
-        </>
-      </Notice>
+      <Verdict leaks={leaks} action={!masks && isPresent && <StartMasking name={name} patterns={patterns} />} />
+      {leadsWithAgents && named}
+      {verdict && <ExposedStarts verdict={verdict} />}
       {isPresent && <Outdated name={name} reason={leaks.outdated} />}
-      {isPresent && (
-        <div className="stats">
-          <Stat label="Clean" value={agentsWith(total, [LeakStatus.CLEAN])} tone="ok" note="agents without a match" />
-          {masks ? (
-            <Stat label="Leaking" value={agentsWith(total, VIOLATIONS)} tone="bad" note="exported a match" />
-          ) : (
-            <Stat label="Matched" value={agentsWith(total, [LeakStatus.MATCHED])} tone="warn" note="export matches" />
-          )}
-          <Stat label="Not verified" value={agentsWith(total, NOT_VERIFIED)} tone="warn" note="without whole counts" />
-          <Stat label="Excepted" value={agentsWith(total, [LeakStatus.EXCEPTED])} note="by an accepted exception" />
-          <Stat label="Absent" value={leaks.absent} note="lost or left" />
-        </div>
-      )}
+      <Scope leaks={leaks} />
       {history.length > 0 && (
         <Card
           title="Share of records that match"
           aside={period && !isFiltered && <CertificateFiles overlay={name} period={asked} />}
         >
-          <LeakChart history={history} rollouts={period?.rollouts ?? []} />
+          <LeakChart
+            history={history}
+            rollouts={period?.rollouts ?? []}
+            tone={verdict?.protection === Protection.EXPOSED ? 'bad' : 'info'}
+          />
         </Card>
       )}
       {period && <Gaps overlay={name} period={period} />}
@@ -196,12 +169,11 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
           <LongTable label={`Sources of ${name}`} rows={sources} rowId={sourceId} columns={SOURCE_COLUMNS} />
         </Card>
       )}
-      {agents.length > 0 && (
-        <Card title="Agents that are not clean" flush>
-          <LongTable label={`Agents of ${name}`} rows={agents} rowId={({ uid }) => uid} columns={AGENT_COLUMNS} />
-          {unlisted > 0n && <p className="pager muted">Use a selector to see {plural(unlisted, 'more agent')}.</p>}
-        </Card>
-      )}
+      {!leadsWithAgents && named}
+      <small className="muted">
+        One detector masks and counts, so what it misses is in no figure. A record is counted at each collector that it
+        passes. Collectors that never connected are in no figure. {capitalize(leaks.limits)}.
+      </small>
     </>
   )
 }

@@ -2,6 +2,7 @@ import { Link, useParams } from 'react-router'
 import { useDenial, useFleetEditDenial, useReadsFleet } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { useApi } from '../../api/query'
+import { LeakVerdicts } from '../../components/LeakVerdicts'
 import { FamilyLink } from '../../components/links'
 import { RevisionList } from '../../components/RevisionList'
 import { usePreview } from '../../components/usePreview'
@@ -58,6 +59,7 @@ export default function OverlayPage() {
         )
       }
     >
+      <LeakVerdicts overlay={name} />
       <Loaded query={query}>
         {(detail) => (
           <div className="with-aside">

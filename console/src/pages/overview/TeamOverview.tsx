@@ -1,6 +1,7 @@
 import { Navigate } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
+import { LeakVerdicts } from '../../components/LeakVerdicts'
 import { Unreadable } from '../../components/Unreadable'
 import type { GroupAgentsResponse_Group } from '../../gen/muster/v1/agents_pb'
 import { sum } from '../../model/format'
@@ -23,6 +24,7 @@ export function TeamOverview({ teams }: { teams: string[] }) {
   }
   return (
     <Page title="Overview" description={`The agents and families of team ${teams.join(' and ')}.`}>
+      <LeakVerdicts />
       <Loaded query={query}>
         {({ groups, total, unreadable }) => {
           const all = (of: (group: GroupAgentsResponse_Group) => bigint) => sum(groups.map(of))

@@ -4,10 +4,11 @@ import { call, exportCertificate, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
 import { CertificateFormat, type CertificateAgent, type CertificateSummary } from '../../gen/muster/v1/proof_pb'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { discrepancies, namedKind, namedTotal, statusSegments, verdict } from '../../model/certificate'
-import { capitalize, count, plural, timestamp } from '../../model/format'
+import { discrepancies, namedKind, namedTotal, placeOf, statusSegments, verdict } from '../../model/certificate'
+import { capitalize, count, plural, timestamp, withTimes } from '../../model/format'
 import { bucketLabel } from '../../model/rollout'
 import { shellQuote } from '../../model/shell'
+import { protectionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import type { Column } from '../../ui/DataTable'
@@ -92,8 +93,14 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
     ...segment,
     to: listed && segment.tone === 'ok' ? paths.agents({ rollout: rollout.id, bucket: segment.label }) : undefined,
   }))
-  // Every certificate of a `sensitive` overlay says what its engine cannot see. That is its scope, and not a fault.
-  const limits = summary.caveats.filter(({ subject }) => subject === 'sensitive data').slice(0, 1)
+  const stated = summary.counts?.headline ? summary.counts : undefined
+  const caveats = (place: ReturnType<typeof placeOf>) =>
+    summary.caveats.filter((it) => placeOf(it, stated !== undefined) === place)
+  const lines = (place: 'note' | 'limit') =>
+    caveats(place).length > 0 &&
+    caveats(place).map(({ kind, subject, detail }, index) => (
+      <div key={index}>{withTimes(capitalize(`${subject}${place === 'note' ? ` (${kind})` : ''}: ${detail}`))}</div>
+    ))
   const others = [
     summary.lateJoiners > 0n && plural(summary.lateJoiners, 'late joiner'),
     summary.absent > 0n && `${count(summary.absent)} absent`,
@@ -102,35 +109,49 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
   return (
     <div className="card-body">
       <section className="progress verdict" aria-label={rollout.overlay ? 'Agents in scope' : 'Progress'}>
-        <b className="figure">{verdict(summary)}</b>
-        <Meter segments={segments} />
-        <Legend segments={segments} />
+        {stated ? (
+          <b className="figure" data-tone={protectionStatus(stated.protection).tone}>
+            {withTimes(stated.headline)}
+          </b>
+        ) : (
+          <>
+            <b className="figure">{verdict(summary)}</b>
+            <Meter segments={segments} />
+            <Legend segments={segments} />
+          </>
+        )}
       </section>
       <Facts
         facts={{
           Recorded: timestamp(summary.observedMs),
-          'Approved by': rollout.approvals.map(({ by }) => by).join(', '),
+          Covered: stated && `${verdict(summary)}. Collectors that never connected are in no figure`,
+          Allowed:
+            stated &&
+            (caveats('allowed')
+              .map(({ detail }) => detail)
+              .join('; ') ||
+              'Nothing'),
+          'Approved by': rollout.approvals.map(({ by }) => by).join(', ') || (stated && 'Nobody'),
           Families: summary.families > 0 && count(summary.families),
           'Leak tests passed': summary.testsPassed > 0 && count(summary.testsPassed),
-          'Live traffic': summary.counts && <WithTimes text={capitalize(summary.counts.summary)} />,
-          'Not covered': limits.map(({ detail }) => capitalize(detail)).join(),
+          'Live traffic': summary.counts && withTimes(capitalize(summary.counts.summary)),
           'Not members': others.filter(Boolean).join(', '),
+          Caveats: lines('note'),
+          Limits: lines('limit'),
         }}
       />
-      {summary.caveats
-        .filter((it) => !limits.includes(it))
-        .map(({ kind, subject, detail, by }, index) =>
-          // That detail begins with an operator's name, which must keep its case.
-          subject === 'approval' ? (
-            <Notice key={index} tone="warn" title="The approval may not be independent">
-              {detail}
-            </Notice>
-          ) : (
-            <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
-              {capitalize(detail)}
-            </Notice>
-          ),
-        )}
+      {caveats('warning').map(({ kind, subject, detail, by }, index) =>
+        // That detail begins with an operator's name, which must keep its case.
+        subject === 'approval' ? (
+          <Notice key={index} tone="warn" title="The approval may not be independent">
+            {detail}
+          </Notice>
+        ) : (
+          <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
+            {capitalize(detail)}
+          </Notice>
+        ),
+      )}
       {discrepancies(rollout, summary).map((note) => (
         <small key={note}>{note}</small>
       ))}
@@ -138,20 +159,8 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
   )
 }
 
-/** Shows the RFC 3339 times in a server's text like every other time, each on one line. */
-function WithTimes({ text }: { text: string }) {
-  return text.split(/(\d{4}-\d\d-\d\dT[\d:.]+Z)/).map((part, index) =>
-    index % 2 === 1 ? (
-      <time key={index} dateTime={part}>
-        {timestamp(Date.parse(part))}
-      </time>
-    ) : (
-      part
-    ),
-  )
-}
-
-const NAMED_COLUMNS: Column<CertificateAgent>[] = [
+/** Beside a verdict, only that has a colour. */
+const namedColumns = (hasVerdict: boolean): Column<CertificateAgent>[] => [
   {
     header: 'Agent',
     cell: ({ uid, name }) =>
@@ -163,7 +172,7 @@ const NAMED_COLUMNS: Column<CertificateAgent>[] = [
         <code>{uid}</code>
       ),
   },
-  { header: 'Listed as', cell: (agent) => <Badge {...namedKind(agent)} /> },
+  { header: 'Listed as', cell: (agent) => (hasVerdict ? namedKind(agent).label : <Badge {...namedKind(agent)} />) },
   { header: 'Role', cell: ({ family, role }) => [family, role].filter(Boolean).join('/') },
   {
     header: 'Status then',
@@ -182,7 +191,7 @@ function Named({ summary }: { summary: CertificateSummary }) {
         <LongTable
           label="Named agents"
           rows={named}
-          columns={NAMED_COLUMNS}
+          columns={namedColumns(Boolean(summary.counts?.headline))}
           rowId={({ uid }) => uid}
           step={NAMED_SHOWN}
         />

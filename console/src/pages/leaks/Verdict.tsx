@@ -1,0 +1,98 @@
+import type { ReactNode } from 'react'
+import { Link } from 'react-router'
+import { FamilyLink } from '../../components/links'
+import type { AgentGap, LeakVerdict, OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
+import { capitalize, count, duration, plural, timestamp, withTimes } from '../../model/format'
+import { describeAgents, headline, matchedShare } from '../../model/leaks'
+import { version } from '../../model/overlay'
+import { protectionStatus } from '../../model/status'
+import { paths } from '../../paths'
+import type { Column } from '../../ui/DataTable'
+import { LongTable } from '../../ui/LongTable'
+import { Message } from '../../ui/Message'
+import { Notice } from '../../ui/Notice'
+import { Card, Facts } from '../../ui/Page'
+
+export const AGENTS_SHOWN = 5
+
+export function Verdict({ leaks, action }: { leaks: OverlayLeaks; action: ReactNode }) {
+  const { name, masks, patterns, verdict } = leaks
+  const { label, tone } = headline(leaks)
+  return (
+    <Notice tone={tone} title={label} action={action}>
+      <Link to={paths.overlay(name)}>{name}</Link> {version(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
+      {patterns.join(', ')}. {leaks.removed && <b>It has been removed, and no longer does. </b>}
+      {verdict?.incomplete && <b>Incomplete: {withTimes(verdict.incomplete)}.</b>}
+    </Notice>
+  )
+}
+
+const GAP_COLUMNS: Column<AgentGap>[] = [
+  { header: 'Agent', cell: ({ uid, name }) => <Link to={paths.agent(uid)}>{name || uid}</Link> },
+  { header: 'Family', cell: ({ family }) => (family ? <FamilyLink name={family} /> : '–') },
+  { header: 'Verdict', cell: ({ protection }) => protectionStatus(protection).label },
+  { header: 'First', cell: ({ fromMs }) => timestamp(fromMs) },
+  { header: 'Last', cell: ({ toMs }) => timestamp(toMs) },
+  { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
+]
+
+export function AgentGaps({ overlay, verdict: { agents } }: { overlay: string; verdict: LeakVerdict }) {
+  return (
+    agents.length > 0 && (
+      <Card title="Exposed or unknown time" flush>
+        <LongTable
+          label={`Exposed or unknown time of ${overlay}`}
+          rows={agents}
+          rowId={({ uid, family, protection, cause, fromMs }) => [uid, family, protection, cause, fromMs].join()}
+          columns={GAP_COLUMNS}
+          step={AGENTS_SHOWN}
+        />
+      </Card>
+    )
+  )
+}
+
+export function ExposedStarts({ verdict: { exposedStarts } }: { verdict: LeakVerdict }) {
+  return (
+    exposedStarts.length > 0 && (
+      <Card title="New agents start exposed">
+        {exposedStarts.map(({ family, role, remedy }) => (
+          <p key={`${family}/${role}`}>
+            <FamilyLink name={family} />, role {role}: <Message text={remedy} />
+          </p>
+        ))}
+      </Card>
+    )
+  )
+}
+
+/** What the server states apart from the verdict, and the figures behind it. */
+export function Scope({ leaks: { verdict, period, total, absent } }: { leaks: OverlayLeaks }) {
+  if (!period || !total) return null
+  const notes: Record<string, ReactNode[]> = {}
+  for (const [index, { kind, text }] of (verdict?.notes ?? []).entries()) {
+    const lines = (notes[capitalize(kind)] ??= [])
+    lines.push(
+      <div key={index}>
+        <Message text={withTimes(text)} />
+      </div>,
+    )
+  }
+  const pendingMs = period.toMs - period.completeMs
+  return (
+    <Card title="Scope">
+      <Facts
+        facts={{
+          ...notes,
+          Agents: [describeAgents(total), absent > 0n && `${count(absent)} absent`].filter(Boolean).join(', '),
+          Watched:
+            `${Math.floor(period.watched * 10_000) / 100}% of agent time, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}` +
+            (pendingMs > 0n ? `; counts for the last ${duration(pendingMs)} are still to come` : ''),
+          Records: total.matched > 0n && `${matchedShare(total)}; ${count(period.leaked)} should have been masked`,
+          Masked: total.masked > 0n && `${plural(total.masked, 'record')}, by the native engine`,
+          'Other versions': period.otherVersions.map(version).join(', '),
+        }}
+      />
+    </Card>
+  )
+}
