@@ -40,6 +40,7 @@ struct Enrolled {
 
 pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Result<(), Failure> {
     let mut config = args.supervisor;
+    config.check()?;
     if config.token_env.is_some() {
         return Err(Failure::usage(
             "--token-env does not apply: the credential is written into the config",

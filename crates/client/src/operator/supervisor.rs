@@ -16,6 +16,8 @@ use proto::telemetry::{
     AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE, READY_ATTRIBUTE,
 };
 
+use crate::exit::Failure;
+
 pub use adoption::{ConfigArgs, printed};
 
 /// Last version that needs `reports_remote_config`.
@@ -23,6 +25,12 @@ const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
 
 /// First version that supports `automatic_config_rollback`.
 const FIRST_WITH_ROLLBACK: (u64, u64) = (0, 157);
+
+/// First version known to read `CLEAR_PIPELINES`. A Supervisor skips a config file that it cannot read.
+const FIRST_WITH_SAFE_START: (u64, u64) = (0, 158);
+
+/// The last local file under `--safe-start`. It is the default of an unset variable, because a real file could go missing.
+const CLEAR_PIPELINES: &str = "env:MUSTER_SAFE_START:-{service: {pipelines: null}}";
 
 const EXECUTABLE: &str = "/usr/local/bin/otelcol-contrib";
 const STORAGE: &str = "/var/lib/otelcol/supervisor";
@@ -73,6 +81,9 @@ pub struct SupervisorArgs {
     /// Collector config on the host, which delivered configs are merged over (repeatable)
     #[arg(long, value_name = "PATH")]
     pub config_file: Vec<String>,
+    /// Run no local pipeline, so that a new collector exports nothing until Muster has configured it
+    #[arg(long)]
+    pub safe_start: bool,
     /// Extra argument for the collector (repeatable)
     #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
     pub collector_arg: Vec<String>,
@@ -90,6 +101,48 @@ pub struct SupervisorArgs {
 impl SupervisorArgs {
     fn executable(&self) -> &str {
         self.executable.as_deref().unwrap_or(EXECUTABLE)
+    }
+
+    /// In the order in which the Supervisor merges them. The delivered config follows.
+    fn local_files(&self) -> Vec<String> {
+        let mut files = self.config_file.clone();
+        files.extend(self.safe_start.then(|| CLEAR_PIPELINES.to_owned()));
+        files
+    }
+
+    /// Refuses the options with which `--safe-start` would not hold.
+    pub fn check(&self) -> Result<(), Failure> {
+        if !self.safe_start {
+            return Ok(());
+        }
+        let (major, minor) = FIRST_WITH_SAFE_START;
+        if (self.release.major, self.release.minor) < FIRST_WITH_SAFE_START {
+            return Err(Failure::usage(format!(
+                "--safe-start needs Supervisor {major}.{minor} or newer"
+            ))
+            .hint("upgrade it, or remove the pipelines from the local config"));
+        }
+        if self
+            .config_file
+            .iter()
+            .any(|it| it.ends_with("$REMOTE_CONFIG"))
+        {
+            return Err(Failure::usage(
+                "--safe-start would also clear the pipelines of $REMOTE_CONFIG",
+            )
+            .hint("leave that --config-file out: the delivered config then comes last"));
+        }
+        if self
+            .collector_arg
+            .iter()
+            .any(|it| it == "--config" || it.starts_with("--config="))
+        {
+            return Err(Failure::usage(
+                "--safe-start cannot clear the pipelines of a --config in --collector-arg",
+            )
+            .hint("pass that file with --config-file"));
+        }
+        Ok(())
     }
 }
 
@@ -210,8 +263,11 @@ fn agent(args: &SupervisorArgs) -> String {
     if args.validate_config {
         text += "  validate_config: true\n";
     }
+    if args.safe_start {
+        text += "  # The last entry clears the local pipelines. Leave its variable unset.\n";
+    }
     for (key, values) in [
-        ("config_files", &args.config_file),
+        ("config_files", &args.local_files()),
         ("args", &args.collector_arg),
     ] {
         if !values.is_empty() {
@@ -346,6 +402,7 @@ mod tests {
             passes_logs: false,
             attribute: vec![],
             config_file: vec![],
+            safe_start: false,
             collector_arg: vec![],
             apply_timeout: Duration::from_secs(30),
             validate_config: false,

@@ -90,9 +90,14 @@ fn service(name: &str) -> Result<String, &'static str> {
 pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
     use Target::{Builder, Extension, Helm, Operator, Systemd, Windows};
     let supervisor = &args.supervisor;
+    supervisor.check()?;
     let Some(target) = args.target else {
         return Ok(config(supervisor));
     };
+    if supervisor.safe_start && (args.report_only || target == Extension) {
+        return Err(Failure::usage("--safe-start needs a Supervisor")
+            .hint("mask the config of a report-only collector with `muster overlays render`"));
+    }
     match target {
         Helm | Operator if is_local(&supervisor.endpoint) => Err(Failure::usage(
             "a pod cannot reach Muster on a loopback address",

@@ -1,6 +1,7 @@
 use clap::Parser;
 use serde_json::{Value, json};
 
+use super::super::CLEAR_PIPELINES;
 use super::*;
 
 #[derive(Parser)]
@@ -126,6 +127,62 @@ fn the_operators_patch_keeps_arguments_and_lists_and_can_be_printed_again() {
             spec["env"], spec["command"]
         ));
         assert_eq!(yaml("--for=operator", &patched)["spec"], spec);
+    }
+}
+
+#[test]
+fn a_safe_start_clears_the_pipelines_after_a_pods_files_and_changes_nothing_else() {
+    let own = "{mode: daemonset, presets: {logsCollection: {enabled: true}}}";
+    let (mut safe, mut plain) = (
+        yaml("--for=helm --safe-start", own),
+        yaml("--for=helm", own),
+    );
+    assert_eq!(
+        agent(&safe["extraEnvs"])["config_files"],
+        json!(["/conf/relay.yaml", CLEAR_PIPELINES])
+    );
+    safe["extraEnvs"][0].take();
+    plain["extraEnvs"][0].take();
+    assert_eq!(safe, plain);
+    let patch = yaml(
+        "--for=operator --safe-start --executable=/otelcol",
+        &resource("mode: sidecar"),
+    );
+    assert_eq!(
+        agent(&patch["spec"]["env"])["config_files"],
+        json!(["env:OTEL_CONFIG", CLEAR_PIPELINES])
+    );
+}
+
+#[test]
+fn a_safe_start_clears_the_pipelines_after_a_hosts_files() {
+    let options = "--safe-start --config-file=a.yaml";
+    let files = json!(["a.yaml", CLEAR_PIPELINES]);
+    assert_eq!(yaml(options, "")["agent"]["config_files"], files);
+    for (target, expected) in [
+        (
+            "systemd",
+            format!("    - {}\n    - {}\n  args:", files[0], files[1]),
+        ),
+        ("windows", format!("config_files: {files}")),
+    ] {
+        let script = attempt(&format!("{options} --for={target}"), "").unwrap();
+        assert!(script.contains(&expected), "{script}");
+        assert_eq!(script.matches(CLEAR_PIPELINES).count(), 1, "{script}");
+    }
+}
+
+#[test]
+fn a_safe_start_that_would_not_hold_is_refused() {
+    for (options, said) in [
+        ("--version=0.157", "0.158 or newer"),
+        ("--for=extension", "needs a Supervisor"),
+        ("--for=helm --report-only", "needs a Supervisor"),
+        ("--config-file=$REMOTE_CONFIG", "would also clear"),
+        ("--collector-arg=--config=a.yaml", "cannot clear"),
+    ] {
+        let failure = attempt(&format!("--safe-start {options}"), "").unwrap_err();
+        assert!(format!("{failure:?}").contains(said), "{failure:?}");
     }
 }
 
