@@ -32,6 +32,9 @@ const FIRST_WITH_SAFE_START: (u64, u64) = (0, 158);
 /// The last local file under `--safe-start`. It is the default of an unset variable, because a real file could go missing.
 const CLEAR_PIPELINES: &str = "env:MUSTER_SAFE_START:-{service: {pipelines: null}}";
 
+/// The Supervisor passes this too, except when it misreads the collector's gates, as it can on a busy host.
+const ALLOW_NO_PIPELINES: &str = "--feature-gates=service.AllowNoPipelines";
+
 const EXECUTABLE: &str = "/usr/local/bin/otelcol-contrib";
 const STORAGE: &str = "/var/lib/otelcol/supervisor";
 
@@ -108,6 +111,12 @@ impl SupervisorArgs {
         let mut files = self.config_file.clone();
         files.extend(self.safe_start.then(|| CLEAR_PIPELINES.to_owned()));
         files
+    }
+
+    fn arguments(&self) -> Vec<String> {
+        let mut arguments = self.collector_arg.clone();
+        arguments.extend(self.safe_start.then(|| ALLOW_NO_PIPELINES.to_owned()));
+        arguments
     }
 
     /// Refuses the options with which `--safe-start` would not hold.
@@ -267,8 +276,8 @@ fn agent(args: &SupervisorArgs) -> String {
         text += "  # The last entry clears the local pipelines. Leave its variable unset.\n";
     }
     for (key, values) in [
-        ("config_files", &args.local_files()),
-        ("args", &args.collector_arg),
+        ("config_files", args.local_files()),
+        ("args", args.arguments()),
     ] {
         if !values.is_empty() {
             text += &format!("  {key}: {}\n", serde_json::json!(values));

@@ -7,6 +7,7 @@ pub(super) fn systemd(args: &SupervisorArgs, service: &str) -> String {
     let mut args = with_paths(args, &format!("/usr/bin/{service}"), &storage(service));
     // The script writes these two lists, and puts the service's own entries first.
     args.config_file = args.local_files();
+    args.collector_arg = args.arguments();
     args.safe_start = false;
     let [files, arguments] = [&mut args.config_file, &mut args.collector_arg]
         .map(|list| String::from_iter(list.drain(..).map(|it| format!("    - {}\n", quoted(&it)))));

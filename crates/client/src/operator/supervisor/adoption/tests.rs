@@ -1,7 +1,7 @@
 use clap::Parser;
 use serde_json::{Value, json};
 
-use super::super::CLEAR_PIPELINES;
+use super::super::{ALLOW_NO_PIPELINES, CLEAR_PIPELINES};
 use super::*;
 
 #[derive(Parser)]
@@ -168,7 +168,9 @@ fn a_safe_start_clears_the_pipelines_after_a_hosts_files() {
     ] {
         let script = attempt(&format!("{options} --for={target}"), "").unwrap();
         assert!(script.contains(&expected), "{script}");
-        assert_eq!(script.matches(CLEAR_PIPELINES).count(), 1, "{script}");
+        for added in [CLEAR_PIPELINES, ALLOW_NO_PIPELINES] {
+            assert_eq!(script.matches(added).count(), 1, "{script}");
+        }
     }
 }
 
