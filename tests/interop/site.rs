@@ -21,6 +21,8 @@ pub struct Site {
     pub cli: Cli,
     pub home: Home,
     pub server: Server,
+    /// Set with `--require-tokens`.
+    pub admin_token: Option<String>,
 }
 
 impl Site {
@@ -31,8 +33,17 @@ impl Site {
     /// As [`Site::start`], with more options for the server.
     pub fn with(options: &[&str]) -> Self {
         let server = Server::start(&[&["--offer-timeout", "2m"], options].concat());
+        let admin_token = options.contains(&"--require-tokens").then(|| {
+            let file = std::fs::read_to_string(server.data.join("admin.token")).unwrap();
+            file.trim().to_owned()
+        });
+        let mut cli = server.cli().with_patience(ROLLOUT);
+        if let Some(token) = &admin_token {
+            cli = cli.with_token(token);
+        }
         let site = Site {
-            cli: server.cli().with_patience(ROLLOUT),
+            cli,
+            admin_token,
             home: Home::new(),
             server,
         };

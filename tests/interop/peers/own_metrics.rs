@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::PermissionsExt;
 
-use super::{Home, Setup, Supervisor};
+use super::{Home, Setup, Supervisor, programs};
 
 /// A config file that the collector reads last. It keeps port 8888 free while the Supervisor bootstraps.
 const METRICS_SWITCH: &str = "metrics-switch.yaml";
@@ -22,6 +22,24 @@ impl Supervisor {
             outdated,
             None,
         )
+    }
+
+    /// As [`Supervisor::start`], with own metrics under each config that sets their port. It adds no config file.
+    pub fn start_with_own_metrics(setup: Setup<'_>, home: &Home) -> Self {
+        let wrapper = home.directory(setup.name).join("collector.sh");
+        let script = format!(
+            r#"#!/bin/bash
+if grep -qs METRICS_PORT "${{0%/*}}/storage/effective.yaml"; then
+    for it; do shift; [[ $it == *metrics.level=none ]] || set -- "$@" "$it"; done
+fi
+exec {:?} "$@"
+"#,
+            programs().join("otelcol-test")
+        );
+        std::fs::write(&wrapper, script).unwrap();
+        std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755)).unwrap();
+        let options = &[setup.options, &["--executable", wrapper.to_str().unwrap()]].concat();
+        Self::start(Setup { options, ..setup }, home)
     }
 
     /// Takes effect when its collector next starts.

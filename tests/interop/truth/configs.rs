@@ -191,7 +191,7 @@ fn edge(to: Addresses, edition: usize, tail: Tail) -> Value {
     config
 }
 
-fn logs_to(exporter: &str, settings: Value, edition: usize) -> Value {
+pub fn logs_to(exporter: &str, settings: Value, edition: usize) -> Value {
     // Without a reader of its own, every collector would want port 8888.
     let reader = json!({"pull": {"exporter": {"prometheus": {"host": "127.0.0.1", "port": "${env:METRICS_PORT}"}}}});
     json!({
@@ -209,7 +209,7 @@ fn pipeline(exporter: &str) -> Value {
     json!({"receivers": ["otlp"], "processors": ["resource", "batch"], "exporters": [exporter]})
 }
 
-fn to_backend(to: Addresses, mistake: Option<Mistake>) -> Value {
+pub fn to_backend(to: Addresses, mistake: Option<Mistake>) -> Value {
     let address = if mistake == Some(Mistake::ClosedPort) {
         free_address()
     } else {

@@ -45,6 +45,7 @@ fn run(name: &str, layout: Layout) {
     }
     let found = Vec::from_iter(violations.iter().map(|it| format!("{it:?}")));
     println!("| {name}, {layout:?}: violations {found:?}");
+    deployment.check_protection();
     match &row.expected_failure {
         None => assert!(found.is_empty(), "{found:?} in {outcomes:#?}"),
         Some(expected) => {

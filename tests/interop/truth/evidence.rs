@@ -1,9 +1,7 @@
-//! Whenever the backend got personal data, Muster's statement for that second has a match or a gap.
+//! Whenever the backend got personal data, that second is not protected. It is exposed if Muster had the pod's config.
 //!
 //! Each world has one pod, so that the gap of another cannot cover for it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -17,13 +15,12 @@ use super::backend::Fault;
 use super::configs::{OVERLAY, Shape};
 use super::ledger::Time;
 use super::operator;
+use super::protection::{self, Due, PROTECTED};
 use super::schedule::{Action, Step};
 use super::world::World;
 use crate::counts::number;
 use crate::fleet::ARRIVAL;
 
-/// The most that a record takes from its counter to a healthy backend.
-const TRANSIT: Duration = Duration::from_millis(250);
 /// A local file that takes masking out of the pipeline, and leaves the counter.
 const UNMASKED: &str = "service: {pipelines: {logs: {processors: [resource]}}}";
 
@@ -52,8 +49,8 @@ const EVENTS: [Event; 6] = [
 struct Run {
     world: World,
     shape: Shape,
-    /// When the overlay had no pattern for the personal data.
-    unwanted: Range<Time>,
+    /// What is due for personal data from each time on, oldest first. `None`: the overlay has no pattern for it.
+    duties: Vec<(Time, Option<Due>)>,
 }
 
 fn now_ms() -> u64 {
@@ -91,7 +88,7 @@ impl Run {
         Run {
             world,
             shape,
-            unwanted: Time::ZERO..Time::ZERO,
+            duties: vec![(Time::ZERO, Some(Due::Apart))],
         }
     }
 
@@ -109,16 +106,15 @@ impl Run {
     }
 
     fn statement(&self, request: Value) -> Value {
-        operator::call(&self.world.site, "OverlayService/GetLeaks", &request)["overlays"][0].take()
+        protection::statement(&self.world.site, &request)
     }
 
     fn exposures(&self) -> Vec<Time> {
-        let streams = self.world.ledger.streams();
-        let exposed = streams
-            .iter()
-            .flat_map(|it| &it.records)
-            .filter(|it| it.exposed);
-        exposed.flat_map(|it| it.arrivals.clone()).collect()
+        self.world.ledger.exposures()
+    }
+
+    fn require(&mut self, due: Option<Due>) {
+        self.duties.push((self.world.ledger.now(), due));
     }
 
     fn until_exposed(&self) {
@@ -131,7 +127,7 @@ impl Run {
         });
     }
 
-    /// Waits for five seconds with records, and with neither a match nor a gap.
+    /// Waits for five protected seconds with records, and with neither a match nor a gap.
     fn until_quiet(&self) {
         let since_ms = now_ms();
         eventually_blocking(3 * ARRIVAL, "a watched time", || {
@@ -139,8 +135,9 @@ impl Run {
             // A partition without agents confirms its time only every ten seconds.
             let until_ms = count(&self.statement(json!({}))["period"]["completeMs"]) as u64;
             let leaks = self.statement(json!({"periodMs": 5_000, "untilMs": until_ms}));
-            let is_clean =
-                count(&leaks["total"]["examined"]) > 0 && count(&leaks["total"]["matched"]) == 0;
+            let is_clean = count(&leaks["total"]["examined"]) > 0
+                && count(&leaks["total"]["matched"]) == 0
+                && leaks["verdict"]["protection"] == PROTECTED;
             holds(
                 is_clean && until_ms > since_ms + 5_000 && causes(&leaks).is_empty(),
                 leaks,
@@ -163,11 +160,29 @@ impl Run {
         }
     }
 
+    fn add_pattern(&mut self) {
+        self.require(None);
+        let mut overlay = self.shape.overlay(1);
+        let patterns = &mut overlay["spec"]["sensitive"]["patterns"];
+        let personal = std::mem::replace(
+            &mut patterns[0],
+            json!({"name": "badge", "regex": "EMP-[0-9]+", "examples": ["EMP-1"]}),
+        );
+        self.roll_out(&overlay);
+        overlay["spec"]["sensitive"]["patterns"]
+            .as_array_mut()
+            .unwrap()
+            .push(personal);
+        let started = self.roll_out(&overlay);
+        self.duties.push((started, Some(Due::Apart)));
+    }
+
     fn play(&mut self, event: Event, pause: Duration) {
         println!(
             "{:6.1} s  {event:?} after {pause:?}",
             self.world.ledger.now().as_secs_f64()
         );
+        self.require(Some(Due::Exposed));
         if !matches!(event, AddPattern | StartBeforeOffer) {
             self.world.pods[0].supervisor.override_config(UNMASKED);
             self.world
@@ -183,6 +198,7 @@ impl Run {
                 self.world.pods[0].supervisor.kill_collector();
             }
             KillMusterDuringLeak => {
+                self.require(Some(Due::NotProtected));
                 self.world.site.server.kill();
                 sleep(pause);
                 self.restart_masked();
@@ -192,20 +208,7 @@ impl Run {
                 self.forget_pod();
                 self.world.pods[0].start_successor();
             }
-            AddPattern => {
-                let (from, mut overlay) = (self.world.ledger.now(), self.shape.overlay(1));
-                let patterns = &mut overlay["spec"]["sensitive"]["patterns"];
-                let personal = std::mem::replace(
-                    &mut patterns[0],
-                    json!({"name": "badge", "regex": "EMP-[0-9]+", "examples": ["EMP-1"]}),
-                );
-                self.roll_out(&overlay);
-                overlay["spec"]["sensitive"]["patterns"]
-                    .as_array_mut()
-                    .unwrap()
-                    .push(personal);
-                self.unwanted = from..self.roll_out(&overlay);
-            }
+            AddPattern => self.add_pattern(),
             Backlog => {
                 self.world.backend.set(Some(Fault::Unavailable));
                 sleep(pause);
@@ -228,30 +231,9 @@ impl Run {
     fn check(&mut self) {
         let shown = count(&self.statement(json!({}))["total"]["matched"]);
         self.world.site.server.kill_and_restart();
-        let origin_ms = now_ms() - self.world.ledger.now().as_millis() as u64;
-        let wanted = self
-            .exposures()
-            .into_iter()
-            .filter(|it| !self.unwanted.contains(it));
-        let second = |time: Time| (origin_ms + time.as_millis() as u64) / 1000;
-        let periods = BTreeSet::from_iter(
-            wanted.map(|it| (second(it.saturating_sub(TRANSIT)), second(it) + 1)),
-        );
-        let mut covered = BTreeMap::<String, usize>::new();
-        for (from_s, to_s) in periods {
-            let leaks = self.statement(json!({"sinceMs": from_s * 1000, "untilMs": to_s * 1000}));
-            let by = if count(&leaks["total"]["matched"]) > 0 {
-                "match".to_owned()
-            } else {
-                causes(&leaks).join("+")
-            };
-            assert!(
-                !by.is_empty(),
-                "personal data arrived after {} s, but Muster says {leaks:#}",
-                from_s - origin_ms / 1000
-            );
-            *covered.entry(by).or_default() += 1;
-        }
+        protection::check(&self.world.site, &self.world.ledger, |at| {
+            self.duties.iter().rfind(|(from, _)| *from <= at)?.1
+        });
         let total = self.statement(json!({}))["total"].take();
         let issued: usize = self
             .world
@@ -264,7 +246,6 @@ impl Run {
             count(&total["matched"]) == shown && count(&total["examined"]) <= issued,
             "{shown} of {issued}: {total:#}"
         );
-        println!("periods with personal data, by what covers them: {covered:?}");
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 /// Since the start of the run.
 pub type Time = Duration;
@@ -60,6 +60,8 @@ pub struct Stream {
 
 pub struct Ledger {
     start: Instant,
+    /// From the Unix epoch to `start`.
+    origin: Duration,
     streams: Mutex<Vec<Stream>>,
 }
 
@@ -67,12 +69,27 @@ impl Ledger {
     pub fn new() -> Self {
         Ledger {
             start: Instant::now(),
+            origin: UNIX_EPOCH.elapsed().unwrap(),
             streams: Mutex::default(),
         }
     }
 
     pub fn now(&self) -> Time {
         self.start.elapsed()
+    }
+
+    pub fn unix_ms(&self, time: Time) -> u64 {
+        (self.origin + time).as_millis() as u64
+    }
+
+    /// When personal data arrived.
+    pub fn exposures(&self) -> Vec<Time> {
+        let streams = self.streams();
+        let exposed = streams
+            .iter()
+            .flat_map(|it| &it.records)
+            .filter(|it| it.exposed);
+        exposed.flat_map(|it| it.arrivals.clone()).collect()
     }
 
     pub fn streams(&self) -> MutexGuard<'_, Vec<Stream>> {

@@ -61,8 +61,11 @@ pub fn call(site: &Site, method: &str, request: &Value) -> Value {
     let (api, body) = (site.server.api, request.to_string());
     let mut stream = TcpStream::connect(api).unwrap();
     stream.set_read_timeout(Some(SOON)).unwrap();
+    let token = site.admin_token.iter();
+    let authorization =
+        String::from_iter(token.map(|it| format!("Authorization: Bearer {it}\r\n")));
     let request = format!(
-        "POST /muster.v1.{method} HTTP/1.0\r\nHost: {api}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        "POST /muster.v1.{method} HTTP/1.0\r\nHost: {api}\r\n{authorization}Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     );
     stream.write_all(request.as_bytes()).unwrap();

@@ -17,6 +17,7 @@ use crate::truth::backend::Fault;
 use crate::truth::configs::PLAN;
 use crate::truth::ledger::Time;
 use crate::truth::operator;
+use crate::truth::protection::items;
 use crate::truth::said::Statement;
 
 /// Enough for a rollout at the default export interval.
@@ -204,10 +205,6 @@ impl Deployment {
         let may_listen = json!(self.family.config).to_string().contains("$SPARE");
         pipelines.count() + usize::from(!may_listen && listens(self.spare))
     }
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// Running out of time is no failure here: the caller then finds the harm.

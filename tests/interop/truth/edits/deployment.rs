@@ -19,6 +19,7 @@ use crate::truth::configs::{OVERLAY, Shape, manifest};
 use crate::truth::ledger::{Ledger, Stream, Time};
 use crate::truth::operator;
 use crate::truth::pod::{Launch, Pod};
+use crate::truth::protection::{self, Due};
 use crate::truth::sources::{Input, Source, Traffic};
 
 pub const RECORD_BYTES: usize = 1000;
@@ -55,6 +56,8 @@ pub struct Deployment {
     /// The next change answers for the records from this time on.
     pub judged_until: Time,
     pub spare: SocketAddr,
+    /// When the family and the overlay were both stable.
+    masked_since: Time,
     layout: Layout,
     stock: bool,
     /// The `$NAMES` of `table.yaml`, with their values.
@@ -84,6 +87,7 @@ impl Deployment {
             family: Family::base().with(given),
             judged_until: Time::ZERO,
             spare: free_address(),
+            masked_since: Time::ZERO,
             layout,
             stock,
             names: Vec::new(),
@@ -219,10 +223,22 @@ impl Deployment {
         self.complete(OVERLAY);
     }
 
+    /// Fails unless Muster calls each second exposed in which an edit let personal data through.
+    pub fn check_protection(&self) {
+        protection::check(&self.site, &self.ledger, |at| {
+            Some(if at < self.masked_since {
+                Due::NoClaim
+            } else {
+                Due::Exposed
+            })
+        });
+    }
+
     fn complete(&mut self, name: &str) {
         let command = ["rollout", "start", name, "--plan=canary", "--yes", "--wait"];
         ended(&self.site.cli, &command).completed();
         self.judged_until = self.ledger.now();
+        self.masked_since = self.judged_until;
         println!("{:.1?}: {name} is stable", self.judged_until);
     }
 }

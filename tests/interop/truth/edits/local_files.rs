@@ -34,6 +34,7 @@ fn replaces_the_file_until_the_baseline(programs: &'static Path) {
     let harms = harm::of_records(&host.ledger.streams(), &always, &routes);
     assert_eq!(harms.get(&Harm::Loss), None);
     assert_eq!(host.stray_keys().first(), None);
+    host.check_protection();
 }
 
 #[test]
@@ -60,4 +61,5 @@ fn a_deletion_that_a_merged_file_undoes_fails_the_canary() {
     for expected in ["wave 1", "logs/archive", "localConfig: replace"] {
         assert!(shown.contains(expected), "{expected} is not in {shown}");
     }
+    host.check_protection();
 }

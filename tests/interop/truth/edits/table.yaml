@@ -274,7 +274,3 @@ harmful:
     given: *second_pipeline
     earlier: *no_second_pipeline
     edit: {role: {localConfig: null}}
-    expected_failure:
-      lacks: a gate on the masking of the merged config
-      right: The canary fails its wave, because the local pipeline runs again without masking.
-      violations: [SuccessDespite(Unmasked), SuccessDespite(StrayData)]
