@@ -16,6 +16,7 @@ fn counts() -> Vec<LeakCount> {
 #[test]
 fn checkpoints_and_buckets_are_frozen() {
     let recording = LeakRecording {
+        positions: vec![],
         first_s: 1,
         complete_s: 2,
         ended: true,
@@ -84,6 +85,7 @@ fn matches_are_frozen() {
         totals: vec![LeakCount::default()],
     };
     let agent = AgentMatches {
+        gaps: vec![],
         name: "c".into(),
         spans: vec![span],
     };

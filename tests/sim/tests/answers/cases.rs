@@ -40,6 +40,8 @@ pub enum Step {
     Overlay(Map),
     Rename(String),
     Local(Map),
+    /// A local file that takes effect with the next restart.
+    Dormant(Map),
     Override(Map),
     Pin,
     Match,

@@ -20,6 +20,8 @@ pub struct Collector {
     pub agent: Agent,
     /// A local file that is merged before the remote config.
     pub local: Map,
+    /// Replaces it at the next restart.
+    pub dormant: Option<Map>,
     /// A local file that is merged after the remote config.
     pub overrides: Map,
     /// Each export has one match.
@@ -65,6 +67,9 @@ impl Collector {
     }
 
     pub fn restart(&mut self) {
+        if let Some(file) = self.dormant.take() {
+            self.local = file;
+        }
         self.matches |= self.matches_after_restart;
         self.process = Process {
             effective: self.resolve(self.config()),

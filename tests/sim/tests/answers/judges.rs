@@ -125,7 +125,7 @@ fn leak_report(situation: &Situation<'_>) -> String {
         ..Default::default()
     };
     let leaks = leaks::of(&server.cx, &server.documents(), OVERLAY, &request).unwrap();
-    match leaks.report.agents.iter().find(|it| it.name == name) {
+    let status = match leaks.report.agents.iter().find(|it| it.name == name) {
         None => "not listed".to_owned(),
         Some(it) if it.matched > 0 || it.detail.is_empty() => it.status.name().to_owned(),
         // Advice follows the colon.
@@ -134,7 +134,8 @@ fn leak_report(situation: &Situation<'_>) -> String {
             it.status.name(),
             it.detail.split(": ").next().unwrap()
         ),
-    }
+    };
+    format!("{:?}; {status}", leaks.present.protection())
 }
 
 /// What the recorder has stored about both collectors, as the statement about a period without changes gives it.
@@ -152,8 +153,10 @@ async fn recorder(situation: &mut Situation<'_>) -> String {
             .unwrap();
     let gaps = list_or("none", statement.causes.into_iter().map(|it| it.cause));
     format!(
-        "{} watched, {} masked, gaps: {gaps}",
-        statement.watched, statement.masked
+        "{}; {} watched, {} masked, gaps: {gaps}",
+        statement.headline.split(':').next().unwrap(),
+        statement.watched,
+        statement.masked
     )
 }
 

@@ -2,6 +2,7 @@
 //!
 //! `MUSTER_BLESS=1 cargo test -p sim --features suites answers` rewrites `answers.txt`. Review the diff.
 
+mod agreement;
 mod cases;
 mod collector;
 mod judges;

@@ -87,6 +87,7 @@ impl<'s> Situation<'s> {
                 self.subject.local.clone_from(file);
                 self.subject.restart();
             }
+            Step::Dormant(file) => self.subject.dormant = Some(file.clone()),
             Step::Override(file) => {
                 self.subject.overrides.clone_from(file);
                 self.subject.restart();

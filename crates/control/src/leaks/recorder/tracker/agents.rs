@@ -16,6 +16,7 @@ use proto::uid::Uid;
 use state::inventory::Row;
 
 use super::{Tracked, Tracker};
+use crate::leaks::examiner::Examined;
 use crate::leaks::matches;
 use crate::leaks::recorder::rules::Group;
 use crate::survey::short;
@@ -25,6 +26,30 @@ use crate::survey::verdicts::Judge;
 const UID_AGE_MS_MAX: u64 = 3_600_000;
 /// A collector that registers within this time is new. An older one may have been counted before it was forgotten.
 const REGISTRATION_MS: u64 = 30_000;
+
+impl Tracked {
+    fn follow_link(&mut self, row: &Row, has_restarted: bool, previous_ms: u64) {
+        // Until its collector is up, a returning agent's record has the start of the one before.
+        let started_ms = earliest(
+            previous_ms,
+            (has_restarted || row.healthy).then_some(row.started_ms),
+        );
+        match row.link {
+            Link::Connected => self.watch.connect(started_ms, self.said_goodbye),
+            _ => self.watch.disconnect(row.link_since_ms),
+        }
+        self.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+    }
+
+    /// A new agent's `first` config can last less than a pass, so it comes from its record.
+    fn begin(&mut self, row: &Row, first: Option<Setup>, present: Setup, now_ms: u64) {
+        if let Some(first) = first {
+            self.watch.set(first, now_ms, now_ms);
+        } else if row.delivery.is_none() && present != Setup::Undecided {
+            self.watch.expect_first_collector(now_ms);
+        }
+    }
+}
 
 impl Tracker {
     /// Reads the agents whose records have changed.
@@ -89,7 +114,9 @@ impl Tracker {
             self.rules.examiner(),
             self.now_ms,
         );
-        let examined = examiner.examine(&scoped, row, verdicts);
+        let Examined {
+            setup, judgement, ..
+        } = examiner.examine(&scoped, row, verdicts);
         let group = self.rules.group(&scoped, row);
         let group = self
             .groups
@@ -104,31 +131,13 @@ impl Tracker {
         let has_restarted =
             std::mem::replace(&mut agent.started_ms, row.started_ms) != row.started_ms;
         let mut since_ms = earliest(previous_ms, has_restarted.then_some(row.started_ms));
-        match row.link {
-            Link::Connected => agent.watch.connect(
-                earliest(
-                    previous_ms,
-                    Some(row.started_ms).filter(|_| has_restarted || row.healthy),
-                ),
-                agent.said_goodbye,
-            ),
-            _ => agent.watch.disconnect(row.link_since_ms),
-        }
+        agent.follow_link(row, has_restarted, previous_ms);
         if agent.is_new && agent.watch.setup() == Setup::Undecided {
-            // Its first config can last less than a pass, so its record keeps what that was.
-            match examiner.first_setup(&scoped, row) {
-                Some(first) => {
-                    agent.watch.set(first, since_ms, now_ms);
-                    since_ms = first_config(partition, row).map_or(since_ms, |it| it.offered_ms);
-                }
-                None if row.delivery.is_none() && examined.setup != Setup::Undecided => {
-                    agent.watch.expect_first_collector(now_ms)
-                }
-                None => {}
-            }
+            since_ms = first_config(partition, row).map_or(since_ms, |it| it.offered_ms);
+            agent.begin(row, examiner.first_setup(&scoped, row), setup, now_ms);
         }
-        let has_changed = ![Setup::Undecided, agent.watch.setup()].contains(&examined.setup);
-        if has_changed && let Some(ended) = agent.watch.set(examined.setup, since_ms, now_ms) {
+        let has_changed = ![Setup::Undecided, agent.watch.setup()].contains(&setup);
+        if has_changed && let Some(ended) = agent.watch.set(setup, since_ms, now_ms) {
             self.add(row.uid, &agent, ended, 0);
         }
         if has_restarted {
@@ -137,17 +146,12 @@ impl Tracker {
         if row.crashed().is_some() || matches!(row.reported, Some((_, Reported::Failed))) {
             agent.watch.note_crash();
         }
-        agent.detail = examined
-            .judgement
-            .standing
-            .gap()
-            .map_or("", |it| short(it.1))
-            .into();
+        agent.detail = judgement.standing.gap().map_or("", |it| short(it.1)).into();
         (agent.group, agent.is_forgotten) = (group, false);
-        agent.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+
         // A new gap is committed with this pass.
         if has_changed
-            && examined.setup.grade().is_some()
+            && setup.grade().is_some()
             && let Some(begun) = agent.watch.advance(now_ms, agent.group.interval_ms)
         {
             self.add(row.uid, &agent, begun, 0);
