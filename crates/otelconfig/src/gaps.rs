@@ -1,6 +1,7 @@
 //! Why an agent does not follow an overlay or a policy. [`Demand`] decides whether it does.
 
 mod demand;
+mod lost;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -2,6 +2,7 @@
 
 mod compose;
 mod remove;
+pub mod signals;
 pub mod stages;
 #[cfg(test)]
 mod tests;

@@ -2,11 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::settings::{added_settings, missing_setting};
+use super::lost::{Loss, losses};
+use super::settings::{added_settings, is_empty, missing_setting};
 use crate::model::{Config, Kind};
-use crate::overlay::Overlay;
+use crate::overlay::{Overlay, signals};
 use crate::search::{Allowlist, Topology};
-use crate::sensitive::branch;
+use crate::sensitive::{branch, masks};
 use crate::telemetry;
 use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
 use crate::value::{Map, Segment, Value};
@@ -190,12 +191,20 @@ fn broken(sentences: Vec<String>) -> Verdict {
 
 /// The best verdict. If all are broken, it is about a version whose processors the config has, or else about the first.
 fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]) -> Verdict {
+    let mut counters = versions
+        .iter()
+        .filter_map(|it| it.overlay.sensitive.as_ref());
+    let has_counter = counters.any(|it| {
+        config
+            .at(&["connectors", &branch::entry(it.counter)])
+            .is_some()
+    });
     let judged = versions
         .iter()
         .zip(components)
         .enumerate()
         .map(|(at, (it, defined))| {
-            let verdict = by_overlay(config, &it.overlay, defined);
+            let verdict = by_overlay(config, &it.overlay, defined, has_counter);
             let mut ids = Config::of(defined).defined(Kind::Processor);
             let is_absent = matches!(verdict, Verdict::Broken(_))
                 && ids.all(|id| config.at(&["processors", id]).is_none());
@@ -205,7 +214,8 @@ fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]
 }
 
 /// Whether the counter of a masking overlay is complete is a question of its own, since the data is masked either way.
-fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict {
+/// `has_counter` says that the config has the counter of an accepted version, and so does not run another.
+fn by_overlay(config: &Value, overlay: &Overlay, components: &Value, has_counter: bool) -> Verdict {
     if let Some(counter) = overlay.only_counts() {
         return by_counter(config, counter, components);
     }
@@ -216,7 +226,15 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value) -> Verdict 
         return Verdict::Unaffected;
     }
     let inserted = overlay.insert.iter().map(|it| (it.kind, it.id.as_str()));
-    by_settings(config, components, gaps, inserted)
+    // Other statements that still mask can be another version's.
+    let may_be_another_version = |id: &str, loss: &Loss| match (&overlay.sensitive, loss.signal) {
+        (None, _) => !loss.is_total,
+        (_, Some(signal)) => {
+            !has_counter && !masks::patterns(Config::of(config), id, signal).is_empty()
+        }
+        _ => false,
+    };
+    by_settings(config, components, gaps, inserted, may_be_another_version)
 }
 
 fn by_counter(config: &Value, counter: u32, components: &Value) -> Verdict {
@@ -234,6 +252,7 @@ fn by_counter(config: &Value, counter: u32, components: &Value) -> Verdict {
         components,
         gaps,
         counting.map(|id| (Kind::Processor, id)),
+        |_, _| false,
     )
 }
 
@@ -242,34 +261,56 @@ fn by_settings<'a>(
     config: &Value,
     components: &Value,
     mut gaps: Vec<String>,
-    compared: impl Iterator<Item = (Kind, &'a str)>,
+    compared: impl Iterator<Item = (Kind, &'a str)> + Clone,
+    may_be_another_version: impl Fn(&str, &Loss) -> bool,
 ) -> Verdict {
     gaps.extend(added_settings(components, config));
+    let mut altered = vec![];
+    for (_, id) in compared.clone().filter(|it| it.0 == Kind::Processor) {
+        for loss in losses(config, components, id) {
+            match may_be_another_version(id, &loss) {
+                true => altered.push((Kind::Processor, id)),
+                false => gaps.push(loss.sentence),
+            }
+        }
+    }
     if !gaps.is_empty() {
         return Verdict::Broken(gaps);
     }
     for (kind, id) in compared {
         let section = kind.section();
-        let alone = |document: &Value| {
-            let component = Map::from([(id.to_owned(), document.at(&[section, id])?.clone())]);
-            Some(Value::Map(Map::from([(
-                section.to_owned(),
-                Value::Map(component),
-            )])))
+        let [Some(wanted), Some(found)] = [components, config].map(|it| it.at(&[section, id]))
+        else {
+            continue;
         };
-        if let Some((wanted, found)) = alone(components).zip(alone(config))
-            && crate::consistency::content(&wanted, &found, &[]).is_drift()
+        let wanted = needed(wanted, found, &signals::unused(config, id));
+        let alone = |settings: &Value| {
+            let component = Map::from([(id.to_owned(), settings.clone())]);
+            Value::Map(Map::from([(section.to_owned(), Value::Map(component))]))
+        };
+        if altered.contains(&(kind, id))
+            || crate::consistency::content(&alone(&wanted), &alone(found), &[]).is_drift()
         {
             return Verdict::Altered(format!(
                 "{kind} {id} has other settings than the overlay gives it"
             ));
         }
-        if let Some(key) = missing_setting(components.at(&[section, id]), config.at(&[section, id]))
-        {
+        if let Some(key) = missing_setting(&wanted, found) {
             return Verdict::Unknown(format!(
                 "{kind} {id} does not report the overlay's setting {key}"
             ));
         }
     }
     Verdict::Met
+}
+
+/// A rendered config leaves out the `unused` settings, which are those of the signals that it does not have.
+fn needed(wanted: &Value, found: &Value, unused: &[&str]) -> Value {
+    let mut needed = wanted.clone();
+    if let Value::Map(settings) = &mut needed {
+        settings.retain(|key, _| {
+            !(unused.contains(&key.as_str()) && found.at(&[key]).is_none_or(is_empty))
+        });
+    }
+    needed
 }

@@ -57,18 +57,14 @@ fn added(wanted: &Value, found: &Value) -> Vec<String> {
 }
 
 /// A missing key is no drift, because collectors leave empty values out of their reports. It proves no setting either.
-pub(super) fn missing_setting<'v>(
-    wanted: Option<&'v Value>,
-    found: Option<&Value>,
-) -> Option<&'v String> {
-    // A config that has no pipeline for the component does not define it.
-    let (mut settings, found) = (wanted?.as_map()?.iter(), found?);
+pub(super) fn missing_setting<'v>(wanted: &'v Value, found: &Value) -> Option<&'v String> {
+    let mut settings = wanted.as_map()?.iter();
     let is_set = |value: &Value| !is_empty(value) && !is_unresolved(value);
     let missing = settings.find(|(key, value)| is_set(value) && found.at(&[key]).is_none());
     missing.map(|(key, _)| key)
 }
 
-fn is_empty(value: &Value) -> bool {
+pub(super) fn is_empty(value: &Value) -> bool {
     match value {
         Value::Map(map) => map.is_empty(),
         Value::List(list) => list.is_empty(),

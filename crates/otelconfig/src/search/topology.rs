@@ -37,7 +37,7 @@ struct Pipeline {
 fn components(whole: &Value, pipeline: model::Pipeline<'_>) -> Vec<Component> {
     let masked = pipeline
         .reached(Kind::Processor)
-        .flat_map(|id| masks::patterns(Config::of(whole), id));
+        .flat_map(|id| masks::patterns(Config::of(whole), id, pipeline.signal()));
     let listed = pipeline
         .components()
         .map(|(kind, id)| Component::new(kind, id));

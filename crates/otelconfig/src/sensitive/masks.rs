@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use super::branch::{self, Id, NATIVE, UNREADABLE};
 use super::{KEYS, compile_re2, statements};
 use crate::model::{Config, Kind, type_of};
+use crate::overlay::signals;
 use crate::value::Value;
 
 /// Stands before a pattern where a processor is expected, as in `mask:email`. No component ID has a colon in its type.
@@ -27,13 +28,18 @@ pub fn is_built_in(name: &str) -> bool {
     [ANY, KEYS].contains(&name) || super::built_in_names().contains(&name)
 }
 
-/// The patterns that this processor masks. `config` must still have its counting branches.
-pub(crate) fn patterns<'c>(config: Config<'c>, processor: &str) -> Vec<&'c str> {
+/// The patterns that this processor masks in one signal. `config` must still have its counting branches.
+pub fn patterns<'c>(config: Config<'c>, processor: &str, signal: &str) -> Vec<&'c str> {
     let Some(settings) = config.settings(Kind::Processor, processor) else {
         return vec![];
     };
     match type_of(processor) {
-        "transform" => of_stock_engine(config, settings),
+        "transform" => of_stock_engine(
+            config,
+            processor,
+            signals::statements(settings, signal),
+            signal,
+        ),
         NATIVE => of_native_engine(settings),
         _ if processor == MASK_EMAILS && blocks_addresses(settings) => vec!["email"],
         _ => vec![],
@@ -69,8 +75,17 @@ fn blocks_addresses(settings: &Value) -> bool {
         .any(|it| compile_re2(it).is_ok_and(|it| it.is_match("jane@example.com")))
 }
 
-/// The masking statements do not name their patterns, but the filters of the same overlay's counter do.
-fn of_stock_engine<'c>(config: Config<'c>, masking: &Value) -> Vec<&'c str> {
+/// The masking statements do not name their patterns, but the filters of the same overlay's counter do. Without
+/// one, a custom pattern has no name, and [`ANY`] stands for it.
+fn of_stock_engine<'c>(
+    config: Config<'c>,
+    processor: &str,
+    masking: &[Value],
+    signal: &str,
+) -> Vec<&'c str> {
+    if masking.len() < 2 {
+        return vec![];
+    }
     let filters = config
         .defined(Kind::Processor)
         .filter_map(|id| Some((Id::of_filter(id)?, id.rsplit('.').next()?)));
@@ -79,13 +94,26 @@ fn of_stock_engine<'c>(config: Config<'c>, masking: &Value) -> Vec<&'c str> {
             Kind::Processor,
             &format!("transform/{}", branch::name(*counter)),
         );
-        marking.is_some_and(|it| statements::masks_what_is_marked(masking, it))
+        marking.is_some_and(|it| {
+            statements::masks_what_is_marked(masking, signals::statements(it, signal))
+        })
     };
     let mut counters = filters
         .clone()
         .filter(|(id, _)| id.pattern.is_none())
         .map(|(id, _)| id.counter);
     let own = counters.find(is_own);
+    // Statements that disagree with their own counter were edited.
+    let overlay = processor.strip_prefix("transform/");
+    let has_counter = filters
+        .clone()
+        .any(|(id, label)| id.pattern.is_none() && Some(label) == overlay);
+    if own.is_none() && !has_counter {
+        return match statements::masked(masking, signal) {
+            Some(names) if names.is_empty() => vec![ANY],
+            names => names.unwrap_or_default(),
+        };
+    }
     filters
         .filter(|(id, _)| Some(id.counter) == own && id.pattern.is_some_and(|it| it != UNREADABLE))
         .map(|(_, label)| label)

@@ -8,11 +8,13 @@
 
 mod group;
 mod mask;
+mod read;
 mod search;
 
 use super::{DEFAULT_RELEASE, MASK, Sensitive};
 use crate::value::Value;
 use group::{DATA_POINT, EXEMPLAR, Group, LOG, Level, SCOPE, SPAN, SPAN_EVENT};
+pub(super) use read::masked;
 
 /// The attribute in which a copy lists the patterns that it matches, each as [`label`] writes it.
 pub(super) const MATCHES: &str = r#""muster.matches""#;
@@ -32,21 +34,14 @@ pub(super) fn is_generated(settings: &Value) -> bool {
     mentions(settings, search::SCREENED)
 }
 
-/// Whether `masking` is the masking processor that was written together with `marking`. In every release they have the same
-/// screens, and so the same patterns.
-pub(super) fn masks_what_is_marked(masking: &Value, marking: &Value) -> bool {
-    ["log_statements", "trace_statements", "metric_statements"]
-        .iter()
-        .all(|key| {
-            let [own, other] = [masking, marking]
-                .map(|it| it.at(&[key]).and_then(Value::as_list).unwrap_or_default());
-            let mut levels = own.chunks_exact(2).zip(other.chunks_exact(2));
-            own.len() >= 2
-                && own.len() == other.len()
-                && levels.all(|(own, other)| {
-                    own[0] == other[0] && own[1] != other[1] && mentions(&own[1], MASK)
-                })
-        })
+/// Whether one signal's groups in `masking` were written together with those in `marking`. In every release they have the
+/// same screens, and so the same patterns.
+pub(super) fn masks_what_is_marked(masking: &[Value], marking: &[Value]) -> bool {
+    let mut levels = masking.chunks_exact(2).zip(marking.chunks_exact(2));
+    masking.len() >= 2
+        && masking.len() == marking.len()
+        && levels
+            .all(|(own, other)| own[0] == other[0] && own[1] != other[1] && mentions(&own[1], MASK))
 }
 
 fn mentions(value: &Value, text: &str) -> bool {
