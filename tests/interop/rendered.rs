@@ -1,7 +1,9 @@
 //! Collectors whose config Git delivers, with the overlays rendered into it.
 
+use std::process::Command;
+
 use serde_json::Value;
-use system_tests::server::free_address;
+use system_tests::server::{binary, free_address};
 use system_tests::wait::{eventually_blocking, holds};
 
 use crate::fleet::{ARRIVAL, arrives, watch};
@@ -39,12 +41,16 @@ fn deploy(site: &Site, name: &str, options: &[&str]) -> Plain {
         name,
         &reporting.replace("interval: 60000", "interval: 2000"),
     );
-    let render = |mode| {
+    let render = |mode, options: &[&str]| {
         site.cli
             .run(&[&["overlays", "render", "-f", &file, mode], options].concat())
             .code
     };
-    assert_eq!(["--check", "--write", "--check"].map(render), [9, 0, 0]);
+    assert_eq!(
+        ["--check", "--write", "--check"].map(|mode| render(mode, options)),
+        [9, 0, 0]
+    );
+    assert_eq!(render("--check", &[]), 0, "the file remembers its options");
     let (otlp, sink) = (free_address(), site.file(&format!("{name}.jsonl"), ""));
     let collector = Plain::start(
         &programs().join("otelcol-slim"),
@@ -96,4 +102,35 @@ fn a_rendered_config_is_masked_and_verified_only_if_it_counts() {
     ] {
         assert!(certificate.to_string().contains(said), "{certificate:#}");
     }
+}
+
+#[test]
+fn slow_helm_runs_the_command_as_its_post_renderer() {
+    const SCRIPT: &str = r#"
+        cd "$(mktemp -d -p "$HOME")"
+        ln -s "$MUSTER" muster
+        export PATH="$PWD:$PATH" HELM_DATA_HOME="$PWD"
+        helm plugin install "$TESTS/../deploy/helm/post-renderer" >&2
+        helm template otel "$TESTS/kubernetes/plain-chart" --set mode=daemonset \
+            --post-renderer muster --post-renderer-args --overlay=pii"#;
+    let site = Site::start();
+    let helm = || {
+        Command::new("sh")
+            .args(["-ec", SCRIPT])
+            .env("HOME", site.home.path())
+            .env("TESTS", env!("CARGO_MANIFEST_DIR"))
+            .env("MUSTER", binary())
+            .env("MUSTER_SERVER", site.server.api_url())
+            .output()
+            .unwrap()
+    };
+    site.cli
+        .ok(&["apply", "-f", &site.file("overlay.yaml", OVERLAY)]);
+    assert!(!helm().status.success(), "the overlay is not stable yet");
+    watch(&site.cli, &site.roll_out("overlay/pii")).completed();
+    let output = helm();
+    let manifests = String::from_utf8_lossy(&output.stdout);
+    assert!(manifests.contains("checksum/muster-overlays"), "{output:?}");
+    let file = site.file("manifests.yaml", &manifests);
+    site.cli.ok(&["overlays", "render", "-f", &file, "--check"]);
 }

@@ -80,6 +80,29 @@ fn is_deleted(documents: &Documents, view: &api::Overlay) -> bool {
     is_absent(view.latest) && is_absent(view.stable) && view.adopted == 0 && view.rollout.is_empty()
 }
 
+fn to_render(documents: &Documents, hides_secrets: bool) -> render::Overlays {
+    let stable = Vec::from_iter(documents.stable_overlays());
+    let secret = stable
+        .iter()
+        .filter(|(_, it)| {
+            hides_secrets && it.sensitive.is_none() && secrets::has_secrets(&it.config)
+        })
+        .map(|(_, it)| it.name.clone())
+        .collect();
+    let heads = documents.overlays.values().map(|doc| &doc.value);
+    let unreleased = heads
+        .filter(|it| it.latest != it.stable)
+        .filter_map(|head| {
+            let latest = documents.overlay(&head.name, head.latest)?;
+            (!latest.is_removal()).then_some((latest.name, head.latest))
+        });
+    render::Overlays {
+        stable,
+        unreleased: unreleased.collect(),
+        secret,
+    }
+}
+
 fn policy_view(stored: &store::FleetPolicy) -> api::Policy {
     let policy = fleet_policy(stored);
     api::Policy {
@@ -151,22 +174,14 @@ impl OverlayService for Api {
         let hides_secrets = is_team || Api::hides_secrets(&request);
         let (request, documents) = (request.get_ref(), self.node.control.read().clone());
         let rendered = heavy::scan(|| {
-            let chosen = render::choose(documents.stable_overlays().collect(), request)
-                .map_err(Status::failed_precondition)?;
-            let mut written = chosen
-                .overlays
-                .iter()
-                .filter(|(_, it)| it.sensitive.is_none());
-            if let Some((_, it)) =
-                written.find(|(_, it)| hides_secrets && secrets::has_secrets(&it.config))
-            {
-                let message = format!(
-                    "overlay {} has a literal secret, which your role may not read: ask its owner to use a reference",
-                    it.name
-                );
-                return Err(Status::permission_denied(message));
-            }
-            render::render(request, chosen).map_err(Status::invalid_argument)
+            render::render(request, &to_render(&documents, hides_secrets)).map_err(|error| {
+                let message = error.to_string();
+                match error {
+                    render::Error::File(_) => Status::invalid_argument(message),
+                    render::Error::Overlay(_) => Status::failed_precondition(message),
+                    render::Error::Secret(_) => Status::permission_denied(message),
+                }
+            })
         });
         rendered.await.map(Response::new)
     }

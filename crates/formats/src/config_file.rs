@@ -1,19 +1,17 @@
 //! Finds the collector config in a file: a plain config, a ConfigMap, a resource of the Operator or Helm values.
 
+mod locate;
+pub(crate) mod marks;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use otelconfig::model::{Kind, PIPELINES};
-use otelconfig::value::{Path, Value};
-use proto::yaml::Budget;
+use otelconfig::value::{Path, Segment, Value};
 
 use crate::yaml_file::YamlFile;
-
-/// Follows the ID of each component that [`crate::render`] adds, so that the next rendering can remove it.
-const RENDERED: &str = "# added by muster overlays render";
-
-/// Configs that one error names.
-const NAMED_MAX: usize = 10;
+use marks::RENDERED;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Form {
@@ -29,13 +27,16 @@ pub enum Form {
 }
 
 /// Where a config is.
-struct Location {
-    name: String,
+#[derive(Clone)]
+pub(crate) struct Location {
+    pub name: String,
     form: Form,
     document: usize,
     /// Of the Kubernetes object, which can be an item of a `List`.
     object: Path,
     path: Path,
+    /// Within the text at `path`, if that has values around the config.
+    inner: Path,
 }
 
 /// A file, and one config in it.
@@ -50,14 +51,25 @@ impl ConfigFile {
     /// `select` is a part of the config's name, or empty if the file has only one.
     pub fn read(text: &str, select: &str) -> Result<Self, String> {
         let file = YamlFile::parse(text)?;
-        let documents = file.documents().iter().enumerate();
-        let mut budget = Budget::default();
-        let location = choose(
-            documents
-                .flat_map(|(at, it)| locate(it, at, &Path::root(), &mut budget))
-                .collect(),
-            select,
-        )?;
+        let location = locate::choose(locate::all(file.documents()), select)?;
+        Self::new(file, location)
+    }
+
+    /// The selected config, or all of them if `select` is empty.
+    pub(crate) fn find(text: &str, select: &str) -> Result<Vec<Location>, String> {
+        let all = locate::all(YamlFile::parse(text)?.documents());
+        match select.is_empty() && !all.is_empty() {
+            true => Ok(all),
+            false => Ok(vec![locate::choose(all, select)?]),
+        }
+    }
+
+    /// `text` is the one in which `location` was found, or an edit of it.
+    pub(crate) fn at(text: &str, location: &Location) -> Result<Self, String> {
+        Self::new(YamlFile::parse(text)?, location.clone())
+    }
+
+    fn new(file: YamlFile, location: Location) -> Result<Self, String> {
         let (name, value) = (
             &location.name,
             file.documents()[location.document].get(&location.path),
@@ -98,6 +110,42 @@ impl ConfigFile {
         document.get(&self.location.object).unwrap_or(document)
     }
 
+    pub(crate) fn documents(&self) -> &[Value] {
+        self.file.documents()
+    }
+
+    /// The map that has the config as an entry: a chart's values, or a resource's spec.
+    pub(crate) fn siblings(&self) -> &Value {
+        let Location {
+            document,
+            path,
+            inner,
+            ..
+        } = &self.location;
+        let (root, path) = match &self.embedded {
+            Some(values) if !inner.is_root() => (&values.documents()[0], inner),
+            _ => (&self.documents()[*document], path),
+        };
+        let parent = path.segments().split_last().and_then(|(_, parents)| {
+            parents
+                .iter()
+                .try_fold(root, |node, segment| match segment {
+                    Segment::Key(key) => node.at(&[key]),
+                    Segment::Index(at) => node.as_list()?.get(*at),
+                })
+        });
+        parent.unwrap_or(&Value::Null)
+    }
+
+    /// Whether it only adds settings to another config. A chart or a reference could supply pipelines.
+    pub(crate) fn is_fragment(&self) -> bool {
+        let expanded = self.config().as_map().map(otelconfig::merge::expand);
+        let config = Value::Map(expanded.unwrap_or_default());
+        matches!(self.form(), Form::Plain | Form::ConfigMap)
+            && config.at(&PIPELINES).is_none()
+            && config.at(&["service"]).and_then(Value::as_str).is_none()
+    }
+
     pub fn config(&self) -> &Value {
         let (file, document, path) = self.innermost();
         file.documents()[document]
@@ -111,31 +159,49 @@ impl ConfigFile {
         file.extract(document, &path)
     }
 
-    /// The config without what an earlier rendering added.
-    pub fn unrendered(&self) -> Value {
+    /// The components that a rendering has marked, each with the rest of its comment.
+    pub(crate) fn rendered(&self) -> Vec<(Kind, String, String)> {
         let (file, document, path) = self.innermost();
         let marked = |kind: Kind| {
-            file.commented(document, &path.key(kind.section()), RENDERED)
-                .into_iter()
-                .map(move |id| (kind, id))
+            let all = file.commented(document, &path.key(kind.section()), RENDERED);
+            all.into_iter().map(move |(id, rest)| (kind, id, rest))
         };
-        otelconfig::overlay::without(
-            self.config(),
-            &Kind::ALL.into_iter().flat_map(marked).collect(),
-        )
+        Kind::ALL.into_iter().flat_map(marked).collect()
     }
 
-    /// The whole file with another config. `rendered` are the paths of the components to mark.
-    pub fn with(&self, config: Value, rendered: &[Path]) -> Result<String, String> {
+    /// The config without these components, and without what a rendering has marked.
+    pub(crate) fn without(&self, mut components: BTreeSet<(Kind, String)>) -> Value {
+        components.extend(self.rendered().into_iter().map(|(kind, id, _)| (kind, id)));
+        let mut config = otelconfig::overlay::without(self.config(), &components);
         let (file, document, path) = self.innermost();
-        let rendered = Vec::from_iter(rendered.iter().map(|it| path.join(it)));
-        let text = file
-            .with(document, &path, config)?
-            .with_comments(document, &rendered, RENDERED);
-        if self.embedded.is_none() {
+        marks::restore(&mut config, file, document, &path);
+        config
+    }
+
+    /// The whole file with another config.
+    pub fn with(&self, config: Value) -> Result<String, String> {
+        let (file, document, path) = self.innermost();
+        self.around(file.with(document, &path, config)?.text().to_owned())
+    }
+
+    /// As [`Self::with`], with these comments in place of those of an earlier rendering.
+    pub(crate) fn with_marks(
+        &self,
+        config: Value,
+        comments: &[(Path, String)],
+    ) -> Result<String, String> {
+        let (file, document, path) = self.innermost();
+        let edited = file.with(document, &path, config)?;
+        self.around(edited.with_comments(document, &path, comments, &marks::ALL)?)
+    }
+
+    /// The whole file with another innermost text.
+    fn around(&self, text: String) -> Result<String, String> {
+        let Some(before) = self.embedded.as_ref().map(YamlFile::text) else {
             return Ok(text);
-        }
-        let text = text.trim_end_matches('\n').to_owned() + "\n";
+        };
+        let end = &before[before.trim_end_matches('\n').len()..];
+        let text = text.trim_end_matches('\n').to_owned() + end;
         let outer = self
             .file
             .with(self.location.document, &self.location.path, text.into())?;
@@ -144,7 +210,7 @@ impl ConfigFile {
 
     fn innermost(&self) -> (&YamlFile, usize, Path) {
         match &self.embedded {
-            Some(embedded) => (embedded, 0, Path::root()),
+            Some(embedded) => (embedded, 0, self.location.inner.clone()),
             None => (
                 &self.file,
                 self.location.document,
@@ -152,136 +218,4 @@ impl ConfigFile {
             ),
         }
     }
-}
-
-fn choose(mut found: Vec<Location>, select: &str) -> Result<Location, String> {
-    if found.is_empty() {
-        return Err("it has no collector config: pass a config, a ConfigMap, an OpenTelemetryCollector resource, or what `helm template` prints".to_owned());
-    }
-    let names = Vec::from_iter(found.iter().take(NAMED_MAX).map(|it| &*it.name)).join(", ");
-    let is_exact = found.iter().any(|it| it.name == select);
-    found.retain(|it| match is_exact {
-        true => it.name == select,
-        false => select.is_empty() || format!("/{}/", it.name).contains(&format!("/{select}/")),
-    });
-    match found.len() {
-        0 => Err(format!(
-            "it has no config `{select}`: pass --select with one of {names}"
-        )),
-        1 => Ok(found.remove(0)),
-        several => Err(format!(
-            "it has {several} configs: pass --select with one of {names}"
-        )),
-    }
-}
-
-fn locate(object: &Value, document: usize, at: &Path, budget: &mut Budget) -> Vec<Location> {
-    let text = |keys: &[&str]| object.at(keys).and_then(Value::as_str).unwrap_or_default();
-    let location = |form, keys: &[&str], last: &str| {
-        let parts = [
-            text(&["kind"]),
-            text(&["metadata", "namespace"]),
-            text(&["metadata", "name"]),
-            last,
-        ];
-        let name = Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join("/");
-        Location {
-            name,
-            form,
-            document,
-            object: at.clone(),
-            path: at.join(&Path::of(keys.iter().copied())),
-        }
-    };
-    match text(&["kind"]) {
-        "List" => {
-            let items = object
-                .at(&["items"])
-                .and_then(Value::as_list)
-                .unwrap_or_default();
-            let items = items.iter().enumerate();
-            items
-                .flat_map(|(index, it)| locate(it, document, &at.key("items").index(index), budget))
-                .collect()
-        }
-        "ConfigMap" => {
-            let entries = object
-                .at(&["data"])
-                .and_then(Value::as_map)
-                .into_iter()
-                .flatten();
-            let configs =
-                entries.filter(|(_, it)| it.as_str().is_some_and(|it| is_config_text(it, budget)));
-            configs
-                .map(|(key, _)| location(Form::ConfigMap, &["data", key], key))
-                .collect()
-        }
-        "OpenTelemetryCollector" => {
-            let form = if text(&["spec", "mode"]) == "sidecar" {
-                Form::Sidecar
-            } else {
-                Form::Operator
-            };
-            let has_config = object.at(&["spec", "config"]).is_some();
-            Vec::from_iter(has_config.then(|| location(form, &["spec", "config"], "")))
-        }
-        "" if is_config(object) => vec![location(
-            Form::Plain,
-            &[],
-            &format!("document-{}", document + 1),
-        )],
-        _ => {
-            let form = |keys: &[&str]| Form::Helm {
-                has_defaults: keys.last() == Some(&"config"),
-            };
-            in_values(object)
-                .iter()
-                .map(|keys| location(form(keys), keys, &keys.join(".")))
-                .collect()
-        }
-    }
-}
-
-/// Values can be nested, as for a subchart or in a resource of Flux or Argo CD.
-fn in_values(values: &Value) -> Vec<Vec<&str>> {
-    if let Some(key) = ["alternateConfig", "config"]
-        .into_iter()
-        .find(|key| values.at(&[key]).is_some_and(is_config))
-    {
-        return vec![vec![key]];
-    }
-    let entries = values.as_map().into_iter().flatten();
-    entries
-        .flat_map(|(key, it)| {
-            in_values(it)
-                .into_iter()
-                .map(move |keys| [vec![key.as_str()], keys].concat())
-        })
-        .collect()
-}
-
-/// Also true for a part of a config. Helm values have a `service` too, so that key alone says nothing.
-fn is_config(value: &Value) -> bool {
-    let value = Value::Map(
-        value
-            .as_map()
-            .map(otelconfig::merge::expand)
-            .unwrap_or_default(),
-    );
-    let has_components = |kind: &Kind| {
-        value
-            .at(&[kind.section()])
-            .is_some_and(|it| it.as_map().is_some())
-    };
-    Kind::ALL.iter().any(has_components)
-        || [PIPELINES, ["service", "telemetry"]]
-            .iter()
-            .any(|path| value.at(path).is_some())
-}
-
-/// A broken config counts, so that its error is reported.
-fn is_config_text(text: &str, budget: &mut Budget) -> bool {
-    budget
-        .read(text)
-        .map_or_else(|_| text.contains("pipelines"), |(it, _)| is_config(&it))
 }

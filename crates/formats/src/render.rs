@@ -1,271 +1,214 @@
-//! Writes overlays into a config that another tool delivers, such as Argo CD or Flux.
+//! Writes overlays into the configs that another tool delivers, such as Helm, Kustomize, Argo CD or Flux.
 
-use otelconfig::merge;
-use otelconfig::model::{Config, EXTENSIONS, Kind, PIPELINES, write};
-use otelconfig::overlay::{self, Overlay};
+mod choice;
+mod composition;
+mod earlier;
+mod escape;
+mod image;
+mod limits;
+#[cfg(test)]
+pub(crate) mod tests;
+mod workloads;
+
+use std::collections::BTreeSet;
+
+use otelconfig::model::{Config, EXTENSIONS, Kind};
 use otelconfig::sensitive::masks;
-use otelconfig::value::{Map, Path, Value};
-use proto::api;
+use otelconfig::value::Value;
+use proto::api::{OverlayRef, RenderOverlaysRequest, RenderOverlaysResponse};
 
-use crate::config_file::{ConfigFile, Form};
+use crate::config_file::{ConfigFile, Form, Location};
+pub use choice::Overlays;
+use composition::Composition;
+use earlier::{Earlier, Options};
+pub use escape::for_kubelet;
 
-/// Linux refuses to start a process with a variable above 128 KiB. The rest is room for the Operator's own formatting.
-const SIDECAR_BYTES_MAX: usize = 100 << 10;
+/// In one file, which is read again for each.
+const CONFIGS_MAX: usize = 16;
 
-/// The stable overlays that a file gets, in the order of composition, with a note for each one that is left out.
-pub fn choose(
-    stable: Vec<(u64, Overlay)>,
-    request: &api::RenderOverlaysRequest,
-) -> Result<Chosen, String> {
-    let named = Vec::from_iter(
-        request
-            .overlays
-            .iter()
-            .map(|it| it.trim_start_matches(overlay::PREFIX)),
-    );
-    if let Some(name) = named
-        .iter()
-        .find(|name| stable.iter().all(|(_, it)| it.name != **name))
-    {
-        return Err(format!(
-            "overlay {name} has no stable version: roll it out first"
-        ));
-    }
-    let mut chosen = Chosen::default();
-    for (version, overlay) in stable.into_iter().filter(|_| !request.remove) {
-        let name = &overlay.name;
-        let is_for_all = overlay.families.iter().any(|it| it == "*")
-            && overlay.owners.is_empty()
-            && overlay.roles.is_empty();
-        if is_for_all || named.contains(&name.as_str()) {
-            chosen
-                .overlays
-                .push((version, form(&overlay, request.native)?));
-        } else {
-            chosen.notes.push(format!("overlay {name} is left out, because it selects only some families, teams or roles: add it with --overlay {name}. If `muster compliance` expects it wrongly, give the overlay an exception"));
-        }
-    }
-    chosen
-        .overlays
-        .sort_by_key(|(_, it)| it.sensitive.is_some());
-    Ok(chosen)
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0}")]
+    File(String),
+    /// The server's overlays do not fit the request.
+    #[error("{0}")]
+    Overlay(String),
+    #[error(
+        "overlay {0} has a literal secret, which your role may not read: ask its owner to use a reference"
+    )]
+    Secret(String),
 }
 
-#[derive(Default)]
-pub struct Chosen {
-    /// With their versions.
-    pub overlays: Vec<(u64, Overlay)>,
-    notes: Vec<String>,
-}
-
-impl Chosen {
-    /// The config with the overlays. One that would add nothing is dropped from the list.
-    fn add_to(&mut self, own: &Value, form: Form, counts: Option<bool>) -> Result<Value, String> {
-        if self.overlays.iter().any(|(_, it)| it.sensitive.is_some()) {
-            self.notes
-                .extend(why_unverified(own, counts).map(|why| format!("not verified: {why}")));
-        }
-        let (running, counts) = (
-            running_config(own, form)?,
-            counts.unwrap_or_else(|| reports(own)),
-        );
-        let mut generated = Map::new();
-        for (version, mut overlay) in std::mem::take(&mut self.overlays) {
-            let name = &overlay.name;
-            overlay.sensitive.take_if(|_| !counts);
-            let next = overlay::compose(
-                &running,
-                generated.clone(),
-                &overlay,
-                &components(&overlay, form),
-            )
-            .map_err(|why| format!("overlay {name} cannot be added: {why}"))?;
-            if next == generated {
-                let why = if overlay.insert.is_empty() {
-                    "only counts"
-                } else {
-                    "selects none of the pipelines"
-                };
-                self.notes
-                    .push(format!("overlay {name} is left out, because it {why}"));
-                continue;
-            }
-            self.notes.extend(
-                overlay
-                    .min_version
-                    .iter()
-                    .map(|it| format!("overlay {name} needs collector {it} or newer")),
-            );
-            self.overlays.push((version, overlay));
-            generated = next;
-        }
-        Ok(Value::Map(merge::over(
-            own.as_map().cloned().unwrap_or_default(),
-            &generated,
-        )))
+impl From<String> for Error {
+    fn from(why: String) -> Self {
+        Error::File(why)
     }
 }
 
-/// Only the caller knows whether the build has Muster's processor.
-fn form(overlay: &Overlay, has_processor: bool) -> Result<Overlay, String> {
-    let fits =
-        |it: &Overlay| has_processor || it.sensitive.as_ref().is_none_or(|it| !it.is_native());
-    let found = overlay.forms().into_iter().rfind(fits);
-    found.ok_or_else(|| format!("overlay {} needs the native engine: pass --native if the collector has Muster's processor", overlay.name))
-}
-
+/// Renders the selected config, or else every config of the file.
 pub fn render(
-    request: &api::RenderOverlaysRequest,
-    mut chosen: Chosen,
-) -> Result<api::RenderOverlaysResponse, String> {
-    let file = ConfigFile::read(&request.file, &request.select)?;
-    let own = own_config(&file, &chosen.overlays, request.remove);
-    let config = chosen.add_to(&own, file.form(), request.counts)?;
-    check_result(&own, &config, file.form())?;
-    let Chosen {
-        overlays,
-        mut notes,
-    } = chosen;
-    if matches!(file.form(), Form::Helm { .. })
-        && config.at(&EXTENSIONS) != file.config().at(&EXTENSIONS)
-    {
-        notes.push("service.extensions has changed: print Muster's report-only values again, because their list replaces it".to_owned());
+    request: &RenderOverlaysRequest,
+    overlays: &Overlays,
+) -> Result<RenderOverlaysResponse, Error> {
+    overlays.check_named(request)?;
+    let mut response = RenderOverlaysResponse {
+        file: request.file.clone(),
+        ..Default::default()
+    };
+    response
+        .file
+        .extend((!request.file.ends_with('\n')).then_some('\n'));
+    let selected = ConfigFile::find(&response.file, &request.select)?;
+    if selected.len() > CONFIGS_MAX {
+        return Err(
+            format!("it has more than {CONFIGS_MAX} configs: split it, or pass --select").into(),
+        );
     }
-    let changed = config != *file.config();
-    let added = &overlay::defined(&config) - &overlay::defined(&own);
-    let marked = Vec::from_iter(
-        added
+    let (is_alone, mut parts) = (selected.len() == 1, 0);
+    for location in &selected {
+        let file = ConfigFile::at(&response.file, location)?;
+        let named = |text: &str| match is_alone {
+            true => text.to_owned(),
+            false => format!("{}: {text}", location.name),
+        };
+        let noted = response.notes.len();
+        if file.is_fragment() && parts + 1 < selected.len() {
+            parts += 1;
+            response
+                .notes
+                .push("it is left as it is, because it has no pipelines".to_owned());
+        } else {
+            render_one(&file, location, request, overlays, &mut response).map_err(|error| {
+                match error {
+                    Error::File(why) => Error::File(named(&why)),
+                    other => other,
+                }
+            })?;
+        }
+        response.notes[noted..]
+            .iter_mut()
+            .for_each(|it| *it = named(it));
+    }
+    response
+        .notes
+        .extend(overlays.awaiting_rollout().filter(|_| !request.remove));
+    response.file = match response.changed {
+        true => in_style_of(&request.file, &response.file),
+        false => request.file.clone(),
+    };
+    Ok(response)
+}
+
+fn render_one(
+    file: &ConfigFile,
+    location: &Location,
+    request: &RenderOverlaysRequest,
+    overlays: &Overlays,
+    response: &mut RenderOverlaysResponse,
+) -> Result<(), Error> {
+    let result = match request.remove {
+        true => Composition {
+            config: file.without(masks::generated(file.config())),
+            ..Default::default()
+        },
+        false => add_overlays(file, request, overlays, response)?,
+    };
+    if matches!(file.form(), Form::Helm { .. })
+        && result.config.at(&EXTENSIONS) != file.config().at(&EXTENSIONS)
+    {
+        response.notes.push("service.extensions has changed: print Muster's report-only values again, because their list replaces it".to_owned());
+    }
+    if ![&result.config, &result.untrimmed].contains(&file.config()) {
+        let edited = file.with_marks(result.config.clone(), &result.marks)?;
+        let rendered = Some(&result.config).filter(|_| !result.overlays.is_empty());
+        response.file = workloads::restart(file, edited, rendered)?;
+        response.changed = true;
+    }
+    response.notes.extend(limits::size_note(&ConfigFile::at(
+        &response.file,
+        location,
+    )?));
+    for (version, overlay) in result.overlays {
+        let reference = OverlayRef {
+            name: overlay.name,
+            version,
+        };
+        if !response.overlays.contains(&reference) {
+            response.overlays.push(reference);
+        }
+    }
+    Ok(())
+}
+
+fn add_overlays(
+    file: &ConfigFile,
+    request: &RenderOverlaysRequest,
+    overlays: &Overlays,
+    RenderOverlaysResponse { notes, pruned, .. }: &mut RenderOverlaysResponse,
+) -> Result<Composition, Error> {
+    limits::check_used(file)?;
+    let earlier = Earlier::of(file, &overlays.stable);
+    let own = file.without(earlier.components());
+    let is_release = workloads::text(file.object(), &["kind"]) == "HelmRelease";
+    let has_escapes = own.to_string().contains("$${env:");
+    let options = Options {
+        counts: request.counts.or(earlier.options.counts),
+        flux: request.flux || earlier.options.flux || is_release && has_escapes,
+    };
+    let chosen = overlays.choose(request, &earlier, notes)?;
+    let result = composition::compose(&own, file.form(), chosen, options, notes)?;
+    let orphans = earlier.orphans(&result.overlays);
+    if !orphans.is_empty() && !request.prune {
+        return Err(Error::Overlay(format!(
+            "rendering would take out {}, which no stable overlay replaces, and any masking by it would end: check the server with `muster overlays list`, or pass --prune",
+            orphans.join(", ")
+        )));
+    }
+    pruned.extend(orphans);
+    for (_, overlay) in &result.overlays {
+        notes.extend(image::check(file, overlay)?);
+        if (is_release || has_escapes) && !options.flux && !escape::survives_flux(&overlay.config) {
+            notes.push(format!("overlay {} has text that Flux's variable substitution would change: if that is on, pass --flux", overlay.name));
+        }
+    }
+    let ended = &masked(file.config()) - &masked(&result.config);
+    notes.extend(
+        ended
             .iter()
-            .map(|(kind, id)| Path::of([kind.section(), id])),
+            .map(|it| format!("the result no longer masks {it}")),
     );
-    let newline = if request.file.contains("\r\n") {
+    if matches!(file.form(), Form::Helm { .. }) {
+        notes.push(limits::VALUES_NOTE.to_owned());
+    }
+    Ok(result)
+}
+
+/// The built-in patterns that some pipeline masks.
+fn masked(config: &Value) -> BTreeSet<&str> {
+    let config = Config::of(config);
+    let uses = config
+        .pipelines()
+        .flat_map(|it| it.reached(Kind::Processor).map(move |id| (id, it.signal())));
+    let uses = BTreeSet::from_iter(uses).into_iter();
+    let all = uses.flat_map(|(id, signal)| masks::patterns(config, id, signal));
+    all.filter(|it| *it != masks::ANY && masks::is_built_in(it))
+        .collect()
+}
+
+/// With the original's byte order mark, line endings and last line.
+fn in_style_of(original: &str, text: &str) -> String {
+    let mark = if original.starts_with('\u{feff}') {
+        "\u{feff}"
+    } else {
+        ""
+    };
+    let newline = if original.contains("\r\n") {
         "\r\n"
     } else {
         "\n"
     };
-    let reference = |(version, it): (u64, Overlay)| api::OverlayRef {
-        name: it.name,
-        version,
-    };
-    Ok(api::RenderOverlaysResponse {
-        file: if changed {
-            file.with(config, &marked)?.replace('\n', newline)
-        } else {
-            request.file.clone()
-        },
-        overlays: overlays.into_iter().map(reference).collect(),
-        changed,
-        notes,
-    })
-}
-
-/// Where comments were lost, generated masking is known by its content. A copy under another name is the team's own.
-fn own_config(file: &ConfigFile, overlays: &[(u64, Overlay)], removes_all: bool) -> Value {
-    let mut generated = masks::generated(file.config());
-    generated.retain(|(_, id)| {
-        removes_all
-            || overlays
-                .iter()
-                .any(|(_, it)| id.split(['/', '.']).nth(1) == Some(&it.name))
-    });
-    overlay::without(&file.unrendered(), &generated)
-}
-
-/// The config with the pipelines that will run. It is refused if some of them are defined elsewhere.
-fn running_config(own: &Value, form: Form) -> Result<Map, String> {
-    let mut config = own.clone();
-    if form == (Form::Helm { has_defaults: true }) {
-        for signal in ["logs", "metrics", "traces"] {
-            let is_whole = |it: &Value| {
-                it.is_null()
-                    || ["processors", "exporters"]
-                        .iter()
-                        .all(|key| it.at(&[key]).is_some())
-            };
-            if !Config::of(own)
-                .pipeline(signal)
-                .is_some_and(|it| is_whole(it.body))
-            {
-                return Err(format!(
-                    "pipeline {signal} is completed by the chart or by other values: write out its processors and exporters as `helm template` shows them, or set it to null"
-                ));
-            }
-        }
-        write::retain_pipelines(&mut config, |_, it| !it.is_null());
-    }
-    let root = config.as_map().cloned().unwrap_or_default();
-    if Value::Map(merge::expand(&root)).at(&PIPELINES) != config.at(&PIPELINES) {
-        return Err("its pipelines use keys with `::`: write them as nested maps".to_owned());
-    }
-    match Config::of(&config).has_pipelines() {
-        true => Ok(root),
-        false => {
-            Err("its config has no pipelines: pass the file that has service.pipelines".to_owned())
-        }
-    }
-}
-
-/// An overlay's components, written so that they reach the collector unchanged.
-fn components(overlay: &Overlay, form: Form) -> Value {
-    let parsed = proto::yaml::parse(&overlay.config).unwrap_or_default();
-    let mut components = Value::Map(parsed.as_map().map(merge::expand).unwrap_or_default());
-    // Helm and the API server drop a key whose value is null.
-    let leaves = components.leaves().into_iter();
-    let leaves = Vec::from_iter(leaves.map(|(path, _)| path));
-    for path in leaves {
-        let is_switch = path.segments().len() == 2 || path.to_string().contains(".protocols.");
-        match (components.get_mut(&path), form) {
-            (Some(leaf @ Value::Null), _) if is_switch => *leaf = Value::Map(Map::new()),
-            // The chart runs its config through `tpl`.
-            (Some(Value::String(text)), Form::Helm { .. }) => {
-                *text = text.replace("{{", "{{`{{`}}")
-            }
-            (Some(Value::String(text)), Form::Sidecar) => *text = for_kubelet(text),
-            _ => {}
-        }
-    }
-    components
-}
-
-/// Escapes `$$` and `$(`, which the kubelet expands in a variable's value.
-pub fn for_kubelet(text: &str) -> String {
-    let next = text.chars().skip(1).chain([' ']);
-    let copies = |(this, next)| {
-        std::iter::repeat_n(
-            this,
-            1 + usize::from(this == '$' && matches!(next, '$' | '(')),
-        )
-    };
-    text.chars().zip(next).flat_map(copies).collect()
-}
-
-fn check_result(own: &Value, config: &Value, form: Form) -> Result<(), String> {
-    let lists_extensions = |it: &Value| it.at(&EXTENSIONS).is_some();
-    match form {
-        Form::Helm { has_defaults: true } if lists_extensions(config) && !lists_extensions(own) => {
-            Err("an overlay adds an extension, which would replace the chart's: write out config.service.extensions".to_owned())
-        }
-        Form::Sidecar if proto::yaml::to_yaml(config).len() > SIDECAR_BYTES_MAX => Err(format!(
-            "the config would exceed {} KiB, which is too large for a sidecar's variable: pass --native or --counts=false, or use `muster supervisor-config --for operator`",
-            SIDECAR_BYTES_MAX >> 10
-        )),
-        _ => Ok(()),
-    }
-}
-
-/// An extension alone may be another vendor's, and counts travel with the collector's own metrics.
-fn reports(config: &Value) -> bool {
-    let used = otelconfig::components::Used::by(config);
-    used.of(Kind::Extension).contains("opamp")
-        && otelconfig::telemetry::why_silent(config).is_none()
-}
-
-fn why_unverified(config: &Value, counts: Option<bool>) -> Option<&'static str> {
-    match counts {
-        Some(false) => Some("the config counts no matches"),
-        None if !reports(config) => Some(
-            "the config does not report to Muster, so it counts no matches. If another file has the report-only settings, pass --counts",
-        ),
-        _ => None,
-    }
+    let unended = text
+        .strip_suffix('\n')
+        .filter(|_| !original.ends_with('\n'));
+    mark.to_owned() + &unended.unwrap_or(text).replace('\n', newline)
 }

@@ -1,9 +1,12 @@
 //! A YAML or JSON file that people maintain. An edit rewrites only the entries that change, so comments and order stay.
 
+mod editor;
+mod flow;
 mod outline;
 pub mod write;
 
-use otelconfig::value::{Map, Path, Segment, Value};
+use editor::Editor;
+use otelconfig::value::{Path, Segment, Value};
 use outline::Entry;
 
 pub struct YamlFile {
@@ -79,27 +82,47 @@ impl YamlFile {
         entry.ambiguous_line
     }
 
-    /// The keys of the map at `path` whose lines end with this comment.
-    pub fn commented(&self, document: usize, path: &Path, comment: &str) -> Vec<String> {
+    /// The keys of the map at `path` whose lines have this comment, each with the rest of its line.
+    pub fn commented(&self, document: usize, path: &Path, comment: &str) -> Vec<(String, String)> {
         let lines = Vec::from_iter(self.text.lines());
         let entries = self
             .entry(document, path)
             .into_iter()
             .flat_map(|it| &it.children);
-        let has_it = |it: &&Entry| lines[it.lines.start].trim_end().ends_with(comment);
-        entries.filter(has_it).map(|it| it.key.clone()).collect()
+        let read = |it: &Entry| {
+            let (_, rest) = split_comment(lines[it.lines.start], comment)?;
+            Some((it.key.clone(), rest.trim_end().to_owned()))
+        };
+        entries.filter_map(read).collect()
     }
 
-    /// The text with a comment on the line of each of these keys. JSON gets none.
-    pub fn with_comments(&self, document: usize, paths: &[Path], comment: &str) -> String {
+    /// The text with a comment on the line of each of these keys below `path`, in place of the comments there that begin
+    /// like one of `replaced`. JSON gets none.
+    pub fn with_comments(
+        &self,
+        document: usize,
+        path: &Path,
+        comments: &[(Path, String)],
+        replaced: &[&str],
+    ) -> Result<String, String> {
         let mut lines = Vec::from_iter(self.text.lines().map(str::to_owned));
-        for entry in paths.iter().filter_map(|it| self.entry(document, it)) {
+        let mut entries = Vec::from_iter(self.entry(document, path));
+        while let Some(entry) = entries.pop() {
             let line = &mut lines[entry.lines.start];
-            if !line.trim_end().ends_with(comment) {
-                *line += &format!("  {comment}");
+            if let Some((kept, _)) = replaced.iter().find_map(|it| split_comment(line, it)) {
+                *line = kept
+                    .strip_suffix("  ")
+                    .unwrap_or(kept.trim_end())
+                    .to_owned();
+            }
+            entries.extend(&entry.children);
+        }
+        for (key, comment) in comments {
+            if let Some(entry) = self.entry(document, &path.join(key)) {
+                lines[entry.lines.start] += &format!("  {comment}");
             }
         }
-        lines.join("\n") + "\n"
+        Ok(Self::checked(&(lines.join("\n") + "\n"), &self.documents)?.text)
     }
 
     /// The file with another value at `path`. The result is read again, so an edit cannot change anything else.
@@ -108,29 +131,31 @@ impl YamlFile {
         *wanted[document]
             .get_mut(path)
             .ok_or_else(|| format!("it has no {path}"))? = value;
-        let (root, lines) = (&self.outlines[document], Vec::from_iter(self.text.lines()));
-        let mut editor = Editor {
-            lines: &lines,
-            next: 0,
-            text: String::new(),
+        let root = &self.outlines[document];
+        let edit = |in_place| {
+            let mut editor = Editor::new(&self.text, in_place);
+            match (&self.documents[document], &wanted[document]) {
+                (Value::Map(old), Value::Map(new)) if !root.children.is_empty() => {
+                    editor.map(root, old, new)
+                }
+                (_, new) if serde_json::from_str::<serde::de::IgnoredAny>(&self.text).is_ok() => {
+                    editor.replace(root, &write::json(new))
+                }
+                (_, new) => editor.replace(root, &write::document(new)),
+            }
+            Self::checked(&editor.finish(), &wanted)
         };
-        match (&self.documents[document], &wanted[document]) {
-            (Value::Map(old), Value::Map(new)) if !root.children.is_empty() => {
-                editor.map(root, old, new)
-            }
-            (_, new) if serde_json::from_str::<serde::de::IgnoredAny>(&self.text).is_ok() => {
-                editor.replace(root, &write::json(new))
-            }
-            (_, new) => editor.replace(root, &write::document(new)),
-        }
-        editor.copy_until(lines.len());
-        if editor.text.len() > proto::yaml::TEXT_BYTES_MAX {
+        edit(true).or_else(|_| edit(false))
+    }
+
+    fn checked(text: &str, wanted: &[Value]) -> Result<YamlFile, String> {
+        if text.len() > proto::yaml::TEXT_BYTES_MAX {
             return Err("the result would exceed 1 MiB: split the file".to_owned());
         }
-        let edited = YamlFile::parse(&editor.text)
+        let edited = YamlFile::parse(text)
             .ok()
             .filter(|it| it.documents == wanted);
-        edited.ok_or_else(|| match proto::yaml::parse_all(&editor.text) {
+        edited.ok_or_else(|| match proto::yaml::parse_all(text) {
             Err(error) if error.is_over_budget() => {
                 "the result would have too many values: split the file".to_owned()
             }
@@ -144,70 +169,13 @@ impl YamlFile {
             .iter()
             .try_fold(&self.outlines[document], |entry, segment| match segment {
                 Segment::Key(key) => entry.children.iter().find(|it| it.key == *key),
-                Segment::Index(_) => None,
+                Segment::Index(at) => entry.items.get(*at),
             })
     }
 }
 
-/// Copies lines from top to bottom.
-struct Editor<'t> {
-    lines: &'t [&'t str],
-    next: usize,
-    text: String,
-}
-
-impl Editor<'_> {
-    fn copy_until(&mut self, end: usize) {
-        for line in self.lines.get(self.next..end).unwrap_or_default() {
-            self.text.extend([line, "\n"]);
-        }
-        self.next = self.next.max(end);
-    }
-
-    fn replace(&mut self, entry: &Entry, text: &str) {
-        self.copy_until(entry.lines.start);
-        self.text += text;
-        self.next = entry.lines.end;
-    }
-
-    /// `parent` is a block map.
-    fn map(&mut self, parent: &Entry, old: &Map, new: &Map) {
-        let mut changed: std::collections::BTreeMap<_, _> = new
-            .iter()
-            .filter(|(key, it)| old.get(*key) != Some(it))
-            .collect();
-        for entry in &parent.children {
-            match (old.get(&entry.key), changed.remove(&entry.key)) {
-                (Some(_), None) if !new.contains_key(&entry.key) => self.replace(entry, ""),
-                (_, None) => {}
-                (Some(Value::Map(old)), Some(Value::Map(new)))
-                    if !entry.children.is_empty() && !new.is_empty() =>
-                {
-                    self.map(entry, old, new)
-                }
-                (_, Some(new)) => self.replace(
-                    entry,
-                    &(self.comments(entry) + &write::entry(&entry.key, new, entry.column)),
-                ),
-            }
-        }
-        self.copy_until(parent.lines.end);
-        for (key, value) in changed {
-            self.text += &write::entry(key, value, parent.children[0].column);
-        }
-    }
-
-    /// The comments within a list of names, which move above it when it is rewritten.
-    fn comments(&self, entry: &Entry) -> String {
-        let lines = self
-            .lines
-            .get(entry.lines.clone())
-            .filter(|_| entry.is_list)
-            .unwrap_or_default();
-        let comments = lines.iter().filter_map(|it| it.split_once(" #"));
-        let unquoted = comments.filter(|(before, _)| !before.contains(['"', '\'']));
-        unquoted
-            .map(|(_, text)| format!("{}#{text}\n", " ".repeat(entry.column)))
-            .collect()
-    }
+/// The text before and after a comment. With a quote after it, it may be a part of a string.
+fn split_comment<'l>(line: &'l str, comment: &str) -> Option<(&'l str, &'l str)> {
+    line.split_once(comment)
+        .filter(|(_, rest)| !rest.contains(['"', '\'']))
 }

@@ -6,7 +6,7 @@ import { download } from '../../ui/download'
 import { Checkbox, Select, TextField } from '../../ui/fields'
 
 const COUNTS: [string, string][] = [
-  ['', 'If the config reports to Muster'],
+  ['', 'As before, or if the config reports to Muster'],
   ['true', 'Yes'],
   ['false', 'No, only mask'],
 ]
@@ -26,6 +26,8 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
             .filter(Boolean),
           counts: value('counts') ? value('counts') === 'true' : undefined,
           native: value('native') !== '',
+          flux: value('flux') !== '',
+          prune: value('prune') !== '',
           remove: value('remove') !== '',
         })
         onNotes(rendered.notes)
@@ -34,10 +36,12 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
         return 'Downloaded the rendered file.'
       }}
     >
-      <ConfigFileFields hint="A collector config, a ConfigMap, an Operator resource or Helm values." />
+      <ConfigFileFields hint="The output of Helm or Kustomize, other manifests, a collector config or Helm values." />
       <TextField label="More overlays" name="overlays" hint="Those that select only some families or roles." />
       <Select label="Count matches" name="counts" options={COUNTS} />
       <Checkbox label="The collector has Muster's processor" name="native" />
+      <Checkbox label="Flux substitutes variables in the result" name="flux" />
+      <Checkbox label="Prune processors that no stable overlay replaces" name="prune" />
       <Checkbox label="Only remove an earlier rendering" name="remove" />
     </Action>
   )

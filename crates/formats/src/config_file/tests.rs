@@ -1,11 +1,12 @@
 //! Import and rendering, on each kind of file.
 
 use otelconfig::overlay::Overlay;
-use proto::api::{RenderOverlaysRequest, RenderOverlaysResponse};
+use proto::api::RenderOverlaysResponse;
 
 use super::*;
 use crate::import::{from_files, manifest};
-use crate::render::{choose, for_kubelet, render};
+use crate::render::for_kubelet;
+use crate::render::tests::{config, masking, overlay, run};
 
 const CONFIG: &str = r#"# Owned by payments.
 receivers:
@@ -73,43 +74,16 @@ fn importable() -> Vec<String> {
     ]
 }
 
-fn overlay(spec: &str) -> Overlay {
-    let yaml = format!(
-        "{{apiVersion: muster/v1, kind: Overlay, metadata: {{name: pii}}, spec: {{{spec}}}}}"
-    );
-    match manifest::parse("", &yaml, &Default::default())
-        .unwrap()
-        .remove(0)
-    {
-        manifest::Manifest::Overlay { spec, .. } => *spec,
-        _ => unreachable!(),
-    }
-}
-
-fn masking(patterns: &str) -> Overlay {
-    overlay(&format!(
-        "sensitive: {{action: mask, patterns: [{patterns}]}}"
-    ))
-}
-
 fn rendered(
     file: &str,
     overlay: Option<&Overlay>,
     counts: Option<bool>,
 ) -> Result<RenderOverlaysResponse, String> {
-    let request = RenderOverlaysRequest {
-        file: file.into(),
-        counts,
-        ..Default::default()
-    };
-    render(
-        &request,
-        choose(Vec::from_iter(overlay.map(|it| (1, it.clone()))), &request)?,
+    run(
+        file,
+        overlay,
+        &counts.map_or(String::new(), |it| format!("--counts={it}")),
     )
-}
-
-fn config(file: &str) -> Value {
-    ConfigFile::read(file, "").unwrap().config().clone()
 }
 
 fn imported(file: &str, select: &str) -> Result<String, String> {
@@ -183,9 +157,9 @@ fn rendering_keeps_comments_and_replaces_an_earlier_rendering() {
         for kept in [
             "# Owned by payments.",
             "batch: {}  # defaults",
-            "# last",
+            "  - batch # last",
             "ratio: 1.0",
-            "[transform/pii, batch]",
+            "  - transform/pii",
         ] {
             assert!(once.contains(kept), "{kept} in {once}");
         }
@@ -195,7 +169,7 @@ fn rendering_keeps_comments_and_replaces_an_earlier_rendering() {
             [&once, &file].map(|it| rendered(it, Some(&card), Some(true)).unwrap());
         assert!(updated.changed && config(&updated.file) == config(&fresh.file));
         assert_eq!(
-            config(&rendered(&updated.file, None, None).unwrap().file),
+            config(&run(&updated.file, None, "--prune").unwrap().file),
             config(&file)
         );
         assert!(file == values() || config(&imported(&once, "").unwrap()) == config(CONFIG));
@@ -261,23 +235,14 @@ fn masking_is_recognised_after_a_tool_has_dropped_the_comments() {
     let file = rendered(CONFIG, Some(&masking("email")), None)
         .unwrap()
         .file
-        .replace(RENDERED, "");
+        .replace(RENDERED, "#");
     assert!(
         rendered(&file, Some(&masking("card")), None)
             .unwrap()
             .changed
     );
     assert_eq!(config(&imported(&file, "").unwrap()), config(CONFIG));
-    let request = RenderOverlaysRequest {
-        file,
-        remove: true,
-        ..Default::default()
-    };
-    let removed = render(
-        &request,
-        choose(vec![(1, masking("email"))], &request).unwrap(),
-    )
-    .unwrap();
+    let removed = run(&file, Some(&masking("email")), "--remove").unwrap();
     assert_eq!(config(&removed.file), config(CONFIG));
 }
 

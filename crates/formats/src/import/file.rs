@@ -85,8 +85,7 @@ fn config_text(text: &str, select: &str) -> Result<String, String> {
 
 fn without_musters_parts(text: &str, warnings: &mut Vec<String>) -> Result<String, String> {
     let file = ConfigFile::read(text, "")?;
-    let mut config =
-        otelconfig::overlay::without(&file.unrendered(), &masks::generated(file.config()));
+    let mut config = file.without(masks::generated(file.config()));
     if config != *file.config() {
         warnings.push(super::OVERLAYS_LEFT_OUT.to_owned());
         warnings.push("the file has rendered overlays, which would conflict with the family's: run `muster overlays render --remove` on it before a Supervisor reads it".to_owned());
@@ -99,7 +98,7 @@ fn without_musters_parts(text: &str, warnings: &mut Vec<String>) -> Result<Strin
     }
     match config == *file.config() {
         true => Ok(text.to_owned()),
-        false => file.with(config, &[]),
+        false => file.with_marks(config, &[]),
     }
 }
 

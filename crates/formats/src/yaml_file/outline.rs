@@ -1,4 +1,4 @@
-//! Finds the lines on which each entry of a block map is written.
+//! Finds the lines on which each entry of a block map or list is written.
 
 use std::ops::Range;
 
@@ -13,6 +13,8 @@ pub(super) struct Entry {
     pub lines: Range<usize>,
     /// Empty unless the value is a block map.
     pub children: Vec<Entry>,
+    /// Empty unless the value is a block list.
+    pub items: Vec<Entry>,
     /// The value is a list of scalars.
     pub is_list: bool,
     /// From 1. See [`super::YamlFile::ambiguous_line`].
@@ -69,6 +71,7 @@ fn read<'t>(
     if !matches!(first, Event::MappingStart(..) | Event::SequenceStart(..)) {
         return entry;
     }
+    let is_block_list = matches!(first, Event::SequenceStart(StructureStyle::Block, ..));
     let mut key = None;
     while let Some((event, span)) = events.next().filter(|(it, _)| !is_end(it)) {
         let node = read(&event, &span, events);
@@ -83,6 +86,7 @@ fn read<'t>(
                 lines,
                 ..node
             }),
+            None if is_block_list => entry.items.push(node),
             None => {
                 key =
                     matches!(first, Event::MappingStart(StructureStyle::Block, ..)).then_some(node)
@@ -101,7 +105,7 @@ fn set_end(entry: &mut Entry, limit: usize, lines: &[&str]) {
         .rfind(is_content)
         .map_or(limit, |last| last + 1);
     let mut limit = entry.lines.end;
-    for child in entry.children.iter_mut().rev() {
+    for child in entry.children.iter_mut().chain(&mut entry.items).rev() {
         set_end(child, limit, lines);
         limit = child.lines.start;
     }

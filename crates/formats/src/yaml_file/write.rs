@@ -31,18 +31,19 @@ pub fn entry(key: &str, value: &Value, indent: usize) -> String {
 }
 
 pub(super) fn json(value: &Value) -> String {
-    fn convert(value: &Value) -> serde_json::Value {
-        match value {
-            Value::Null => serde_json::Value::Null,
-            Value::Bool(it) => (*it).into(),
-            Value::Int(it) => (*it).into(),
-            Value::Float(it) => it.get().into(),
-            Value::String(it) => it.as_str().into(),
-            Value::List(items) => items.iter().map(convert).collect(),
-            Value::Map(map) => map.iter().map(|(key, it)| (key, convert(it))).collect(),
-        }
+    format!("{:#}\n", to_json(value))
+}
+
+pub(crate) fn to_json(value: &Value) -> serde_json::Value {
+    match value {
+        Value::Null => serde_json::Value::Null,
+        Value::Bool(it) => (*it).into(),
+        Value::Int(it) => (*it).into(),
+        Value::Float(it) => it.get().into(),
+        Value::String(it) => it.as_str().into(),
+        Value::List(items) => items.iter().map(to_json).collect(),
+        Value::Map(map) => map.iter().map(|(key, it)| (key, to_json(it))).collect(),
     }
-    format!("{:#}\n", convert(value))
 }
 
 fn entries(map: &Value, indent: usize) -> String {
@@ -73,12 +74,16 @@ fn literal(text: &str, indent: usize) -> String {
         1 => "",
         _ => "+",
     };
+    let lines = indented(text, indent);
+    format!("|{}{chomping}\n{lines}", if is_indented { "2" } else { "" })
+}
+
+pub(super) fn indented(text: &str, indent: usize) -> String {
     let line = |it: &str| {
         format!(
             "{}{it}\n",
             " ".repeat(if it.is_empty() { 0 } else { indent })
         )
     };
-    let lines = String::from_iter(text.lines().map(line));
-    format!("|{}{chomping}\n{lines}", if is_indented { "2" } else { "" })
+    text.lines().map(line).collect()
 }

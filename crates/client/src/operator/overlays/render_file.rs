@@ -11,33 +11,41 @@ use crate::output::{Output, notice};
 use crate::render::text::clean;
 
 const HELP: &str = "\
-For collectors that Argo CD, Flux or another tool configures. An earlier rendering is replaced, and
-the rest of the file stays as it is. The file is sent to the server, which stores nothing.
+For collectors that Helm, Argo CD, Flux or another tool configures. Render the output of Helm or
+Kustomize, because a values file does not show every pipeline. A rendered file remembers its options.
+The file is sent to the server, which stores nothing.
 
 Examples:
-  muster overlays render -f configmap.yaml --write
-  muster overlays render -f configmap.yaml --check";
+  helm template otel ./chart -f values.yaml | muster overlays render -f - > otel.yaml
+  kustomize build prod | muster overlays render -f - --check
+  muster overlays render -f configmap.yaml --write";
 
 #[derive(clap::Args)]
 #[command(after_help = HELP)]
 pub struct RenderArgs {
-    /// Collector config, ConfigMap, OpenTelemetryCollector resource or Helm values; - for stdin
+    /// Kubernetes manifests, a collector config or Helm values; - for stdin
     #[arg(long, short = 'f', value_name = "FILE")]
     file: PathBuf,
-    /// Name or key of the config, if the file has several
+    /// Name or key of the one config to render [default: all]
     #[arg(long, value_name = "NAME")]
     select: Option<String>,
     /// Also add this overlay, which selects only some families or roles (repeatable)
     #[arg(long, value_name = "NAME")]
     overlay: Vec<String>,
-    /// Count matches, for proof [default: if the config reports to Muster]
+    /// Count matches, for proof [default: as before, or if the config reports to Muster]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     counts: Option<bool>,
     /// The collector has Muster's processor: use the native engine where an overlay has it
     #[arg(long)]
     native: bool,
+    /// Flux substitutes variables in the result: escape the overlays' references
+    #[arg(long)]
+    flux: bool,
+    /// Take out rendered processors that no stable overlay replaces, even if they mask
+    #[arg(long)]
+    prune: bool,
     /// Take an earlier rendering out, and add nothing
-    #[arg(long, conflicts_with_all = ["overlay", "counts", "native"])]
+    #[arg(long, conflicts_with_all = ["overlay", "counts", "native", "flux", "prune"])]
     remove: bool,
     /// Print no file, and exit with 9 if rendering would change it
     #[arg(long, conflicts_with = "write")]
@@ -59,6 +67,9 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
         counts: args.counts,
         native: args.native,
         remove: args.remove,
+        // A check writes nothing, and reports such a file as out of date.
+        prune: args.prune || args.check,
+        flux: args.flux,
     };
     let response = client
         .call(
@@ -80,6 +91,22 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
     } else if !args.check && !args.write {
         out.text(&response.file)?;
     }
+    report(&name, &response, args.check)
+}
+
+fn report(
+    name: &str,
+    response: &api::RenderOverlaysResponse,
+    is_check: bool,
+) -> Result<(), Failure> {
+    let (is_piped, pruned) = (name == "-", response.pruned.join(", "));
+    let name = if is_piped { "the input" } else { name };
+    if !pruned.is_empty() {
+        notice(format_args!(
+            "no stable overlay replaces {}",
+            clean(&pruned)
+        ));
+    }
     response.notes.iter().for_each(|it| notice(clean(it)));
     let versions = Vec::from_iter(
         response
@@ -93,12 +120,16 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
         versions.join(", ")
     };
     match response.changed {
-        true if args.check => {
+        true if is_check => {
             let stale = Failure::new(
                 Code::NotCovered,
                 format!("{name} is out of date: it should have {versions}"),
             );
-            return Err(stale.hint("run the same command with --write in place of --check"));
+            return Err(stale.hint(match (pruned.is_empty(), is_piped) {
+(false, _) => "check the server with `muster overlays list`; to take those processors out, render with --prune",
+(true, true) => "render the file that it comes from, or deploy what this command prints without --check",
+(true, false) => "run the same command with --write in place of --check",
+}));
         }
         true => notice(format_args!("rendered {name} with {versions}")),
         false => notice(format_args!("{name} is up to date, with {versions}")),

@@ -44,7 +44,7 @@ pub(super) fn text(args: &SupervisorArgs, file: Option<ConfigFile>) -> Result<St
         &settings(args, &own)?,
     );
     notice(uid);
-    file.with(Value::Map(merged), &[]).map_err(Failure::usage)
+    file.with(Value::Map(merged)).map_err(Failure::usage)
 }
 
 /// What to merge over the config `own`.
