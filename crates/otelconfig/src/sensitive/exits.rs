@@ -42,9 +42,7 @@ impl Exits {
         let topology = Topology::of(merged)?;
         let exporting = BTreeSet::from_iter(branch::exporting(merged).map(|(it, _)| it.id));
         let patterns = BTreeSet::from_iter(
-            config
-                .defined(Kind::Processor)
-                .flat_map(|id| masks::patterns(config, id)),
+            config.pipelines().flat_map(|it| it.reached(Kind::Processor).flat_map(move |id| masks::patterns(config, id, it.signal()))),
         );
         let masked = patterns
             .into_iter()
