@@ -86,25 +86,29 @@ pub struct Rates {
     pub queue_fill: f64,
 }
 
-/// Component lists, each stored once: agents with the same config share one.
+/// Component lists and the names of leak sources, each stored once: agents with the same config share them.
 #[derive(Default)]
-pub struct Layouts(BTreeSet<Arc<[Key]>>);
+pub struct Layouts {
+    lists: BTreeSet<Arc<[Key]>>,
+    pub(super) sources: super::counts::Names,
+}
 
 impl Layouts {
     fn intern(&mut self, keys: Vec<Key>) -> Option<Arc<[Key]>> {
-        if let Some(shared) = self.0.get(keys.as_slice()) {
+        if let Some(shared) = self.lists.get(keys.as_slice()) {
             return Some(shared.clone());
         }
-        (self.0.len() < LAYOUTS_MAX).then(|| {
+        (self.lists.len() < LAYOUTS_MAX).then(|| {
             let shared: Arc<[Key]> = keys.into();
-            self.0.insert(shared.clone());
+            self.lists.insert(shared.clone());
             shared
         })
     }
 
-    /// Frees the lists that no agent uses.
+    /// Frees those that no agent uses.
     pub fn sweep(&mut self) {
-        self.0.retain(|layout| Arc::strong_count(layout) > 1);
+        self.lists.retain(|layout| Arc::strong_count(layout) > 1);
+        self.sources.sweep();
     }
 }
 

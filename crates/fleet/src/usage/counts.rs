@@ -2,9 +2,13 @@
 //!
 //! The partition's leader stores that. Each agent also keeps a few steps of the last hour, to show its own share.
 
+mod sources;
+
 use std::sync::Arc;
 
 use otelconfig::sensitive::PATTERNS_MAX;
+
+pub(super) use sources::Names;
 
 /// A step is dropped this long after its end.
 pub const KEPT_MS: u64 = 3_600_000;
@@ -12,7 +16,7 @@ pub const KEPT_MS: u64 = 3_600_000;
 /// Of one collector process. Further ones are ignored, so their agents are not verified.
 pub const COUNTERS_MAX: usize = 4;
 
-/// Of one step, for masked and for exported matches each. Further ones are in the totals, but are not named.
+/// Of one collector process. Further ones are in the totals, but are not named.
 const SOURCES_MAX: usize = 100;
 
 const STEPS_PER_COUNTER: usize = 4;
@@ -33,7 +37,7 @@ pub enum Subject {
 }
 
 /// Where the native engine found a pattern. The collector has masked both names.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Source {
     pub pattern: u8,
     /// Otherwise the match was exported.
@@ -113,8 +117,10 @@ pub struct Interval {
 pub struct Counts {
     /// Oldest first.
     steps: Vec<Step>,
-    /// Each counter's latest readings, modulo 2^32.
+    /// Each counter's latest readings, modulo 2^32. Of sources, only the largest exported ones.
     totals: Vec<Step>,
+    /// `None` until the agent reports a source.
+    sources: Option<Box<sources::Totals>>,
 }
 
 impl Reading {
@@ -162,40 +168,39 @@ impl Step {
         self.exported_matches().next().is_none()
     }
 
-    /// Creates the entry if there is none. `None` for a source beyond [`SOURCES_MAX`].
-    fn entry(&mut self, signal: u8, subject: &Subject) -> Option<&mut Matches> {
-        let is_wanted = |it: &Matches| it.signal == signal && it.subject == *subject;
-        if let Some(at) = self.matches.iter().position(is_wanted) {
-            return self.matches.get_mut(at);
+    /// Creates the entry if there is none.
+    fn records(&mut self, signal: u8, subject: &Subject) -> &mut u32 {
+        let is_other = |it: &&Matches| it.signal != signal || it.subject != *subject;
+        let at = self.matches.iter().take_while(is_other).count();
+        if at == self.matches.len() {
+            let mut all = std::mem::take(&mut self.matches).into_vec();
+            all.reserve_exact(1);
+            all.push(Matches {
+                signal,
+                subject: subject.clone(),
+                records: 0,
+            });
+            self.matches = all.into();
         }
-        if let Subject::Source(new) = subject {
-            let is_alike = |it: &&Matches| matches!(&it.subject, Subject::Source(it) if it.was_masked == new.was_masked);
-            if self.matches.iter().filter(is_alike).count() >= SOURCES_MAX {
-                return None;
-            }
-        }
-        let mut all = std::mem::take(&mut self.matches).into_vec();
-        all.reserve_exact(1);
-        all.push(Matches {
-            signal,
-            subject: subject.clone(),
-            records: 0,
-        });
-        self.matches = all.into();
-        self.matches.last_mut()
+        &mut self.matches[at].records
     }
 
     fn count(&mut self, signal: u8, subject: &Subject, records: u32) {
-        if records > 0
-            && let Some(own) = self.entry(signal, subject)
-        {
-            own.records = own.records.saturating_add(records);
+        if records > 0 {
+            let own = self.records(signal, subject);
+            *own = own.saturating_add(records);
         }
     }
 
-    /// Adds what a reading has beyond `totals`, and brings those up to date.
-    fn add(&mut self, reading: &Reading, totals: &mut Step, from_zero: bool) {
-        let signal = reading.signal;
+    /// Adds what a reading has beyond the totals, and brings those up to date.
+    fn add(
+        &mut self,
+        reading: &Reading,
+        totals: &mut Step,
+        sources: &mut Option<Box<sources::Totals>>,
+        from_zero: bool,
+    ) {
+        let (signal, subject) = (reading.signal, &reading.subject);
         let advance = |total: &mut u32, now: u64| {
             let added = (now as u32).wrapping_sub(*total);
             if !from_zero && added > u32::MAX / 2 {
@@ -209,16 +214,24 @@ impl Step {
             }
         };
         totals.to_s = self.to_s;
-        if reading.subject == Subject::Any {
+        if *subject == Subject::Any {
             let at = usize::from(signal);
             self.examined[at] = advance(&mut totals.examined[at], reading.incoming);
         }
-        if reading.outgoing > 0
-            && let Some(total) = totals.entry(signal, &reading.subject)
-        {
-            let added = advance(&mut total.records, reading.outgoing);
-            // All steps share the names that the totals have.
-            self.count(signal, &total.subject, added);
+        if reading.outgoing == 0 {
+            return;
+        }
+        let Subject::Source(source) = subject else {
+            let added = advance(totals.records(signal, subject), reading.outgoing);
+            return self.count(signal, subject, added);
+        };
+        let id = sources::Id::of(self.counter, signal, source);
+        if let Some(total) = sources.get_or_insert_default().entry(id) {
+            self.count(signal, subject, advance(total, reading.outgoing));
+            // A new leader stores a leak from the totals.
+            if !source.was_masked {
+                *totals.records(signal, subject) = *total;
+            }
         }
     }
 
@@ -249,11 +262,15 @@ impl Counts {
         readings: &[Reading],
         interval: &Step,
         from_zero: bool,
+        names: &mut Names,
     ) -> Vec<Step> {
         let since_s = interval.to_s.saturating_sub((KEPT_MS / 1000) as u32);
         self.steps.retain(|it| it.to_s > since_s);
         self.totals
             .retain(|it| it.started_ms == interval.started_ms);
+        if let Some(sources) = self.sources.as_mut().filter(|_| from_zero) {
+            sources.0.clear();
+        }
         let empty = |counter| Step {
             counter,
             ..interval.clone()
@@ -272,9 +289,13 @@ impl Counts {
                 self.totals.reserve_exact(1);
                 self.totals.push(empty(reading.counter));
             }
-            added[at].add(reading, &mut self.totals[at], from_zero);
+            added[at].add(reading, &mut self.totals[at], &mut self.sources, from_zero);
         }
         added.iter().for_each(|it| self.push(it.clone()));
+        if let Some(totals) = &self.sources {
+            let kept = self.steps.iter_mut().chain(&mut self.totals);
+            sources::trim(kept.collect(), totals, names);
+        }
         added
     }
 
@@ -340,8 +361,12 @@ mod tests {
                 to_s: START_S + self.minute * 60 + 60,
                 ..Step::default()
             };
-            self.counts
-                .update(&readings, &interval, self.minute == self.started);
+            self.counts.update(
+                &readings,
+                &interval,
+                self.minute == self.started,
+                &mut Names::default(),
+            );
             self.minute += 1;
         }
 
@@ -381,31 +406,90 @@ mod tests {
         assert_eq!(collector.since(0).1, 0);
     }
 
+    fn source(number: u64, was_masked: bool) -> Subject {
+        let (service, field) = (format!("{number:0160}"), "f".repeat(160));
+        Subject::Source(Arc::new(Source {
+            pattern: 0,
+            was_masked,
+            service,
+            field,
+        }))
+    }
+
+    /// In each minute, source `n` has `n` matches. Source 1 leaks from minute 3 on, and the others are masked.
+    fn export_sources(counts: &mut Counts, minute: u64, sources: u64, names: &mut Names) -> Step {
+        let reading = |n| Reading {
+            counter: 7,
+            subject: source(n, n > 1),
+            signal: 2,
+            incoming: 0,
+            outgoing: if n > 1 {
+                n * minute
+            } else {
+                minute.saturating_sub(2)
+            },
+        };
+        let readings = Vec::from_iter((1..=sources).rev().map(reading));
+        let interval = Step {
+            to_s: START_S + minute as u32 * 60,
+            ..Step::default()
+        };
+        counts
+            .update(&readings, &interval, minute == 1, names)
+            .remove(0)
+    }
+
     #[test]
     fn masked_sources_are_limited_and_leave_room_for_a_leak() {
-        let reading = |number: usize| {
-            let (service, field) = (number.to_string(), "body".to_owned());
-            let source = Source {
-                pattern: 0,
-                was_masked: number < 500,
-                service,
-                field,
-            };
-            Reading {
-                counter: 7,
-                subject: Subject::Source(source.into()),
-                signal: 2,
-                incoming: 0,
-                outgoing: 3,
-            }
+        let (mut counts, mut names) = Default::default();
+        for minute in 1..=10 {
+            let step = export_sources(&mut counts, minute, 500, &mut names);
+            assert_eq!(step.matches.len(), SOURCES_MAX + usize::from(minute == 3));
+            assert_eq!(step.total(&source(402, true)), 402);
+            assert_eq!(step.total(&source(1, false)), u64::from(minute > 2));
+        }
+        let kept = |subject| {
+            counts
+                .steps()
+                .iter()
+                .map(|it| it.total(&subject))
+                .sum::<u64>()
         };
-        let (mut counts, readings) = (Counts::default(), Vec::from_iter((0..=500).map(reading)));
-        counts.update(&readings, &Step::default(), true);
-        let step = &counts.steps()[0];
         assert_eq!(
-            (step.matches.len(), step.total(&readings[500].subject)),
-            (SOURCES_MAX + 1, 3)
+            [1, 500, 491, 402].map(|n| kept(source(n, n > 1))),
+            [8, 5000, 4910, 0]
         );
+        assert_eq!(counts.totals()[0].total(&source(1, false)), 8);
+    }
+
+    #[test]
+    fn sources_cost_an_agent_at_most_2_kib_and_their_names_are_shared() {
+        let (mut agents, mut names) = <([Counts; 2], Names)>::default();
+        let entries = |counts: &Counts| {
+            let steps = counts.steps.iter().chain(&counts.totals);
+            Vec::from_iter(
+                steps
+                    .flat_map(|it| &it.matches)
+                    .map(|it| match &it.subject {
+                        Subject::Source(source) => Arc::downgrade(source),
+                        other => panic!("{other:?}"),
+                    }),
+            )
+        };
+        for minute in 1..=70 {
+            for counts in &mut agents {
+                export_sources(counts, minute, 200, &mut names);
+                let bytes = size_of::<sources::Totals>()
+                    + counts.sources.as_ref().unwrap().0.capacity()
+                        * size_of::<(sources::Id, u32)>()
+                    + entries(counts).len() * size_of::<Matches>();
+                assert!(bytes <= 2048, "{bytes}");
+            }
+        }
+        let [one, other] = agents.map(|it| entries(&it));
+        assert!(one.len() > 40 && one.iter().zip(&other).all(|(a, b)| a.ptr_eq(b)));
+        names.sweep();
+        assert!(one.iter().all(|it| it.strong_count() == 0));
     }
 
     #[test]
@@ -422,7 +506,7 @@ mod tests {
     fn an_agent_without_matches_needs_less_than_300_bytes() {
         let mut collector = Collector::default();
         (0..600).for_each(|_| collector.export(10, 0));
-        let Counts { steps, totals } = &collector.counts;
+        let Counts { steps, totals, .. } = &collector.counts;
         let bytes =
             size_of::<Counts>() + (steps.capacity() + totals.capacity()) * size_of::<Step>();
         assert!(bytes < 300, "{bytes}");

@@ -196,7 +196,8 @@ impl Series {
         let counted_ms = to_ms.saturating_sub((seconds * 1000.0) as u64);
         let from_ms = process.map_or(counted_ms.max(earliest_ms), |_| earliest_ms);
         let started_ms = process.map_or(from_ms, |process| process.started_ms);
-        let steps = self.count(&export.readings, [started_ms, from_ms, to_ms], from_zero);
+        let times = [started_ms, from_ms, to_ms];
+        let steps = self.count(&export.readings, times, from_zero, layouts);
         if export.without_queues {
             self.exits.record(export.exit(started_ms, to_ms));
         }
@@ -205,13 +206,7 @@ impl Series {
         self.had_queues = has_stopped || !export.without_queues;
         if !is_too_short {
             let before = (!from_zero).then_some(last);
-            self.measure(
-                export,
-                before,
-                seconds,
-                [started_ms, from_ms, to_ms],
-                layouts,
-            );
+            self.measure(export, before, seconds, times, layouts);
         }
         let has_matches = steps.iter().any(|it| !it.is_clean());
         Some(counts::Interval {
@@ -285,6 +280,7 @@ impl Series {
         readings: &[Reading],
         [started_ms, from_ms, to_ms]: [u64; 3],
         from_zero: bool,
+        layouts: &mut Layouts,
     ) -> Vec<Step> {
         let interval = Step {
             started_ms,
@@ -292,7 +288,8 @@ impl Series {
             to_s: u32::try_from(to_ms.div_ceil(1000)).unwrap_or(u32::MAX),
             ..Step::default()
         };
-        self.counts.update(readings, &interval, from_zero)
+        self.counts
+            .update(readings, &interval, from_zero, &mut layouts.sources)
     }
 
     /// Tells the collector's processes apart. While it has [`Series::totals`], this is the same on every node.
