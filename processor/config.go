@@ -52,9 +52,6 @@ func (c *Config) Validate() error {
 	if c.Action != ActionMask && c.Action != ActionCount {
 		return fmt.Errorf("unknown action %q: use %s or %s", c.Action, ActionMask, ActionCount)
 	}
-	if c.MatcherVersion != scan.Version {
-		return fmt.Errorf("this build has matcher_version %d, not %d: change the setting or the collector", scan.Version, c.MatcherVersion)
-	}
 	_, err := scan.New(c.rules())
 	return err
 }
@@ -64,6 +61,7 @@ func (c *Config) rules() scan.Rules {
 		Patterns: c.Patterns, Keys: c.Keys,
 		AllowedKeys: c.Allow.Keys, AllowedValues: c.Allow.Values,
 		Hashed: c.Hash.Patterns, HashKey: string(c.Hash.Key),
+		HasWideIP: c.MatcherVersion == 1,
 	}
 	for _, custom := range c.CustomPatterns {
 		rules.Custom = append(rules.Custom, scan.Custom(custom))

@@ -1,6 +1,7 @@
 package sensitivedataprocessor
 
 import (
+	"encoding/json"
 	"os"
 	"regexp"
 	"strconv"
@@ -36,17 +37,31 @@ func readmeConfig(t *testing.T) *Config {
 	return parse(t, strings.ReplaceAll(yaml, "${env:PSEUDONYM_KEY}", ""))
 }
 
-// spellings returns what a page's tables say is sent, with what arrives.
-func spellings(page string) map[string]string {
-	page = regexp.MustCompile(`0\{\d+\}`).ReplaceAllStringFunc(page, func(zeros string) string {
+func expandZeros(page string) string {
+	return regexp.MustCompile(`0\{\d+\}`).ReplaceAllStringFunc(page, func(zeros string) string {
 		count, _ := strconv.Atoi(zeros[2 : len(zeros)-1])
 		return strings.Repeat("0", count)
 	})
+}
+
+// spellings returns what a page's tables say is sent, with what arrives.
+func spellings(page string) map[string]string {
 	rows := map[string]string{}
-	for _, row := range regexp.MustCompile("(?m)^\\|[^|\n]+\\| `([^`]+)` \\| (?:`([^`]+)`)?").FindAllStringSubmatch(page, -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\|[^|\n]+\\| `([^`]+)` \\| (?:`([^`]+)`)?").FindAllStringSubmatch(expandZeros(page), -1) {
 		if rows[row[1]] = row[2]; row[2] == "" {
 			rows[row[1]] = row[1]
 		}
+	}
+	return rows
+}
+
+// recorded reads lines with what is sent and what arrives.
+func recorded(t *testing.T, path string) map[string]string {
+	rows := map[string]string{}
+	for line := range strings.Lines(expandZeros(read(t, path))) {
+		var row [2]string
+		require.NoError(t, json.Unmarshal([]byte(line), &row))
+		rows[row[0]] = row[1]
 	}
 	return rows
 }
@@ -64,17 +79,52 @@ func assertSpellings(t *testing.T, cfg *Config, rows map[string]string) {
 
 func TestSpellingsOfTheReadme(t *testing.T) {
 	rows := spellings(read(t, "README.md"))
-	require.Len(t, rows, 25)
+	require.Len(t, rows, 43)
 	assertSpellings(t, readmeConfig(t), rows)
 }
 
 func TestSpellingsOfTheStockEngine(t *testing.T) {
-	// The stock engine adds a space before null, and misses one card.
-	rows := spellings(strings.ReplaceAll(read(t, "../docs/guides/sensitive-data.md"), " null", "null"))
-	rows["5432 4111 1111 1111 1111 1234"] = "5432 **** 1234"
+	rows := recorded(t, "testdata/stock.jsonl")
 	require.Len(t, rows, 63)
 	assertSpellings(t, parse(t, `{patterns: [email, card, token, us-ssn], keys: [pin, "*secret*"],
   allow: {keys: [message_id], values: ['[^@]+@mq[0-9]+\.example\.com']}}`), rows)
+}
+
+// The texts are the output of Node.js, Go, Rust, Python and Java.
+func TestPrintedObjectsLoseTheWholeSecret(t *testing.T) {
+	rows, inJSON := recorded(t, "testdata/printed.jsonl"), map[string]string{}
+	wrap := func(text string) string {
+		var out strings.Builder
+		encoder := json.NewEncoder(&out)
+		encoder.SetEscapeHTML(false)
+		require.NoError(t, encoder.Encode(map[string]string{"message": text}))
+		return out.String()
+	}
+	for sent, arrives := range rows {
+		inJSON[wrap(sent)] = wrap(arrives)
+	}
+	for _, yaml := range []string{"keys: [password]", "patterns: [credentials]", "{keys: [password], matcher_version: 1}"} {
+		assertSpellings(t, parse(t, yaml), rows)
+		assertSpellings(t, parse(t, yaml), inJSON)
+	}
+}
+
+func TestAnAllowedKeyWinsOverKeysInAPrintedObject(t *testing.T) {
+	assertSpellings(t, parse(t, `{keys: ["*secret*"], allow: {keys: [secretName]}}`), map[string]string{
+		"{ secretName: 'a', secret: 'b' }": "{ secretName: 'a', secret: '****' }",
+	})
+}
+
+func TestWhichAddressesAConfigMasks(t *testing.T) {
+	const sent = "192.0.2.7 10.0.1.5 fd00::7 a-2.13.4.2.jar"
+	for yaml, arrives := range map[string]string{
+		"{patterns: [ip]}":                     "**** 10.0.1.5 fd00::7 a-2.13.4.2.jar",
+		"{patterns: [ip], matcher_version: 1}": "**** **** **** a-****.jar",
+		"{patterns: [private-ip], custom_patterns: [{name: private-ip, regex: '(?P<fallback>jar)'}]}": "192.0.2.7 **** **** a-2.13.4.2.jar",
+		"{patterns: [later], custom_patterns: [{name: later, regex: '(?P<fallback>jar)'}]}":           "192.0.2.7 10.0.1.5 fd00::7 a-2.13.4.2.****",
+	} {
+		assertSpellings(t, parse(t, yaml), map[string]string{sent: arrives})
+	}
 }
 
 func TestValidate(t *testing.T) {
@@ -82,7 +132,6 @@ func TestValidate(t *testing.T) {
 	for yaml, expected := range map[string]string{
 		"{}":                            "nothing to look for",
 		"action: drop":                  "use mask or count",
-		"matcher_version: 2":            "has matcher_version 1",
 		"patterns: [mail]":              "choose from [card credentials email",
 		"patterns: [ip, ip]":            `two patterns are named "ip"`,
 		"keys: ['']":                    "is empty",

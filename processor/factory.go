@@ -3,6 +3,7 @@ package sensitivedataprocessor
 
 import (
 	"context"
+	"fmt"
 
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/consumer"
@@ -27,7 +28,7 @@ func NewFactory() processor.Factory {
 }
 
 func createLogs(ctx context.Context, set processor.Settings, cfg component.Config, next consumer.Logs) (processor.Logs, error) {
-	e, err := newEngine(set, cfg.(*Config), pipeline.SignalLogs)
+	e, err := newEngine(ctx, set, cfg.(*Config), pipeline.SignalLogs)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +36,7 @@ func createLogs(ctx context.Context, set processor.Settings, cfg component.Confi
 }
 
 func createTraces(ctx context.Context, set processor.Settings, cfg component.Config, next consumer.Traces) (processor.Traces, error) {
-	e, err := newEngine(set, cfg.(*Config), pipeline.SignalTraces)
+	e, err := newEngine(ctx, set, cfg.(*Config), pipeline.SignalTraces)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +44,7 @@ func createTraces(ctx context.Context, set processor.Settings, cfg component.Con
 }
 
 func createMetrics(ctx context.Context, set processor.Settings, cfg component.Config, next consumer.Metrics) (processor.Metrics, error) {
-	e, err := newEngine(set, cfg.(*Config), pipeline.SignalMetrics)
+	e, err := newEngine(ctx, set, cfg.(*Config), pipeline.SignalMetrics)
 	if err != nil {
 		return nil, err
 	}
@@ -57,14 +58,18 @@ type engine struct {
 	masks     bool
 }
 
-func newEngine(set processor.Settings, cfg *Config, signal pipeline.Signal) (*engine, error) {
+func newEngine(ctx context.Context, set processor.Settings, cfg *Config, signal pipeline.Signal) (*engine, error) {
 	scanner, err := scan.New(cfg.rules())
 	if err != nil {
 		return nil, err
 	}
-	own, err := newTelemetry(set, cfg.Action, signal, scanner)
+	own, err := newTelemetry(ctx, set, cfg, signal)
 	if err != nil {
 		return nil, err
+	}
+	if cfg.MatcherVersion > scan.Version {
+		set.Logger.Warn(fmt.Sprintf("matcher_version is %d, but this build has version %d and may find less: upgrade the collector",
+			cfg.MatcherVersion, scan.Version))
 	}
 	if cfg.Action == ActionMask && len(cfg.Hash.Patterns) > 0 && cfg.Hash.Key == "" {
 		set.Logger.Warn("hash.key is empty, so values are masked instead of hashed")

@@ -16,6 +16,8 @@ import (
 	"go.opentelemetry.io/collector/processor/processortest"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+
+	"muster.example/sensitivedataprocessor/internal/scan"
 )
 
 const address = "kim@example.org"
@@ -138,12 +140,46 @@ func TestValuesOfEveryType(t *testing.T) {
 		{object{"PIN": int64(7), "a": object{"Secrets": []any{"x"}}}, object{"PIN": "****", "a": object{"Secrets": []any{"****"}}}},
 		{object{"k8s.pod.ip": "192.0.2.7", "peer": "192.0.2.7"}, object{"k8s.pod.ip": "192.0.2.7", "peer": "****"}},
 		{object{address: "x", "lee@example.org": "x", "****": "y"}, object{"****": "y", "****_2": "x", "****_3": "x"}},
+		{[]any{"--pin", "a", "b", "--pin", "--secret=c", "d"}, []any{"--pin", "****", "b", "--pin", "--secret=****", "d"}},
 		{[]byte("to " + address), []byte("to ****")},
 		{[]byte("\xff\x0f" + address), []byte("\xff\x0f***************")},
 	} {
 		logs := logsOf("shop", row.sent)
 		newCollector(t, ActionMask).consumeLogs(logs)
 		assert.Equal(t, row.arrives, logs.ResourceLogs().At(0).ScopeLogs().At(0).LogRecords().At(0).Body().AsRaw())
+	}
+}
+
+func TestScrapedTargetsAndVersionsStayDistinct(t *testing.T) {
+	const target = `{"resourceMetrics":[{"resource":{"attributes":[{"key":%q,"value":{"stringValue":%q}}]}}]}`
+	for _, row := range []struct{ key, sent, arrives, inVersion1 string }{
+		{"service.instance.id", "10.0.1.5:9100", "10.0.1.5:9100", "****:9100"},
+		{"service.instance.id", "192.0.2.7:9100", "192.0.2.7:9100", "****:9100"},
+		{"server.address", "10.0.1.6", "10.0.1.6", "****"},
+		{"webengine.version", "21.0.0.12", "21.0.0.12", "****"},
+		{"client.address", "10.0.1.6", "****", "****"},
+		{"server.address", "from 192.0.2.7", "from ****", "from ****"},
+		{"server.address", "4111111111111111", "****", "****"},
+	} {
+		c := newCollector(t, ActionMask)
+		for yaml, arrives := range map[string]string{
+			"patterns: [card, ip, private-ip]": row.arrives, "{patterns: [card, ip], matcher_version: 1}": row.inVersion1,
+		} {
+			c.cfg = parse(t, yaml)
+			assert.JSONEq(t, fmt.Sprintf(target, row.key, arrives), c.consume(fmt.Sprintf(target, row.key, row.sent)))
+		}
+	}
+}
+
+func TestAnyMatcherVersionStartsAndTheRunningOneIsReported(t *testing.T) {
+	for version := range scan.Version + 2 {
+		c := newCollector(t, ActionMask)
+		c.cfg.MatcherVersion = version
+		require.NoError(t, c.cfg.Validate())
+		c.consumeLogs(logsOf("shop", address))
+		assert.Equal(t, map[string]int64{"email": 1}, c.counts("matches", "pattern"))
+		running := must(c.own.GetMetric(metricPrefix + "matcher_version")).Data.(metricdata.Gauge[int64])
+		assert.EqualValues(t, scan.Version, running.DataPoints[0].Value)
 	}
 }
 

@@ -84,7 +84,7 @@ func (w *walker) resource(resource pcommon.Resource, parent hasSchema) findings 
 func (w *walker) scope(inResource findings, scope pcommon.InstrumentationScope, parent hasSchema) findings {
 	w.findings = inResource
 	w.field("scope.name", scope.Name(), scope.SetName)
-	w.field("scope.version", scope.Version(), scope.SetVersion)
+	w.note(field{part: "scope.version"}, w.textKeepingAddress(scope.Version(), scope.SetVersion))
 	w.attributes("scope.attributes", scope.Attributes())
 	w.field("scope.schema_url", parent.SchemaUrl(), parent.SetSchemaUrl)
 	return w.findings

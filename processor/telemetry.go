@@ -39,7 +39,11 @@ type telemetry struct {
 	known map[sourceLabels]bool
 }
 
-func newTelemetry(set processor.Settings, action Action, signal pipeline.Signal, scanner *scan.Scanner) (*telemetry, error) {
+func newTelemetry(ctx context.Context, set processor.Settings, cfg *Config, signal pipeline.Signal) (*telemetry, error) {
+	strict, err := scan.New(cfg.rules().Strict())
+	if err != nil {
+		return nil, err
+	}
 	builtIns, errs := allBuiltIns()
 	meter := set.MeterProvider.Meter("muster.example/sensitivedataprocessor")
 	counter := func(name, description string) metric.Int64Counter {
@@ -54,13 +58,17 @@ func newTelemetry(set processor.Settings, action Action, signal pipeline.Signal,
 		common: []attribute.KeyValue{
 			attribute.String("processor", set.ID.String()),
 			attribute.String("otel.signal", signal.String()),
-			attribute.String("action", string(action)),
+			attribute.String("action", string(cfg.Action)),
 		},
-		scanner:  scanner.Strict(),
+		scanner:  strict,
 		builtIns: builtIns,
 		known:    map[sourceLabels]bool{},
 	}
-	return t, errs
+	version, err := meter.Int64Gauge(metricPrefix+"matcher_version", metric.WithDescription("The version of this build's matchers."))
+	if err == nil {
+		version.Record(ctx, scan.Version)
+	}
+	return t, errors.Join(errs, err)
 }
 
 func (t *telemetry) record(ctx context.Context, batch *tally) {

@@ -3,6 +3,7 @@ package sensitivedataprocessor
 import (
 	"math"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"go.opentelemetry.io/collector/pdata/pcommon"
@@ -26,8 +27,9 @@ type key struct {
 	masked string
 	inName scan.Set
 	// The patterns that mask the entry's whole value.
-	whole     scan.Set
-	isAllowed bool
+	whole        scan.Set
+	isAllowed    bool
+	keepsAddress bool
 }
 
 func (w *walker) key(name string) key {
@@ -39,12 +41,22 @@ func (w *walker) key(name string) key {
 		slot.name = name
 		slot.masked, slot.inName = w.scanner.Mask(name)
 		slot.whole, slot.isAllowed = w.scanner.Key(name)
+		slot.keepsAddress = scan.KeepsAddress(name)
 	}
 	return *slot
 }
 
 func (w *walker) field(name, text string, set func(string)) {
 	w.note(field{part: name}, w.text(text, 0, set))
+}
+
+// textKeepingAddress is for a version, or the name of a server.
+func (w *walker) textKeepingAddress(text string, set func(string)) scan.Set {
+	masked, found := w.scanner.KeepingAddress(text).Mask(text)
+	if found != 0 && w.masks {
+		set(masked)
+	}
+	return found
 }
 
 func (w *walker) attributes(part string, attributes pcommon.Map) {
@@ -82,12 +94,25 @@ func (w *walker) value(value pcommon.Value, whole scan.Set) (found scan.Set) {
 	case pcommon.ValueTypeBytes:
 		found = w.bytes(value.Bytes(), whole)
 	case pcommon.ValueTypeSlice:
-		for _, item := range value.Slice().All() {
-			found |= w.value(item, whole)
-		}
+		found = w.items(value.Slice(), whole)
 	case pcommon.ValueTypeMap:
 		w.entries(value.Map(), whole, func(_ string, inEntry scan.Set) { found |= inEntry })
 	case pcommon.ValueTypeBool, pcommon.ValueTypeEmpty:
+	}
+	return found
+}
+
+// items takes the item after "--key" for that key's value, as in process.command_args.
+func (w *walker) items(items pcommon.Slice, whole scan.Set) (found scan.Set) {
+	var ofFlag scan.Set
+	for _, item := range items.All() {
+		own := whole
+		if name, isFlag := strings.CutPrefix(item.Str(), "--"); !isFlag {
+			own, ofFlag = whole|ofFlag, 0
+		} else if ofFlag = 0; !strings.ContainsAny(name, "= ") {
+			ofFlag = w.key(name).whole
+		}
+		found |= w.value(item, own)
 	}
 	return found
 }
@@ -111,7 +136,11 @@ func (w *walker) entries(entries pcommon.Map, whole scan.Set, report func(name s
 	for name, value := range entries.All() {
 		key := w.key(name)
 		found := key.inName
-		if !key.isAllowed {
+		switch {
+		case key.isAllowed:
+		case key.keepsAddress && whole|key.whole == 0 && value.Type() == pcommon.ValueTypeStr:
+			found |= w.textKeepingAddress(value.Str(), value.SetStr)
+		default:
 			found |= w.value(value, whole|key.whole)
 		}
 		if inNames |= key.inName; found != 0 {

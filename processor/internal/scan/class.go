@@ -43,6 +43,14 @@ func except(members string) *class {
 	return c
 }
 
+func (c *class) with(members string) *class {
+	wider := *c
+	for _, b := range []byte(members) {
+		wider[b] = true
+	}
+	return &wider
+}
+
 // skip returns the end of the run of members that starts at i.
 func (c *class) skip(text string, i int) int {
 	for i < len(text) && c[text[i]] {

@@ -28,11 +28,9 @@ func (j *jsonStrings) discover(text string) bool {
 	return j.isJSON
 }
 
-// visibleFrom cuts the text at the end of the string that contains i. Calls must have ascending positions.
-func (j *jsonStrings) visibleFrom(text string, i int) string {
-	if !j.isJSON {
-		return text
-	}
+// visibleFrom cuts the text at the end of the string that contains i, unless that is only a name and may be a key.
+// Calls must have ascending positions.
+func (j *jsonStrings) visibleFrom(text string, i int, mayBeKey bool) string {
 	for j.close < i {
 		n := strings.IndexByte(text[j.close+1:], '"')
 		if n < 0 {
@@ -42,7 +40,7 @@ func (j *jsonStrings) visibleFrom(text string, i int) string {
 		j.open = j.close + 1 + n
 		j.close, _ = closingQuote(text, j.open, 0)
 	}
-	if j.open < i {
+	if j.open < i && (!mayBeKey || j.close-j.open > maxTypeName || nameByte.skip(text, j.open+1) < j.close) {
 		return text[:j.close]
 	}
 	return text

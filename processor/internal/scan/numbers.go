@@ -4,11 +4,15 @@ import "strings"
 
 var (
 	// After a letter from a to f, digits are probably part of a hexadecimal ID. B also starts a card's magnetic track.
-	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456", digit}}, find: findCard}
-	ssn                = matcher{triggers: []trigger{{digit, "-", digit}}, find: findSSN}
+	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456", digit}}, around: aroundCard, find: findCard}
+	ssn                = matcher{triggers: []trigger{{digit, "-", digit}}, around: aroundSSN, find: findSSN}
 	iban               = matcher{triggers: []trigger{{upper, digits, digit}}, find: findIBAN}
 	internationalPhone = matcher{triggers: []trigger{{oneOf("+"), "123456789", anyByte}}, find: findInternationalPhone}
-	northAmericanPhone = matcher{triggers: []trigger{{digit, "-.)", oneOf(digits + " ")}}, find: findNorthAmericanPhone}
+	northAmericanPhone = matcher{triggers: []trigger{{digit, "-.)", oneOf(digits + " ")}}, around: aroundArea, find: findNorthAmericanPhone}
+
+	aroundCard = layout{2: digit, 3: digit, 5: digit}
+	aroundSSN  = layout{-4: except(alnums), -3: digit, -2: digit, 2: digit, 3: oneOf("-")}
+	aroundArea = layout{-4: except(alnums), -3: oneOf("23456789"), -2: digit, 2: digit, 3: digit}
 
 	longCards  = []string{"################", "#### #### #### ####", "####-####-####-####"}
 	shortCards = []string{

@@ -18,17 +18,21 @@ var (
 	identifier    = oneOf(alnums + "_.@+%:<>-")
 )
 
-// valueOf matches the values of these keys in JSON and in key=value text. Where the end of a value is in doubt, it takes more
-// for a key that masks, and less for one that exempts.
-func valueOf(keys *names, masks bool) matcher {
+// allowedValueOf matches the values of these keys in JSON and in key=value text. Where the end of a value is in doubt, it takes
+// less than a key that masks.
+func allowedValueOf(keys *names) matcher {
 	find := func(text string, separator int) (start, end int, ok bool) {
-		if !keys.has(keyBefore(text, separator)) {
+		if !keys.mayEndAt(text, separator) || isBareColon(text, separator) || !keys.has(keyBefore(text, separator)) {
 			return 0, 0, false
 		}
-		start, end, ok = valueAfter(text, separator, masks)
-		return start, end, ok || masks
+		return valueAfter(text, separator, false)
 	}
 	return matcher{triggers: []trigger{{anyByte, "=", anyByte}, {oneOf("\"' \t"), ":", anyByte}}, find: find, raw: true}
+}
+
+// isBareColon reports whether the separator is a colon after a key without quotes.
+func isBareColon(text string, separator int) bool {
+	return text[separator] == ':' && !isQuote(at(text, blank.skipBack(text, separator)-1))
 }
 
 func isQuote(c byte) bool {
@@ -63,9 +67,6 @@ func keyBefore(text string, separator int) string {
 		end = backslash.skipBack(text, end-1)
 		return text[quotedName.skipBack(text, end):end]
 	}
-	if text[separator] == ':' {
-		return ""
-	}
 	// Forms send user[password]=value.
 	if end = skipColourBack(text, end); at(text, end-1) == ']' {
 		end--
@@ -96,7 +97,7 @@ func valueAfter(text string, separator int, isGreedy bool) (start, end int, isCl
 		end, isClosed = closingQuote(text, open, open-start)
 		return open + 1, end, isClosed
 	case text[separator] == '=' && isGreedy:
-		return start, bareValueEnd(text, max(start, credentialStart(text, start, "basic"), credentialStart(text, start, "bearer"))), true
+		return start, bareValueEnd(text, afterAuthScheme(text, start)), true
 	case text[separator] == '=':
 		return start, identifier.skip(text, start), true
 	case at(text, start) == '{' || at(text, start) == '[':
@@ -117,8 +118,9 @@ func endsString(text string, separator, quote int) bool {
 	if closing := blank.skipBack(text, separator) - 1; isQuote(at(text, closing)) {
 		return quote-backslash.skipBack(text, quote) < closing-backslash.skipBack(text, closing)
 	}
-	next := at(text, afterString.skip(text, quote+1))
-	return next == 0 || space[next] || next == text[quote] || next == '\\' && afterString[text[quote+1]]
+	i := afterString.skip(text, quote+1)
+	next := at(text, i)
+	return next == 0 || space[next] || next == text[quote] || next == '\\' && i > quote+1 && endsValue(text, i)
 }
 
 func bareValueEnd(text string, start int) int {

@@ -7,15 +7,20 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 )
 
 const (
-	// Version changes when a built-in pattern starts to match other text.
-	Version = 1
+	// Version rises when a built-in pattern starts to match other text.
+	Version = 2
+	// fallbackPrefix starts the regex of a custom pattern that is meant for builds without the built-in one of its name.
+	fallbackPrefix = "(?P<fallback>"
 	// KeysPattern is the name under which values are counted that Rules.Keys masks.
 	KeysPattern = "keys"
 	// A Set has 32 bits.
 	maxPatterns = 32
+	// Of all built-in patterns and keys together.
+	maxMatchers = 32
 )
 
 // Rules say what a Scanner looks for.
@@ -29,6 +34,14 @@ type Rules struct {
 	Hashed        []string
 	// Without a key, hashed patterns are masked like the others.
 	HashKey string
+	// The ip pattern finds all that it did in version 1: private addresses too, and in any field.
+	HasWideIP bool
+}
+
+// Strict returns the same patterns, with nothing allowed or hashed.
+func (r Rules) Strict() Rules {
+	r.AllowedKeys, r.AllowedValues, r.Hashed = nil, nil, nil
+	return r
 }
 
 // Custom is a pattern in RE2 syntax.
@@ -45,11 +58,12 @@ var (
 		"email":       {email},
 		"card":        {card},
 		"token":       {bearer, jwt, prefixed(cloudKeys)},
-		"credentials": {basicAuth, urlPassword, privateKey, prefixed(vendorKeys)},
+		"credentials": {basicAuth, tokenAuth, odbcPassword, urlPassword, privateKey, prefixed(vendorKeys)},
 		"iban":        {iban},
 		"us-ssn":      {ssn},
 		"phone":       {internationalPhone, northAmericanPhone},
-		"ip":          {ipv4, ipv6},
+		"ip":          public.matchers(),
+		"private-ip":  private.matchers(),
 	}
 	patternName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
 )
@@ -81,8 +95,9 @@ func New(rules Rules) (*Scanner, error) {
 		}
 	}
 	if len(rules.AllowedKeys) > 0 {
-		s.addMatcher(valueOf(s.allowedKeys, false), exempt)
+		s.addMatcher(allowedValueOf(s.allowedKeys), exempt)
 	}
+	s.keepingAddresses = s.without(s.addresses)
 	return s, nil
 }
 
@@ -92,14 +107,16 @@ func BuiltIns() []string {
 }
 
 func (s *Scanner) addPatterns(rules Rules) (err error) {
-	unlisted := slices.Clone(rules.Custom)
+	unlisted := slices.DeleteFunc(slices.Clone(rules.Custom), func(c Custom) bool {
+		return strings.HasPrefix(c.Regex, fallbackPrefix) && builtIns[c.Name] != nil && slices.Contains(rules.Patterns, c.Name)
+	})
 	for _, name := range rules.Patterns {
 		// A custom pattern wins, so that a new built-in one breaks no config.
 		if i := slices.IndexFunc(unlisted, func(c Custom) bool { return c.Name == name }); i >= 0 {
 			err = s.addCustom(unlisted[i])
 			unlisted = slices.Delete(unlisted, i, i+1)
 		} else {
-			err = s.addBuiltIn(name)
+			err = s.addBuiltIn(name, rules.HasWideIP)
 		}
 		if err != nil {
 			return err
@@ -123,7 +140,7 @@ func (s *Scanner) addPatterns(rules Rules) (err error) {
 	return nil
 }
 
-func (s *Scanner) addBuiltIn(name string) error {
+func (s *Scanner) addBuiltIn(name string, hasWideIP bool) error {
 	if builtIns[name] == nil {
 		return fmt.Errorf("unknown pattern %q: choose from %v", name, BuiltIns())
 	}
@@ -131,11 +148,17 @@ func (s *Scanner) addBuiltIn(name string) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range builtIns[name] {
-		s.addMatcher(m, pattern)
-	}
-	if name == "credentials" {
+	matchers := builtIns[name]
+	switch {
+	case name == "ip" && hasWideIP:
+		matchers = (public | private | lookAlike).matchers()
+	case name == "ip", name == "private-ip":
+		s.addresses |= pattern
+	case name == "credentials":
 		s.addKeys(credentialKeys, pattern)
+	}
+	for _, m := range matchers {
+		s.addMatcher(m, pattern)
 	}
 	return nil
 }
@@ -169,17 +192,19 @@ func (s *Scanner) register(name string) (Set, error) {
 func (s *Scanner) addKeys(globs []string, pattern Set) {
 	keys := newNames(globs)
 	s.keys = append(s.keys, keyRule{keys, pattern})
-	s.addMatcher(valueOf(keys, true), pattern)
+	for _, m := range (maskedKeys{keys, s.allowedKeys}).matchers() {
+		s.addMatcher(m, pattern)
+	}
 }
 
 func (s *Scanner) addMatcher(m matcher, pattern Set) {
 	for _, trigger := range m.triggers {
-		if bit := s.triggers.add(trigger, len(s.matchers)); m.raw {
+		if bit := s.triggers.add(trigger, m.around, len(s.matchers)); m.raw {
 			s.raw |= bit
 		} else {
 			s.decoded |= bit
 		}
 	}
-	m.pattern = pattern
+	m.pattern, m.isByPlace = pattern, m.isByPlace || m.raw
 	s.matchers = append(s.matchers, m)
 }

@@ -26,7 +26,8 @@ var (
 	nearMatches = []string{
 		"a@", "@a.", "a.", "4111 ", "4", "eyJ", "eyJ00000000.", "Bearer ", "bearer a", `\`, "%25", "1.", "abcd:", "+1 ", "DE89 ",
 		"://a:", "a@b.svc:", `pin="`, `"pin":[`, `a":`, "-----BEGIN ", "npm_", "a=", " :", "a@b.cc ", "\x1b[1",
-		"pin=)", "pin=a;A ", `'pin':a`,
+		"pin=)", "pin=a;A ", `'pin':a`, " pin:a", "{pin:", "pin=(", "pin: [", `pin=("`, ", pin=a", "pin: a ", "pin:`a ", "--pin ", `--pin "`,
+		"('pin','", "]]></pin>", "name:pin value:", "pin: <Buffer ", "{a=1,pin=a&", "value", "(pin=a)",
 	}
 )
 
@@ -71,7 +72,14 @@ func TestAnAllowedValueDoesNotExemptAKey(t *testing.T) {
 }
 
 func TestEveryTriggerHasABit(t *testing.T) {
-	assert.LessOrEqual(t, len(scanner(t, Rules{AllowedKeys: []string{"id"}}).triggers.matchers), 64)
+	s := scanner(t, Rules{AllowedKeys: []string{"id"}})
+	assert.LessOrEqual(t, len(s.triggers.matchers), 64)
+	assert.LessOrEqual(t, len(s.matchers), maxMatchers)
+}
+
+func TestAStrayQuoteAfterAKeyHidesNoLaterValue(t *testing.T) {
+	masked, _ := scanner(t, Rules{}).Mask(`bad pin: "a, sent pin="hunter22"`)
+	assert.NotContains(t, masked, "hunter22")
 }
 
 func TestLatin1(t *testing.T) {

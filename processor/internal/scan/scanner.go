@@ -20,17 +20,47 @@ type Scanner struct {
 	hashed        Set
 	hashKey       []byte
 	triggers      *triggerTable
+	// The patterns that a field's name can turn off, and the scanner without them.
+	addresses        Set
+	keepingAddresses *Scanner
 }
 
 // matcher recognises one spelling of a pattern.
 type matcher struct {
 	triggers []trigger
+	around   layout
 	// find gets the position of a trigger's current byte. It is not called again before the end that it returns, even
 	// without a match. That keeps a scan linear on text that is made of near matches.
-	find func(text string, i int) (start, end int, ok bool)
+	find finder
+	// widen reads a match of find again, more loosely. It resumes separately, so a wrong guess hides no later match from find.
+	widen finder
 	// A raw matcher reads the text with its escapes, because it depends on which delimiters are escaped.
-	raw     bool
-	pattern Set
+	raw bool
+	// Its trigger can be in a JSON string that is followed by the value.
+	startsInKey bool
+	// See match. It is true of every raw matcher.
+	isByPlace bool
+	pattern   Set
+}
+
+type finder func(text string, i int) (start, end int, ok bool)
+
+// call keeps a match within its JSON string. Validating JSON is slow, so it waits until a match depends on it.
+func (m *matcher) call(find finder, document *jsonStrings, text string, i int) (start, end int, ok bool) {
+	if !document.isJSON {
+		start, end, ok = find(text, i)
+		if end <= i || !m.raw || !strings.Contains(text[i:end], `"`) || !document.discover(text) {
+			return start, end, ok
+		}
+	}
+	return find(document.visibleFrom(text, i, m.startsInKey), i)
+}
+
+func (m *matcher) add(found []match, start, end int) []match {
+	if start >= end {
+		return found
+	}
+	return append(found, match{start: start, end: end, patterns: m.pattern, isByPlace: m.isByPlace})
 }
 
 type keyRule struct {
@@ -55,16 +85,28 @@ func (s *Scanner) Patterns() []string {
 	return s.patterns
 }
 
-// Strict returns a scanner for the same patterns that allows and hashes nothing.
-func (s *Scanner) Strict() *Scanner {
-	strict := *s
-	strict.allowedKeys, strict.allowedValues, strict.hashed = newNames(nil), nil, 0
+func (s *Scanner) without(patterns Set) *Scanner {
+	fewer := *s
 	for i, n := range s.triggers.matchers {
-		if s.matchers[n].pattern == exempt {
-			strict.raw &^= 1 << i
+		if s.matchers[n].pattern&patterns != 0 {
+			fewer.raw &^= 1 << i
+			fewer.decoded &^= 1 << i
 		}
 	}
-	return &strict
+	return &fewer
+}
+
+// KeepsAddress reports whether a field has a version or names a server.
+func KeepsAddress(name string) bool {
+	return addressKeepers.has(name)
+}
+
+// KeepingAddress returns the scanner for the value of such a field. It leaves an IP address only if the value is one word.
+func (s *Scanner) KeepingAddress(value string) *Scanner {
+	if hostByte.skip(value, 0) < len(value) {
+		return s
+	}
+	return s.keepingAddresses
 }
 
 // Key returns the patterns that mask the whole value of a field, and whether the field is exempt from all patterns.
@@ -107,6 +149,13 @@ func (s *Scanner) areIsolated(text string, found []match) bool {
 	endsWord := func(next, beyond byte) bool { return next == 0 || next == '"' || next == ' ' && !digit[beyond] }
 	return len(s.regexes) == 0 && !slices.ContainsFunc(found, func(m match) bool {
 		value := text[m.start:m.end]
+		if m.isByPlace {
+			return true
+		}
+		// No pattern continues from an IPv4 address into a port, or across a space.
+		if decimal.skip(value, 0) == len(value) && strings.Count(value, ".") == 3 {
+			return !beforeIPv4[at(text, m.start-1)] || !afterIPv4[at(text, m.end)]
+		}
 		isAddress := addressByte.skip(value, 0) == len(value) && (strings.Contains(value, "@") || strings.Count(value, ".") > 1)
 		return !isAddress || !endsWord(at(text, m.start-1), at(text, m.start-2)) || !endsWord(at(text, m.end), at(text, m.end+1))
 	})
@@ -117,22 +166,23 @@ func (s *Scanner) runMatchers(found []match, text string, enabled triggerSet) []
 	if due == 0 {
 		return found
 	}
-	var resume [32]int
+	var resume, resumeWide [maxMatchers]int
 	var document jsonStrings
 	for ; due != 0; i, due = s.triggers.next(text, i+1, enabled) {
-		for ; due != 0; due &= due - 1 {
+		for due &= s.triggers.fitting(text, i); due != 0; due &= due - 1 {
 			n := s.triggers.matchers[bits.TrailingZeros64(uint64(due))]
 			if i < resume[n] {
 				continue
 			}
-			start, end, ok := s.matchers[n].find(document.visibleFrom(text, i), i)
-			// Validating JSON is slow, so it waits until a match depends on it.
-			if end > i && s.matchers[n].raw && strings.Contains(text[i:end], `"`) && document.discover(text) {
-				start, end, ok = s.matchers[n].find(document.visibleFrom(text, i), i)
+			m := &s.matchers[n]
+			start, end, ok := m.call(m.find, &document, text, i)
+			if resume[n] = end; !ok {
+				continue
 			}
-			resume[n] = end
-			if ok && start < end {
-				found = append(found, match{start: start, end: end, patterns: s.matchers[n].pattern, isByPlace: s.matchers[n].raw})
+			found = m.add(found, start, end)
+			if m.widen != nil && i >= resumeWide[n] {
+				start, resumeWide[n], _ = m.call(m.widen, &document, text, i)
+				found = m.add(found, start, resumeWide[n])
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package scan
 import (
 	"bytes"
 	"encoding/base64"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -28,17 +29,20 @@ var (
 		{[]string{"sk-proj-", "sk-ant-", "pypi-AgE", "glsa_"}, base64URL, 32},
 		{[]string{"SG."}, nameByte, 60},
 	}
-	credentialKeys = []string{
-		"*password", "*passwd", "*client_secret", "*secret_access_key", "*access_token", "*refresh_token",
-		"*api_key", "*api-key", "*apikey",
-	}
+	credentialKeys = withAnySeparator(
+		"*password", "*passwd", "*passphrase", "*password confirmation", "*client secret", "*secret access key", "*secret key",
+		"*private key", "*api key", "*access token", "*refresh token", "*session token", "*auth token", "*api token",
+	)
 
-	bearer      = matcher{triggers: []trigger{{oneOf("bB"), "eE", oneOf("aA")}}, find: findBearer}
-	basicAuth   = matcher{triggers: []trigger{{oneOf("bB"), "aA", oneOf("sS")}}, find: findBasicAuth}
-	jwt         = matcher{triggers: []trigger{{oneOf("y"), "J", base64URL}}, find: findJWT}
-	privateKey  = matcher{triggers: []trigger{{oneOf("-"), "B", oneOf("E")}}, find: findPrivateKey}
-	urlPassword = matcher{triggers: []trigger{{oneOf(":"), `/\`, oneOf(`/\`)}}, find: findURLPassword, raw: true}
+	odbcPassword = matcher{triggers: []trigger{{oneOf(";"), "pP", oneOf("wW")}}, find: findODBCPassword, raw: true}
+	tokenAuth    = matcher{triggers: []trigger{{oneOf("tT"), "o", oneOf("k")}}, find: findTokenAuth}
+	bearer       = matcher{triggers: []trigger{{oneOf("bB"), "eE", oneOf("aA")}}, find: findBearer}
+	basicAuth    = matcher{triggers: []trigger{{oneOf("bB"), "aA", oneOf("sS")}}, find: findBasicAuth}
+	jwt          = matcher{triggers: []trigger{{oneOf("y"), "J", base64URL}}, find: findJWT}
+	privateKey   = matcher{triggers: []trigger{{oneOf("-"), "B", oneOf("E")}}, find: findPrivateKey}
+	urlPassword  = matcher{triggers: []trigger{{oneOf(":"), `/\`, oneOf(`/\`)}}, find: findURLPassword, raw: true}
 
+	afterHeader = oneOf(`=: "'\[`)
 	afterScheme = oneOf(" \t+")
 	tokenByte   = oneOf(alnums + "_.~+/!-")
 	proseByte   = oneOf(lowers + "_-")
@@ -49,6 +53,15 @@ var (
 	// It lacks the commas, quotes and other delimiters that can separate a URL with a port from a later address.
 	userInfo = oneOf(alnums + "_.~%!$*+^=():-")
 )
+
+func withAnySeparator(globs ...string) (all []string) {
+	for _, glob := range globs {
+		for _, separator := range [...]string{"", "_", "-"} {
+			all = append(all, strings.ReplaceAll(glob, " ", separator))
+		}
+	}
+	return slices.Compact(all)
+}
 
 func prefixed(formats []keyFormat) matcher {
 	var m matcher
@@ -81,6 +94,27 @@ func credentialStart(text string, i int, scheme string) int {
 		return afterScheme.skip(text, end)
 	}
 	return 0
+}
+
+func afterAuthScheme(text string, i int) int {
+	return max(i, credentialStart(text, i, "basic"), credentialStart(text, i, "bearer"))
+}
+
+// findTokenAuth needs the header's name, because its scheme is a common word.
+func findTokenAuth(text string, i int) (start, end int, ok bool) {
+	if start = credentialStart(text, i-1, "token"); start == 0 || !strings.HasSuffix(text[:afterHeader.skipBack(text, i-1)], "uthorization") {
+		return 0, 0, false
+	}
+	end = tokenByte.skip(text, start)
+	return start, padding.skip(text, end), proseByte.skip(text, start) < end-1
+}
+
+// findODBCPassword needs the semicolon of a connection string, because elsewhere PWD is a directory.
+func findODBCPassword(text string, i int) (start, end int, ok bool) {
+	if separator := i + len("pwd"); at(text, separator) == '=' && strings.EqualFold(text[i:separator], "pwd") {
+		start, end = wholeValue(text, separator)
+	}
+	return start, end, true
 }
 
 func findBearer(text string, i int) (start, end int, ok bool) {
