@@ -50,7 +50,7 @@ pub use plan::size_text;
 pub use reach::ConfirmedReach;
 pub use rules::policy_text;
 pub use safeguards::{weakened, weakened_plan};
-pub use sensitive::{generated_manifest, why_outdated};
+pub use sensitive::{generated_manifest, keep_generated, why_outdated};
 pub use settings::{
     drift_name, missing_name, owner_change_name, settings_change, settings_text, versions_text,
 };

@@ -174,15 +174,24 @@ fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
     });
 }
 
+/// Keeps what was generated for `stored` if the patterns are the same. Otherwise it keeps the meaning of `ip`, so that an
+/// unrelated edit unmasks nothing.
+pub fn keep_generated(overlay: &mut Overlay, stored: &Overlay) {
+    if let Some(earlier) = stored.sensitive.as_ref().filter(|it| it.has_wide_ip())
+        && let Some((mut own, oldest)) = overlay.sensitive.clone().zip(overlay.min_version.clone())
+    {
+        own.native_config.clone_from(&earlier.native_config);
+        generate(overlay, own, oldest);
+    }
+    overlay.keep_generated(stored);
+}
+
 /// `None` if this release would generate the same from the overlay's patterns.
 pub fn why_outdated(overlay: &Overlay) -> Option<&'static str> {
-    let mut current = overlay.clone();
-    generate(
-        &mut current,
-        overlay.sensitive.clone()?,
-        overlay.min_version.clone()?,
-    );
-    (current != *overlay).then_some(sensitive::OUTDATED)
+    let (mut current, mut written) = (overlay.clone(), overlay.sensitive.clone()?);
+    written.native_config.clear();
+    generate(&mut current, written, overlay.min_version.clone()?);
+    (current != *overlay).then(|| overlay.reason_to_refresh())
 }
 
 /// For each engine, a manifest with what the patterns stand for. Empty if there are none. It cannot be applied, since only
@@ -264,7 +273,7 @@ mod tests {
         stored.config += "# earlier\n";
         stored.tests.remove(0);
         stored.sensitive.as_mut().unwrap().generated_tests -= 1;
-        assert!(why_outdated(&stored).is_some());
+        assert!(why_outdated(&stored).unwrap().contains("long numbers"));
 
         let mut same = with(CUSTOM).unwrap();
         same.keep_generated(&stored);
@@ -272,6 +281,40 @@ mod tests {
         let mut other = with(&CUSTOM.replace("email", "card")).unwrap();
         other.keep_generated(&stored);
         assert_eq!(why_outdated(&other), None);
+    }
+
+    #[test]
+    fn a_stored_ip_pattern_masks_private_addresses_until_it_is_refreshed() {
+        let of = |patterns| {
+            with(&format!(
+                "sensitive: {{action: mask, native: ['*'], patterns: [{patterns}]}}"
+            ))
+            .unwrap()
+        };
+        let leaves_private = |it: &Overlay| it.limits().unwrap().contains("leaves private");
+        let mut stored = of("ip");
+        assert!(leaves_private(&stored));
+        let config = &mut stored.sensitive.as_mut().unwrap().native_config;
+        *config = config.replace("    patterns:", "    matcher_version: 1\n    patterns:");
+
+        let [same, edited, split] = ["ip", "ip, email", "ip, private-ip"].map(|patterns| {
+            let mut overlay = of(patterns);
+            keep_generated(&mut overlay, &stored);
+            assert!(!leaves_private(&overlay), "{patterns}");
+            overlay
+        });
+        assert_eq!((&same, same.hash()), (&stored, stored.hash()));
+        for kept in [same, edited] {
+            assert!(generated_manifest("", &kept).contains("matcher_version: 1"));
+            assert!(why_outdated(&kept).unwrap().contains("add `private-ip`"));
+        }
+        assert_eq!(why_outdated(&split), None);
+        assert!(
+            !of("ip")
+                .sensitive
+                .unwrap()
+                .finds_all_of(&stored.sensitive.unwrap())
+        );
     }
 
     const RULES: &str = "sensitive: {action: mask, native: [web], patterns: [email, card, token], keys: ['*secret*'], \
@@ -313,7 +356,7 @@ mod tests {
         assert_ne!(config("web", "web"), config("web", "shop"));
     }
 
-    /// A change makes stored overlays outdated, so `OUTDATED` must then say why to refresh them.
+    /// A change makes stored overlays outdated, so `reason_to_refresh` must then say why to refresh them.
     #[test]
     fn the_generated_config_is_as_recorded() {
         let overlay =

@@ -40,10 +40,6 @@ pub const PATTERNS_MAX: usize = 32;
 /// The name under which matches of `keys` are counted.
 pub const KEYS: &str = "keys";
 
-/// Why to refresh an overlay that an earlier release generated.
-pub const OUTDATED: &str = "an earlier release generated this overlay's config, which can use 80 times the collector's CPU on \
-    ordinary logs, miss an address after a URL with a port, and turn other attributes into strings";
-
 /// What replaces a match.
 pub const MASK: &str = "****";
 
@@ -146,6 +142,7 @@ impl Sensitive {
             (self.patterns.iter()).any(|it| (&it.name, &it.regex) == (&wanted.name, &wanted.regex))
         };
         other.patterns.iter().all(has)
+            && (self.has_wide_ip() || !other.has_wide_ip())
             && within(&other.rules.keys, &self.rules.keys)
             && within(&self.rules.allowed_keys, &other.rules.allowed_keys)
             && within(&self.rules.allowed_values, &other.rules.allowed_values)

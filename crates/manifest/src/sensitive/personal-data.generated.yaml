@@ -5,12 +5,12 @@ metadata:
 spec:
   config: |
     connectors:
-      forward/muster.count.5c7ae7a5: {}
-      forward/muster.count.5c7ae7a5.matches: {}
+      forward/muster.count.8b103a2c: {}
+      forward/muster.count.8b103a2c.matches: {}
     exporters:
-      nop/muster.count.5c7ae7a5: {}
+      nop/muster.count.8b103a2c: {}
     processors:
-      filter/muster.count.5c7ae7a5.0.email:
+      filter/muster.count.8b103a2c.0.email:
         error_mode: silent
         log_conditions:
           -
@@ -27,7 +27,7 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<0>\")"
             context: span
-      filter/muster.count.5c7ae7a5.1.card:
+      filter/muster.count.8b103a2c.1.card:
         error_mode: silent
         log_conditions:
           -
@@ -44,7 +44,7 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<1>\")"
             context: span
-      filter/muster.count.5c7ae7a5.2.token:
+      filter/muster.count.8b103a2c.2.token:
         error_mode: silent
         log_conditions:
           -
@@ -61,14 +61,14 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<2>\")"
             context: span
-      filter/muster.count.5c7ae7a5.255.unreadable:
+      filter/muster.count.8b103a2c.255.unreadable:
         error_mode: silent
         log_conditions:
           -
             conditions:
               - "not IsString(log.body) and Format(\"%T\", [log.body]) == \"[]uint8\" and log.attributes[\"muster.matches\"] == nil and scope.attributes[\"muster.matches\"] == nil"
             context: log
-      filter/muster.count.5c7ae7a5.personal-data:
+      filter/muster.count.8b103a2c.personal-data:
         error_mode: silent
         log_conditions:
           -
@@ -85,7 +85,7 @@ spec:
             conditions:
               - "span.attributes[\"muster.matches\"] == nil and scope.attributes[\"muster.matches\"] == nil"
             context: span
-      transform/muster.count.5c7ae7a5:
+      transform/muster.count.8b103a2c:
         error_mode: silent
         log_statements:
           -
@@ -93,7 +93,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -122,7 +122,7 @@ spec:
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),log.body],\"\\f\\f\")) where IsString(log.body) or not IsMap(log.body)"
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(log.body,\"\\f\",\"\\f\\f\")],\"\\f\\f\")) where log.cache[\"text\"]==nil"
               - "set(log.cache[\"0\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(log.cache[\"text\"],\"＠\")==true or IsMatch(log.cache[\"text\"],\"%(25)?40\")==true or IsMatch(log.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(log.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(log.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(log.attributes[\"muster.suspect\"],log.cache) where Len(log.cache) > 1"
           -
@@ -151,7 +151,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -179,7 +179,7 @@ spec:
             statements:
               - "set(datapoint.cache[\"text\"],Concat([metric.name,metric.description,metric.unit,ToKeyValueString(datapoint.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(metric.metadata,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(datapoint.cache[\"0\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(datapoint.cache[\"text\"],\"＠\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?40\")==true or IsMatch(datapoint.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(datapoint.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(datapoint.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(datapoint.attributes[\"muster.suspect\"],datapoint.cache) where Len(datapoint.cache) > 1"
           -
@@ -207,7 +207,7 @@ spec:
             statements:
               - "set(exemplar.cache[\"text\"],Concat([\"\",ToKeyValueString(exemplar.filtered_attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(exemplar.cache[\"0\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(exemplar.cache[\"text\"],\"＠\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?40\")==true or IsMatch(exemplar.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(exemplar.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(exemplar.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(exemplar.filtered_attributes[\"muster.suspect\"],exemplar.cache) where Len(exemplar.cache) > 1"
           -
@@ -236,7 +236,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -264,7 +264,7 @@ spec:
             statements:
               - "set(span.cache[\"text\"],Concat([span.name,span.status.message,span.trace_state,ToKeyValueString(span.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(span.cache[\"0\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(span.cache[\"text\"],\"＠\")==true or IsMatch(span.cache[\"text\"],\"%(25)?40\")==true or IsMatch(span.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(span.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(span.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(span.attributes[\"muster.suspect\"],span.cache) where Len(span.cache) > 1"
           -
@@ -292,7 +292,7 @@ spec:
             statements:
               - "set(spanevent.cache[\"text\"],Concat([spanevent.name,ToKeyValueString(spanevent.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(spanevent.cache[\"0\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(spanevent.cache[\"text\"],\"＠\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?40\")==true or IsMatch(spanevent.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(spanevent.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(spanevent.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(spanevent.attributes[\"muster.suspect\"],spanevent.cache) where Len(spanevent.cache) > 1"
           -
@@ -323,7 +323,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -385,7 +385,7 @@ spec:
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),log.body],\"\\f\\f\")) where IsString(log.body) or not IsMap(log.body)"
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(log.body,\"\\f\",\"\\f\\f\")],\"\\f\\f\")) where log.cache[\"text\"]==nil"
               - "set(log.cache[\"0\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(log.cache[\"text\"],\"＠\")==true or IsMatch(log.cache[\"text\"],\"%(25)?40\")==true or IsMatch(log.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(log.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(log.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(log.attributes[\"muster.suspect\"],log.cache) where Len(log.cache) > 1"
           -
@@ -450,7 +450,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -511,7 +511,7 @@ spec:
             statements:
               - "set(datapoint.cache[\"text\"],Concat([metric.name,metric.description,metric.unit,ToKeyValueString(datapoint.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(metric.metadata,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(datapoint.cache[\"0\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(datapoint.cache[\"text\"],\"＠\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?40\")==true or IsMatch(datapoint.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(datapoint.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(datapoint.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(datapoint.attributes[\"muster.suspect\"],datapoint.cache) where Len(datapoint.cache) > 1"
           -
@@ -571,7 +571,7 @@ spec:
             statements:
               - "set(exemplar.cache[\"text\"],Concat([\"\",ToKeyValueString(exemplar.filtered_attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(exemplar.cache[\"0\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(exemplar.cache[\"text\"],\"＠\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?40\")==true or IsMatch(exemplar.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(exemplar.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(exemplar.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(exemplar.filtered_attributes[\"muster.suspect\"],exemplar.cache) where Len(exemplar.cache) > 1"
           -
@@ -620,7 +620,7 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(scope.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
@@ -681,7 +681,7 @@ spec:
             statements:
               - "set(span.cache[\"text\"],Concat([span.name,span.status.message,span.trace_state,ToKeyValueString(span.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(span.cache[\"0\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(span.cache[\"text\"],\"＠\")==true or IsMatch(span.cache[\"text\"],\"%(25)?40\")==true or IsMatch(span.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(span.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(span.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(span.attributes[\"muster.suspect\"],span.cache) where Len(span.cache) > 1"
           -
@@ -732,7 +732,7 @@ spec:
             statements:
               - "set(spanevent.cache[\"text\"],Concat([spanevent.name,ToKeyValueString(spanevent.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(spanevent.cache[\"0\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(spanevent.cache[\"text\"],\"＠\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?40\")==true or IsMatch(spanevent.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(spanevent.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-][\\\\d %-]{11})\")==true) and IsMatch(spanevent.cache[\"text\"],\"(?:^|\\\\D|%2\\\\d|u00\\\\d\\\\d)(?:(?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))(?:\\\\b|_)|\\\\d{4}%20\\\\d{4}\")==true"
+              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
               - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true"
               - "set(spanevent.attributes[\"muster.suspect\"],spanevent.cache) where Len(spanevent.cache) > 1"
           -
@@ -778,96 +778,96 @@ spec:
               - "replace_all_patterns(spanevent.attributes,\"value\",\"(\\\"\\\\s*:[\\\\s\\\\[]*(?:(?:\\\"[^\\\"]*\\\"|[-\\\\d.]+),\\\\s*)*)[-\\\\d.,\\\\s*]*\\\\*{4}[\\\\d.]*(\\\\s*[,\\\\]}])\",\"$$1 null$$2\") where spanevent.cache[\"found\"]!=nil and spanevent.cache[\"1\"]!=nil"
     service:
       pipelines:
-        logs/muster.count.5c7ae7a5:
+        logs/muster.count.8b103a2c:
           exporters:
-            - forward/muster.count.5c7ae7a5.matches
+            - forward/muster.count.8b103a2c.matches
           processors:
-            - transform/muster.count.5c7ae7a5
-            - filter/muster.count.5c7ae7a5.255.unreadable
-            - filter/muster.count.5c7ae7a5.personal-data
+            - transform/muster.count.8b103a2c
+            - filter/muster.count.8b103a2c.255.unreadable
+            - filter/muster.count.8b103a2c.personal-data
           receivers:
-            - forward/muster.count.5c7ae7a5
-        logs/muster.count.5c7ae7a5.card:
+            - forward/muster.count.8b103a2c
+        logs/muster.count.8b103a2c.card:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.1.card
+            - filter/muster.count.8b103a2c.1.card
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        logs/muster.count.5c7ae7a5.email:
+            - forward/muster.count.8b103a2c.matches
+        logs/muster.count.8b103a2c.email:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.0.email
+            - filter/muster.count.8b103a2c.0.email
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        logs/muster.count.5c7ae7a5.token:
+            - forward/muster.count.8b103a2c.matches
+        logs/muster.count.8b103a2c.token:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.2.token
+            - filter/muster.count.8b103a2c.2.token
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        metrics/muster.count.5c7ae7a5:
+            - forward/muster.count.8b103a2c.matches
+        metrics/muster.count.8b103a2c:
           exporters:
-            - forward/muster.count.5c7ae7a5.matches
+            - forward/muster.count.8b103a2c.matches
           processors:
-            - transform/muster.count.5c7ae7a5
-            - filter/muster.count.5c7ae7a5.255.unreadable
-            - filter/muster.count.5c7ae7a5.personal-data
+            - transform/muster.count.8b103a2c
+            - filter/muster.count.8b103a2c.255.unreadable
+            - filter/muster.count.8b103a2c.personal-data
           receivers:
-            - forward/muster.count.5c7ae7a5
-        metrics/muster.count.5c7ae7a5.card:
+            - forward/muster.count.8b103a2c
+        metrics/muster.count.8b103a2c.card:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.1.card
+            - filter/muster.count.8b103a2c.1.card
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        metrics/muster.count.5c7ae7a5.email:
+            - forward/muster.count.8b103a2c.matches
+        metrics/muster.count.8b103a2c.email:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.0.email
+            - filter/muster.count.8b103a2c.0.email
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        metrics/muster.count.5c7ae7a5.token:
+            - forward/muster.count.8b103a2c.matches
+        metrics/muster.count.8b103a2c.token:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.2.token
+            - filter/muster.count.8b103a2c.2.token
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        traces/muster.count.5c7ae7a5:
+            - forward/muster.count.8b103a2c.matches
+        traces/muster.count.8b103a2c:
           exporters:
-            - forward/muster.count.5c7ae7a5.matches
+            - forward/muster.count.8b103a2c.matches
           processors:
-            - transform/muster.count.5c7ae7a5
-            - filter/muster.count.5c7ae7a5.255.unreadable
-            - filter/muster.count.5c7ae7a5.personal-data
+            - transform/muster.count.8b103a2c
+            - filter/muster.count.8b103a2c.255.unreadable
+            - filter/muster.count.8b103a2c.personal-data
           receivers:
-            - forward/muster.count.5c7ae7a5
-        traces/muster.count.5c7ae7a5.card:
+            - forward/muster.count.8b103a2c
+        traces/muster.count.8b103a2c.card:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.1.card
+            - filter/muster.count.8b103a2c.1.card
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        traces/muster.count.5c7ae7a5.email:
+            - forward/muster.count.8b103a2c.matches
+        traces/muster.count.8b103a2c.email:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.0.email
+            - filter/muster.count.8b103a2c.0.email
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
-        traces/muster.count.5c7ae7a5.token:
+            - forward/muster.count.8b103a2c.matches
+        traces/muster.count.8b103a2c.token:
           exporters:
-            - nop/muster.count.5c7ae7a5
+            - nop/muster.count.8b103a2c
           processors:
-            - filter/muster.count.5c7ae7a5.2.token
+            - filter/muster.count.8b103a2c.2.token
           receivers:
-            - forward/muster.count.5c7ae7a5.matches
+            - forward/muster.count.8b103a2c.matches
   families: ["*"]
   insert:
     - pipelines: [logs, traces, metrics]

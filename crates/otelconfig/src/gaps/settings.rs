@@ -19,7 +19,13 @@ const EMPTY_BY_DEFAULT: [&str; 10] = [
 ];
 
 /// Settings that collectors report without being given them, and that exempt no data.
-const NEUTRAL: [&str; 4] = ["error_mode", "hmac_key", "masking_string", "summary"];
+const NEUTRAL: [&str; 5] = [
+    "error_mode",
+    "hmac_key",
+    "masking_string",
+    "matcher_version",
+    "summary",
+];
 
 /// One sentence for each setting that `config` adds to a processor of `components`. Maps are merged key by key, so a host's
 /// file can add one that exempts data.

@@ -104,11 +104,16 @@ const CARD: BuiltIn = BuiltIn {
     screens: || {
         let starts = [r"4\d", "5[1-5]", "2[2-7]", "3[04-8]", "6[0245]"];
         starts
-            .map(|it| format!(r"{it}\d\d(?:\d{{10,12}}(?:\b|_)|[ %-][\d %-]{{11}})"))
+            .map(|it| format!(r"{it}\d\d(?:\d{{10,12}}(?:\b|_)|[ %-]\d{{4,8}}[ %-]\d{{4}})"))
             .into()
     },
+    // The screens cannot look behind, so the end of a longer number passes them. Go tries every alternative at every byte,
+    // which is why this has few, and one class for all issuers.
     second_screen: Some(|| {
-        format!(r"(?:^|\D|%2\d|u00\d\d)(?:{CARD_NUMBER})(?:\b|_)|\d{{4}}%20\d{{4}}")
+        let before = r"^(?s:.*(?:\D|[%u]\d\d(?:\d\d)?))?";
+        let long = r"\d{3}(?:\d{12}|(?:(?:[ -]|%20)\d{4}){3})";
+        let short = r"[04678]\d\d(?:\d{10,11}|(?:[ -]|%20)\d{6}(?:[ -]|%20)\d{4,5})";
+        format!(r"{before}[2-6](?:{long}|{short})(?:\b|_)")
     }),
     rewrites: || {
         vec![
@@ -179,3 +184,39 @@ const US_SSN: BuiltIn = BuiltIn {
     has_check_digit: false,
     examples: &["078-05-1120"],
 };
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_card_passes_the_screens_and_a_longer_number_does_not() {
+        let screen = crate::sensitive::compile_re2(&CARD.second_screen.unwrap()()).unwrap();
+        let first = crate::sensitive::compile_re2(&(CARD.screens)().join("|")).unwrap();
+        assert!(!first.is_match("44321 443 6 20 1234"));
+        for card in [
+            "4111111111111111",
+            "5555-5555-5555-4444",
+            "4111%201111%201111%201111",
+            "378282246310005",
+            "3782%20822463 10005",
+        ] {
+            assert!(first.is_match(card), "{card}");
+            for before in [
+                "", "a\nb ", "pan", "_", "%20", "%3D", "%2522", r"\u0022", "5432 ",
+            ] {
+                assert!(
+                    screen.is_match(&format!("{before}{card}")),
+                    "{before}{card}"
+                );
+            }
+        }
+        for number in [
+            "1794111111111111111",
+            "204111111111111111",
+            "41111111111111111",
+        ] {
+            assert!(!screen.is_match(&format!("id={number},")), "{number}");
+        }
+    }
+}

@@ -51,6 +51,21 @@ impl Sensitive {
         format!("{fields}, and spellings that the patterns do not find are {verb}")
     }
 
+    fn native_limits(&self) -> String {
+        let mut text = self.unseen("profiles, entity references");
+        if self.has_wide_ip() {
+            return text;
+        }
+        if self.has_ip_alone() {
+            text += "; `ip` leaves private addresses, which `private-ip` finds";
+        }
+        if self.has_built_in(native::IP) || self.has_built_in(native::PRIVATE_IP) {
+            text +=
+                "; IP addresses stay in attributes that name a server, such as service.instance.id";
+        }
+        text
+    }
+
     fn stock_limits(&self, oldest: &Version) -> String {
         let (rules, release) = (&self.rules, oldest.release());
         let exemplars = if release < DEFAULT_RELEASE {
@@ -130,12 +145,27 @@ impl Overlay {
         form
     }
 
+    /// Why to refresh it, given that an earlier release generated it.
+    pub fn reason_to_refresh(&self) -> &'static str {
+        // The stock engine has counted unreadable records since 0.4.0.
+        if !self.config.is_empty() && !self.config.contains(".unreadable") {
+            "an earlier release generated this overlay's config, which can use 80 times the collector's CPU on \
+             ordinary logs, miss an address after a URL with a port, and turn other attributes into strings"
+        } else if self.sensitive.as_ref().is_some_and(Sensitive::has_wide_ip) {
+            "this overlay has the `ip` pattern of an earlier release, which merges the series of scraped targets; \
+             today's leaves private addresses, unless you add `private-ip`"
+        } else {
+            "an earlier release generated this overlay's config, which costs the stock engine more CPU on long numbers, \
+             and hides the version of the native engine's matchers"
+        }
+    }
+
     /// What a generated overlay allows or cannot reach, for previews, reports and certificates. `None` for one that was
     /// written by hand.
     pub fn limits(&self) -> Option<String> {
         let (sensitive, oldest) = (self.sensitive.as_ref()?, self.min_version.as_ref()?);
         let (rules, stock) = (&sensitive.rules, sensitive.stock_limits(oldest));
-        let native = sensitive.unseen("profiles, entity references");
+        let native = sensitive.native_limits();
         let mut text = match (self.config.is_empty(), rules.native.is_empty()) {
             (true, _) => native,
             (_, true) => stock,

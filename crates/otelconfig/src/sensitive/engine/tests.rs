@@ -148,3 +148,42 @@ fn removing_either_engine_leaves_the_teams_config() {
         assert_eq!(without(&config, &defined(&components)), flow(TEAM));
     }
 }
+
+#[test]
+fn a_collector_may_report_the_version_of_its_matchers() {
+    let wanted = flow("{processors: {sensitive_data: {patterns: [ip]}}}");
+    let found = flow("{processors: {sensitive_data: {patterns: [ip], matcher_version: 2}}}");
+    assert!(crate::gaps::added_settings(&wanted, &found).is_empty());
+}
+
+#[test]
+fn the_first_build_gets_no_version_and_a_regex_for_the_pattern_that_it_lacks() {
+    let (_, [_, native]) = overlay(masking("private-ip"), "0.158.0");
+    let native = native.unwrap();
+    for settings in native
+        .at(&["processors"])
+        .unwrap()
+        .as_map()
+        .unwrap()
+        .values()
+    {
+        assert!(
+            settings
+                .as_map()
+                .unwrap()
+                .keys()
+                .eq(["action", "custom_patterns", "patterns"])
+        );
+        let custom = &settings
+            .at(&["custom_patterns"])
+            .unwrap()
+            .as_list()
+            .unwrap()[0];
+        let regex = crate::sensitive::compile_re2(custom.at(&["regex"]).unwrap().as_str().unwrap());
+        let sent = "10.203.0.7:80 172.31.0.1 100.64.0.1 [fd00::7] 172.32.0.1 110.0.0.1 2001:db8::7";
+        assert_eq!(
+            regex.unwrap().replace_all(sent, "*"),
+            "*:80 * * [*] 172.32.0.1 110.0.0.1 2001:db8::7"
+        );
+    }
+}
