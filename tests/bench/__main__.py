@@ -25,6 +25,7 @@ from . import (
     masking,
     million,
     patterns,
+    printed,
     queries,
     recovery,
     sensitive,
@@ -41,7 +42,7 @@ OTHERS = [
     *(fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, million.million),
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, million.cluster_page),
     *(authoring.overlay, authoring.variables, idle.telemetry, console.console),
-    *(masking.masking, patterns.recall, patterns.near_matches),
+    *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, durability.durability),
     *(evidence.evidence_year, evidence.evidence_cpu, evidence.evidence_flood),
     *(recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
@@ -53,6 +54,7 @@ environment:
   BENCH_ROUNDS           rounds whose median is reported (3)
   BENCH_SCALE            factor for fleet sizes and durations (1); 0.01 gives a quick trial
   BENCH_LOGS             a directory of *.log files that `masking` and `recall` also use
+  BENCH_COLLECTOR        a collector for those and `printed`, instead of building one
   BENCH_EXPORT_S         seconds between exports in `evidence-cpu` and `-flood` (60); polls take half of it
   MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
   MUSTER_BIN             a server to measure instead of building one, with muster-loadtest beside it

@@ -72,6 +72,9 @@ def rows() -> Iterator[Row]:
     yield Row("16 KB bodies, 50% matching", records.logs(records.long_bodies(20, every=2)), 8)
     yield Row("JSON logs", records.logs(records.as_json(records.messages(), "time")))
     yield Row("JSON logs with @timestamp", records.logs(records.as_json(records.messages(), "@timestamp")))
+    yield Row("JSON logs with nanoseconds and long IDs", records.logs(records.with_long_numbers()), 4, 1.4)
+    yield Row("access logs, 80% with an IP address", records.logs(records.access_lines()), 4, 1.4)
+    yield Row("access logs in JSON", records.logs(records.as_json(records.access_lines(), "@timestamp")), 4, 1.4)
     yield Row("4 KB stack traces", records.logs(records.stack_traces()))
     # A short file is not repeated to fill a request, because repeats would make compression unusually cheap.
     for name, lines in real_logs().items():
@@ -115,6 +118,8 @@ def backend() -> Iterator[int]:
 
 
 def collector_binary() -> Path:
+    if own := os.environ.get("BENCH_COLLECTOR"):
+        return Path(own)
     return Path(run(ROOT / "tests/interop/build").splitlines()[-1]) / "otelcol-test"
 
 
@@ -122,7 +127,13 @@ class Collector:
     """Receives OTLP/HTTP, and exports it with gzip before it responds."""
 
     def __init__(
-        self, stack: contextlib.ExitStack, programs: Programs, binary: Path, port: int, generated: str
+        self,
+        stack: contextlib.ExitStack,
+        programs: Programs,
+        binary: Path,
+        port: int,
+        generated: str,
+        encoding: str = "proto",
     ) -> None:
         address = free_address()
         pipeline = {
@@ -132,9 +143,10 @@ class Collector:
         }
         # The counts are own metrics, which cost nothing without a reader.
         console: records.Json = {"console": {}}
+        exporter = {"endpoint": f"http://127.0.0.1:{port}", "encoding": encoding, "sending_queue": {"enabled": False}}
         config = {
             "receivers": {"otlp": {"protocols": {"http": {"endpoint": address}}}},
-            "exporters": {"otlphttp": {"endpoint": f"http://127.0.0.1:{port}", "sending_queue": {"enabled": False}}},
+            "exporters": {"otlphttp": exporter},
             "service": {
                 "telemetry": {"metrics": {"readers": [{"periodic": {"interval": 3_600_000, "exporter": console}}]}},
                 "pipelines": dict.fromkeys(("logs", "traces", "metrics"), pipeline),

@@ -22,7 +22,8 @@ GENERATORS = {
     "credentials": ["'password=' + us.password()", "f'amqp://app:{quote(us.password())}@mq'"],
     "iban": ["world.iban()"],
     "phone": ["us.phone_number()", "world.phone_number()"],
-    "ip": ["us.ipv4()", "us.ipv6()"],
+    "ip": ["us.ipv4_public()", "us.ipv6()"],
+    "private-ip": ["us.ipv4_private()"],
 }
 STOCK = ("email", "card", "token", "us-ssn")
 GENERATE = f"""

@@ -101,6 +101,36 @@ def as_json(lines: list[str], time_key: str) -> list[str]:
     return [json.dumps(event(*it), separators=(",", ":")) for it in enumerate(lines)]
 
 
+def with_long_numbers() -> list[str]:
+    """The last digits of these numbers often look like a card."""
+    choose = random.Random(1)
+
+    def event(line: str) -> Json:
+        ids = {"order_id": choose.getrandbits(63), "trace_id": str(choose.getrandbits(64))}
+        return {"time": START_NS + choose.randrange(10**16), "level": "info", "message": line, **ids}
+
+    return [json.dumps(event(it), separators=(",", ":")) for it in messages()]
+
+
+def access_lines() -> list[str]:
+    """Of a web server, a load balancer, a firewall and sshd. Four in five have a public IP address."""
+    choose = random.Random(1)
+
+    def line(number: int, message: str) -> str:
+        client = f"{choose.choice(('192.0.2', '198.51.100', '203.0.113'))}.{choose.randrange(1, 255)}"
+        port, size, time = choose.randrange(32768, 61000), choose.randrange(9000), f"10:11:{number % 60:02}"
+        request = f'"GET /api/v1/orders/{choose.randrange(10**6)}?page=2 HTTP/1.1"'
+        return (
+            f'{client} - - [04/Mar/2026:{time} +0000] {request} 200 {size} "-" "Mozilla/5.0 (X11) Chrome/120.0.0.0"',
+            f"2026-03-04T{time}.{port}Z web {client}:{port} 10.0.1.5:80 0.001 0.048 0.000 200 200 34 {size} {request}",
+            f"2 123456789010 eni-0a1b2c3d {client} 10.0.1.5 {port} 443 6 20 {size} 17900{port} 17901{port} ACCEPT OK",
+            f"Mar  4 {time} node-1 sshd[{size}]: Failed password for root from {client} port {port} ssh2",
+            f"Mar  4 {time} node-1 orders[{size}]: {message}",
+        )[number % 5]
+
+    return [line(*it) for it in enumerate(messages(words=10))]
+
+
 def stack_traces() -> list[str]:
     choose = random.Random(1)
     packages = ("java.base@21.0.2/java.util.concurrent", "org.example.orders", "org.apache.catalina.core")
