@@ -240,10 +240,19 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value, has_counter
     if let Some(counter) = overlay.only_counts() {
         return by_counter(config, counter, components);
     }
-    let Some(mut gaps) = overlay.gaps(config) else { return Verdict::hidden(); };
-// A pipeline needs no masking of its own if it only feeds masked ones.
-let is_at_every_exit = |it: &Insertion| branch::exporting(config).all(|(exit, _)| exit.reached(it.kind).any(|id| id == it.id));
-if overlay.masking().is_some() && branch::exporting(config).next().is_some() && overlay.insert.iter().all(is_at_every_exit) { gaps.clear(); }
+    let Some(mut gaps) = overlay.gaps(config) else {
+        return Verdict::hidden();
+    };
+    // A pipeline needs no masking of its own if it only feeds masked ones.
+    let is_at_every_exit = |it: &Insertion| {
+        branch::exporting(config).all(|(exit, _)| exit.reached(it.kind).any(|id| id == it.id))
+    };
+    if overlay.masking().is_some()
+        && branch::exporting(config).next().is_some()
+        && overlay.insert.iter().all(is_at_every_exit)
+    {
+        gaps.clear();
+    }
     if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {
         return Verdict::Unaffected;
     }

@@ -156,3 +156,68 @@ impl Topology {
         })
     }
 
+    /// Whether any data can get from a receiver to an exporter.
+    pub fn exports_anything(&self) -> bool {
+        self.exports("", None)
+    }
+
+    /// `None` if no destination matches, but one is not fully known.
+    pub(super) fn sends_to(&self, signal: &str, glob: &Pattern) -> Option<bool> {
+        let mut answer = Some(false);
+        let reached = self.reached(signal).map(|(_, it)| it);
+        for destination in reached.filter(|it| it.purpose != Purpose::Fallback) {
+            if destination.matches(glob) {
+                return Some(true);
+            }
+            answer = answer.filter(|_| destination.is_known());
+        }
+        answer
+    }
+
+    /// The destinations that the list does not allow, and the exporters whose destination is not known.
+    pub fn strays(&self, allowed: &Allowlist) -> BTreeSet<Stray> {
+        let stray = |(exporter, destination): (&str, &Destination)| {
+            let is_allowed = allowed.allows(destination);
+            (is_allowed != Some(true)).then(|| Stray {
+                exporter: exporter.to_owned(),
+                address: is_allowed.map(|_| match (destination.purpose, destination.address()) {
+                    (Purpose::Proxy, address) => format!("the proxy {address}"),
+                    (Purpose::Fallback, address) => format!("{address} by default"),
+                    (_, address) => address.to_owned(),
+                }),
+            })
+        };
+        self.reached("").filter_map(stray).collect()
+    }
+
+    /// The destinations that the signal can reach, each with the ID of its exporter.
+    fn reached(&self, signal: &str) -> impl Iterator<Item = (&str, &Destination)> {
+        let mut uses = BTreeSet::new();
+        for pipeline in self.carrying(signal, None) {
+            uses.extend(pipeline.exporters.iter().map(|at| (*at, &pipeline.signal)));
+        }
+        uses.into_iter().flat_map(|(exporter, signal)| {
+            let (id, destinations) = &self.destinations[exporter];
+            let taking = destinations
+                .iter()
+                .filter(|it| it.takes(signal) && it.purpose != Purpose::Unclear);
+            taking.map(|destination| (id.as_str(), destination))
+        })
+    }
+
+    /// The pipelines that received data can reach as this signal, or after a connector has converted it to another. An
+    /// empty signal stands for all.
+    fn carrying(&self, signal: &str, avoided: Option<&Component>) -> Vec<&Pipeline> {
+        let all = &self.pipelines;
+        let is_open = |at: usize| {
+            avoided.is_none_or(|term| !all[at].components.iter().any(|it| it.is_named_by(term)))
+        };
+        let sources = (0..all.len()).filter(|at| !all[*at].receivers.is_empty());
+        let mut reached = self.graph.reach(sources, is_open);
+        if !signal.is_empty() {
+            reached.retain(|at| all[*at].signal == signal);
+            reached = self.graph.reach(reached, is_open);
+        }
+        reached.into_iter().map(|at| &all[at]).collect()
+    }
+}
