@@ -204,6 +204,7 @@ fn agent() -> store::Agent {
         substitutions: texts(&["host-17"]),
     };
     store::Agent {
+        first_config: None,
         uid: (1..=16).collect(),
         first_seen_ms: 1_700_000_000_000,
         attributes: vec![store::Attribute {

@@ -209,6 +209,7 @@ impl Year {
             table::AGENT_MATCHES,
             matches::key(to_s, uid),
             &AgentMatches {
+                gaps: vec![],
                 name,
                 spans: vec![span],
             },
