@@ -30,7 +30,7 @@ pub(super) fn add(leaks: &mut Leaks, cx: &Context, documents: &Documents, reques
         .report
         .named
         .iter()
-        .filter(|it| it.protection == Protection::Exposed || it.to_s > summary.masked_from_s());
+        .filter(|it| it.protection == Protection::Exposed || summary.unknown_ms() > 0);
     leaks.verdict = api::LeakVerdict {
         notes: [
             allowed(documents, leaks, versions),

@@ -242,7 +242,7 @@ pub(super) fn only_exceptions(families: &[store::OverlayFamily]) -> Option<Findi
 }
 
 /// Warns if this version leaves data unmasked that the stable one masks.
-pub(super) fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
+fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
     let masked = |it: &Overlay| {
         let masking = it.sensitive.iter().filter(|it| it.masks);
         let patterns = masking
@@ -316,8 +316,20 @@ fn named<'a>(families: impl Iterator<Item = &'a String>) -> Option<String> {
     }
 }
 
+/// Warns of data that leaves unmasked after the rollout.
+pub(super) fn unmasked(
+    cx: &Context,
+    documents: &Documents,
+    overlay: &Overlay,
+    revisions: &BTreeMap<String, store::Revision>,
+) -> impl Iterator<Item = Finding> + use<> {
+    ends_masking(documents, overlay)
+        .into_iter()
+        .chain(exposed_starts(cx, documents, overlay, revisions))
+}
+
 /// Names the roles whose new agents export unmasked data until their first offer.
-pub(super) fn exposed_starts(
+fn exposed_starts(
     cx: &Context,
     documents: &Documents,
     overlay: &Overlay,

@@ -49,8 +49,7 @@ pub(crate) fn compute(
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let gaps = survey::gaps_in(cx, documents, &version, &unchanged);
     let mut findings = fit::warnings(cx, &overlay, &plan, &revisions, &reach);
-    findings.extend(fit::ends_masking(documents, &overlay));
-    findings.extend(fit::exposed_starts(cx, documents, &overlay, &revisions));
+    findings.extend(fit::unmasked(cx, documents, &overlay, &revisions));
     findings.extend(fit::not_previewed(documents, &progress.families()));
     let (oldest, mut effects) = (fit::oldest(&overlay, &reach), typed::Effects::default());
     for family in &mut families {

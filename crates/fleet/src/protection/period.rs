@@ -128,12 +128,17 @@ impl Summary {
         self.extent(Grade::BeforeMasking).map_or(0, |it| it.to_s)
     }
 
-    /// The verdict makes no claim about the time before masking, so gaps that ended by then are left out.
+    /// The verdict makes no claim about the time before masking, so gaps that ended by then are left out. A long one
+    /// counts from the first masked record on.
     fn unknown(&self) -> impl Iterator<Item = (&(Grade, u32), &Extent)> {
         let from_s = self.masked_from_s();
-        self.gaps.iter().filter(move |((grade, _), it)| {
-            grade.protection() == Protection::Unknown && it.to_s > from_s
-        })
+        self.gaps
+            .iter()
+            .filter(move |((grade, _), it)| match grade {
+                Grade::Brief => it.to_s > from_s,
+                Grade::Unknown => it.to_s > from_s.min(self.examined_from_s),
+                _ => false,
+            })
     }
 
     pub fn unknown_ms(&self) -> u64 {

@@ -73,6 +73,8 @@ pub struct Watch {
     silence: Gap,
     /// No collector ran at `until_ms`.
     has_stopped: bool,
+    /// Its only export so far had no queues, but was on schedule.
+    may_have_stopped: bool,
     /// When a collector was seen to start that has sent no export yet.
     awaited_ms: Option<u64>,
     /// Set if its queues can have records from a gap, or with a match.
@@ -119,6 +121,7 @@ impl Watch {
             emptied: None,
             silence,
             has_stopped: position.has_stopped,
+            may_have_stopped: false,
             awaited_ms: position.awaits_export.then_some(position.until_ms),
             holding: position.holding,
             may_inherit: position.awaits_export,
@@ -206,7 +209,7 @@ impl Watch {
 
     /// A collector has crashed or failed to start, and may have run without any export.
     pub fn note_crash(&mut self) {
-        self.has_stopped = false;
+        (self.has_stopped, self.may_have_stopped) = (false, false);
     }
 
     pub fn disconnect(&mut self, at_ms: u64) {
@@ -233,7 +236,7 @@ impl Watch {
         match self.setup {
             Setup::Exempt => None,
             Setup::Lacking(lapse) => self.close(end_ms, Some(lapse)),
-            _ if is_gone && self.has_stopped && self.awaited_ms.is_none() => {
+            _ if is_gone && self.has_stopped_before(self.gone_ms) && self.awaited_ms.is_none() => {
                 self.until_ms = self.until_ms.max(end_ms);
                 None
             }
@@ -262,7 +265,10 @@ impl Watch {
             Setup::Lacking(lapse) => Some(lapse),
             Setup::Counter(_) => None,
         };
-        if self.has_stopped && lacking.is_none() && from_ms <= self.until_ms + RESTART_MS {
+        if self.has_stopped_before(from_ms)
+            && lacking.is_none()
+            && from_ms <= self.until_ms + RESTART_MS
+        {
             self.until_ms = self.until_ms.max(from_ms);
         }
         let before = self.close(from_ms, lacking.or(Some(self.unexplained())));
@@ -285,6 +291,7 @@ impl Watch {
                 .max(shown.matches);
         }
         (self.silence, self.has_stopped) = (Gap::NoCounts, queued == Queued::Stopped);
+        self.may_have_stopped = export.is_first && export.without_queues;
         self.awaited_ms
             .take_if(|it| export.is_first || export.to_ms > *it + LATE_MS);
         if self.has_stopped || export.is_first {
@@ -299,6 +306,11 @@ impl Watch {
             self.gone_ms = export.to_ms + overdue_ms(interval_ms);
         }
         [before, during]
+    }
+
+    /// Whether the latest export was its collector's last, given when the agent was gone or its next collector began.
+    fn has_stopped_before(&self, next_ms: u64) -> bool {
+        self.has_stopped || self.may_have_stopped && next_ms <= self.until_ms + GOODBYE_MS + LATE_MS
     }
 
     fn unexplained(&self) -> Lapse {
@@ -374,7 +386,7 @@ impl Watch {
 
     fn close(&mut self, to_ms: u64, mut lapse: Option<Lapse>) -> Option<Stretch> {
         let from_ms = Some(self.until_ms).filter(|it| *it < to_ms)?;
-        (self.until_ms, self.has_stopped) = (to_ms, false);
+        (self.until_ms, self.has_stopped, self.may_have_stopped) = (to_ms, false, false);
         self.holding = self.holding.max(lapse.map(|it| it.grade));
         match lapse.as_mut().filter(|it| it.grade == Grade::Unknown) {
             Some(unknown) => {

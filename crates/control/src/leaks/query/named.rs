@@ -31,16 +31,7 @@ impl Reader<'_> {
                     Protection::Unknown
                 };
                 // A span can reach over time that had no gap, so the totals decide.
-                let sums = report
-                    .families
-                    .get(&gap.family)
-                    .into_iter()
-                    .flat_map(|it| &it.graded);
-                let Some(sum) = sums
-                    .filter(|it| it.0.0.protection() == protection)
-                    .map(|it| *it.1)
-                    .reduce(Extent::join)
-                else {
+                let Some(sum) = total(report, &gap.family, protection) else {
                     continue;
                 };
                 let is_excepted = request.is_recent()
@@ -98,4 +89,12 @@ impl Reader<'_> {
             && (row.link == Link::Connected || row.link_since_ms / 1000 >= self.since_s)
             && agent.is_subject_to(0)
     }
+}
+
+/// A family's time with this verdict.
+fn total(report: &Report, family: &str, protection: Protection) -> Option<Extent> {
+    let all = report.families.get(family)?.graded.iter();
+    all.filter(|((grade, _), _)| grade.protection() == protection)
+        .map(|it| *it.1)
+        .reduce(Extent::join)
 }

@@ -88,10 +88,9 @@ impl Tracker {
         if export.to_ms != 0 {
             let (stretches, counter) =
                 agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
-            stretches
-                .into_iter()
-                .flatten()
-                .for_each(|it| self.add(uid, &agent, it, counter));
+            for stretch in stretches.into_iter().flatten() {
+                self.add(uid, &agent, stretch, counter);
+            }
         }
         self.agents.insert(uid, agent);
         let Some(latest) = step.or(totals) else {
