@@ -2,12 +2,14 @@
 
 import json
 import random
+import re
 import textwrap
 
 from .programs import ROOT
 
 STOCK_NAME = "overlay/personal-data"
-STOCK_OVERLAY = (ROOT / "deploy/overlays/personal-data.yaml").read_text()
+# The baseline release does not know `tolerance`, which changes no config.
+STOCK_OVERLAY = re.sub(r" *tolerance:.*\n", "", (ROOT / "deploy/overlays/personal-data.yaml").read_text())
 
 HEAD = "---\napiVersion: muster/v1\n"
 

@@ -162,7 +162,7 @@ fn read(
         verdict: Default::default(),
         present: Default::default(),
     };
-    verdict::add(&mut leaks, cx, documents, request);
+    verdict::add(&mut leaks, cx, documents, request, period);
     Some(leaks)
 }
 

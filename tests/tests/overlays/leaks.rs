@@ -2,6 +2,7 @@
 //! the counts of real collectors.
 
 mod evidence;
+mod verdicts;
 
 use muster_loadtest::{Behaviour, Script};
 use system_tests::metrics::Exposed;

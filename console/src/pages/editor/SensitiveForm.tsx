@@ -11,7 +11,8 @@ const BUILT_IN = {
   credentials: 'Passwords and private keys (native engine)',
   iban: 'IBANs (native engine)',
   phone: 'Phone numbers (native engine)',
-  ip: 'IP addresses (native engine)',
+  ip: 'Public IP addresses (native engine)',
+  'private-ip': 'Private IP addresses (native engine)',
 }
 
 type Settings = Record<string, unknown>

@@ -210,7 +210,8 @@ fn gaps(
     (causes, gaps)
 }
 
-fn examined_since(
+/// The records without a match that were counted after this second; 0 if that is unknown.
+pub(super) fn examined_since(
     cx: &Context,
     overlay: &str,
     last_match_s: u64,

@@ -11,15 +11,38 @@ use primitives::wording::{duration, plural};
 use proto::api::{self, VerdictNote};
 
 use super::counts::protection;
+use super::period::examined_since;
 use super::report::NamedGap;
+use super::request::Period;
 use super::{Counts, Leaks, Request};
 use crate::Context;
 use crate::survey::starts::{REMEDY, Start, Starts};
 
 /// Blocks like any read of the partitions.
-pub(super) fn add(leaks: &mut Leaks, cx: &Context, documents: &Documents, request: &Request) {
+pub(super) fn add(
+    leaks: &mut Leaks,
+    cx: &Context,
+    documents: &Documents,
+    request: &Request,
+    period: Period,
+) {
     let total = leaks.report.total();
-    let summary = summary(leaks, &total, request);
+    let mut summary = summary(leaks, &total, request);
+    // Until the last family had masking, matches could leave.
+    let starts = [summary.masked_from_s(), summary.last_match_s]
+        .into_iter()
+        .filter(|it| {
+            summary.masks && (summary.examined_from_s + 1..=summary.masked_from_s()).contains(it)
+        });
+    let mut counted = starts.map(|from_s| {
+        (
+            examined_since(cx, &leaks.overlay.name, from_s, period, request),
+            from_s,
+        )
+    });
+    if let Some(since) = counted.find(|it| it.0 > 0) {
+        (summary.examined, summary.examined_from_s) = since;
+    }
     let versions = leaks
         .period
         .other_versions
@@ -211,7 +234,7 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
         notes.push(note(
             "not covered",
             format!(
-                "the time before {}, when masking was in place everywhere",
+                "the time until {}, before every family had masking",
                 clock(it.to_s)
             ),
         ));

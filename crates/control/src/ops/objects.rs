@@ -305,7 +305,7 @@ pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) 
                 if let Some(head) = overlay_head(documents, &spec.name)
                     && let Some(latest) = documents.overlay(&spec.name, head.latest)
                 {
-                    spec.keep_generated(&latest);
+                    manifest::keep_generated(spec, &latest);
                 }
             }
             _ => {}

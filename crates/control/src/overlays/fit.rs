@@ -125,7 +125,7 @@ pub(super) fn warnings(
     revisions: &BTreeMap<String, store::Revision>,
     reach: &Reach,
 ) -> Vec<Finding> {
-    let mut messages = Vec::from_iter(overlay.limits());
+    let mut messages = Vec::new();
     let mixed = reach
         .families
         .iter()

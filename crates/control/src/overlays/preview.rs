@@ -62,8 +62,7 @@ pub(crate) fn compute(
     let first = Vec::from_iter(families.iter().flat_map(|it| it.before_canary.clone()));
     let (mut stored, previews) = in_stage_order(families);
     findings.extend(fit::only_exceptions(&unchanged));
-    // They are listed, so that their approvals are still needed.
-    stored.extend(unchanged);
+    stored.extend(unchanged); // listed, so that their approvals are still needed
     inherit_rollback(documents, &request.family, &mut stored);
     findings.extend(backlog::of_families(cx, &previews, &plan, request.back));
     let mut shown = response(request, &version, &previews);
@@ -72,6 +71,7 @@ pub(crate) fn compute(
     compare_with_stable(documents, &overlay.name, &mut shown);
     shown.before_canary = canary::before_canary(&first);
     shown.overlay = Some(api::OverlayPreview {
+        limits: overlay.limits().unwrap_or_default(),
         stages: stages::sizes(&progress.for_stages(&stored), is_urgent(&parent)),
         families: previews,
         escapes: [reach.escapes, gaps].concat(),

@@ -66,13 +66,14 @@ pub type Clock = fn(u64) -> String;
 type Rule = fn(&Summary, Clock) -> Option<String>;
 
 /// The first that applies decides.
-const RULES: [(Protection, Rule); 9] = [
+const RULES: [(Protection, Rule); 10] = [
     (Protection::Exposed, Summary::records_leaked),
     (Protection::Exposed, Summary::a_config_lacked_masking),
     (Protection::Counted, Summary::it_only_counts),
     (Protection::Unknown, Summary::masking_is_not_in_place),
     (Protection::Unknown, Summary::counts_are_missing_now),
     (Protection::Unknown, Summary::time_is_unknown),
+    (Protection::Unknown, Summary::a_new_rule_took_too_long),
     (Protection::Exempt, Summary::all_are_excepted),
     (Protection::Unknown, Summary::nothing_was_examined),
     (Protection::Protected, Summary::nothing_matched),
@@ -191,12 +192,12 @@ impl Summary {
     fn it_only_counts(&self, clock: Clock) -> Option<String> {
         (!self.masks && self.examined > 0).then(|| {
             let (records, collectors) = (
-                plural(self.examined, "record"),
+                thousands(self.examined),
                 plural(self.collectors, "collector"),
             );
             format!(
-                "{} of {records} matched on {collectors} since {}{}",
-                thousands(self.matched),
+                "{} among {records} from {collectors} since {}{}",
+                plural(self.matched, "matching record"),
                 clock(self.examined_from_s),
                 self.sample()
             )
@@ -244,6 +245,17 @@ impl Summary {
         )
     }
 
+    /// The old version cannot count what the new one finds. Within the tolerance, that time is only stated.
+    fn a_new_rule_took_too_long(&self, clock: Clock) -> Option<String> {
+        let updating = self
+            .extent(Grade::Updating)
+            .filter(|it| !self.is_recent && !self.tolerates(it.agent_ms + self.unknown_ms()))?;
+        Some(format!(
+            "some collectors lacked a new rule until {}",
+            clock(updating.to_s)
+        ))
+    }
+
     fn all_are_excepted(&self, _: Clock) -> Option<String> {
         (self.examined == 0 && self.has_exceptions)
             .then(|| "only collectors with an accepted exception exported records".to_owned())
@@ -267,20 +279,13 @@ impl Summary {
         })
     }
 
-    /// The part of a chosen period in which a family did not have a rule yet.
+    /// The part of a chosen period in which a family did not have masking yet.
     fn uncovered(&self, clock: Clock) -> Option<String> {
-        match (self.masked_from_s(), self.extent(Grade::Updating)) {
-            _ if self.is_recent => None,
-            (0, Some(it)) if !self.tolerates(it.agent_ms + self.unknown_ms()) => Some(format!(
-                "some collectors lacked a new rule until {}",
-                clock(it.to_s)
-            )),
-            (0, _) => None,
-            (from_s, _) => Some(format!(
-                "the verdict covers only the time since {}",
-                clock(from_s)
-            )),
-        }
+        let from_s = Some(self.masked_from_s()).filter(|it| *it != 0 && !self.is_recent)?;
+        Some(format!(
+            "the verdict covers only the time since {}",
+            clock(from_s)
+        ))
     }
 
     fn uncounted(&self, clock: Clock) -> Option<String> {

@@ -61,7 +61,7 @@ fn the_headline_gives_the_verdict_and_the_collectors() {
                 matched: 7,
                 ..healthy()
             },
-            "Found: 7 of 809,197 records matched on 48 collectors since T100",
+            "Found: 7 matching records among 809,197 from 48 collectors since T100",
         ),
         (
             with_gap(Grade::Unknown, Gap::Restored, 0),
@@ -86,6 +86,7 @@ fn a_tolerance_covers_only_brief_unknown_time() {
         (Grade::Brief, 173, 1_000, Protection::Unknown),
         (Grade::Brief, 1, 0, Protection::Unknown),
         (Grade::Unknown, 1, 100_000, Protection::Unknown),
+        (Grade::Updating, 173, 1_000, Protection::Unknown),
         (Grade::Exposed, 1, 100_000, Protection::Exposed),
     ] {
         let summary = Summary {
@@ -102,7 +103,7 @@ fn time_before_a_rule_is_stated_apart() {
         (Grade::BeforeMasking, 1, false, true),
         (Grade::BeforeMasking, 1, true, false),
         (Grade::Updating, 100, false, false),
-        (Grade::Updating, 1_000, false, true),
+        (Grade::Updating, 1_000, true, false),
     ] {
         let found = Summary {
             is_recent,

@@ -7,14 +7,14 @@ use system_tests::server::Server;
 
 use super::*;
 
-async fn masked() -> Scene {
+pub(super) async fn masked() -> Scene {
     let scene = scene(&[]).await;
     scene.apply(&sensitive("mask", ""));
     complete(&scene, SENSITIVE).await;
     scene
 }
 
-async fn until(scene: &Scene, line: &str, text: &str) {
+pub(super) async fn until(scene: &Scene, line: &str, text: &str) {
     eventually(SOON, text, async || {
         let (_, found) = run(scene, line);
         holds(found.contains(text), found)
@@ -22,13 +22,13 @@ async fn until(scene: &Scene, line: &str, text: &str) {
     .await;
 }
 
-fn report(scene: &Scene, options: &str) -> Value {
+pub(super) fn report(scene: &Scene, options: &str) -> Value {
     let output = scene.cli.run(&words(&format!("leaks -o json {options}")));
     serde_json::from_str::<Value>(&output.stdout).unwrap()["overlays"][0].take()
 }
 
 /// Has an agent leak for a while, and returns its matches once all are stored.
-async fn leak(scene: &Scene, agent: usize) -> Value {
+pub(super) async fn leak(scene: &Scene, agent: usize) -> Value {
     let agent = scene.fleet.agent(agent);
     agent.follow(Script::new([Behaviour::UnmaskableData])).await;
     until(scene, "leaks", "1 leaking").await;
@@ -38,7 +38,7 @@ async fn leak(scene: &Scene, agent: usize) -> Value {
 }
 
 /// The statement of the last day's certificate, after verifying that offline.
-fn certified(scene: &Scene) -> Value {
+pub(super) fn certified(scene: &Scene) -> Value {
     let key = scene
         .server
         .write("key.pem", &scene.cli.ok(&["rollout", "signing-key"]));
@@ -48,7 +48,7 @@ fn certified(scene: &Scene) -> Value {
         scene,
         &format!("leaks --since 1d --certificate {file}"),
         0,
-        "Protected",
+        "Masks",
     );
     json(scene, &format!("rollout verify {file} --key {key}"))["statement"].take()
 }

@@ -22,7 +22,7 @@ pub fn sections(
     shows_settings: bool,
     full: bool,
     style: &Style,
-) -> [(&'static str, String); 7] {
+) -> [(&'static str, String); 8] {
     let notes = |note: fn(&FamilyPreview) -> &str| {
         let noted = overlay.families.iter().filter(|it| !note(it).is_empty());
         let line = |it| format!("{}\n", clean(&format!("{}: {}", name(it), note(it))));
@@ -45,6 +45,10 @@ pub fn sections(
             compliance::groups(&overlay.escapes, full, style),
         ),
         ("Families that it does not select", excluded),
+        (
+            "Limits",
+            overlay.limits.lines().map(|it| clean(it) + "\n").collect(),
+        ),
     ]
 }
 

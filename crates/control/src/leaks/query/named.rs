@@ -83,9 +83,16 @@ impl Reader<'_> {
     }
 
     pub(super) fn ran_in_period(&self, agent: &Agent<'_>, row: &Row) -> bool {
+        // An agent that connected late has a gap from before its registration.
+        let is_named = || {
+            self.matches
+                .gaps
+                .get(&row.uid)
+                .is_some_and(|it| !it.1.is_empty())
+        };
         !row.alias
             && !row.is_sdk()
-            && row.first_seen_ms / 1000 < self.query.period.end_s()
+            && (row.first_seen_ms / 1000 < self.query.period.end_s() || is_named())
             && (row.link == Link::Connected || row.link_since_ms / 1000 >= self.since_s)
             && agent.is_subject_to(0)
     }

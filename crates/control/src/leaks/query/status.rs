@@ -124,7 +124,9 @@ impl Reader<'_> {
         let is_there = is_in_scope && row.link == Link::Connected;
         let exception = self.exception(family, row);
         report.absent += u64::from(is_in_scope && !is_there);
-        report.collectors.all += u64::from(self.ran_in_period(&agent.scoped, row));
+        report.collectors.all += u64::from(
+            (is_in_scope || !family.is_empty()) && self.ran_in_period(&agent.scoped, row),
+        );
         report.collectors.exposed_now +=
             u64::from(is_there && exception.is_none() && setup.grade() == Some(Grade::Exposed));
         let evidence = self.evidence(agent, family, steps.clone());

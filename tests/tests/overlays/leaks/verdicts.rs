@@ -1,0 +1,69 @@
+//! The verdict across outages and restores, and what a certificate says beside it.
+
+use super::evidence::{certified, leak, masked, report, until};
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn counts_that_cover_an_outage_leave_the_fleet_protected() {
+    let mut scene = masked().await;
+    until(&scene, "leaks --since 3s", "Protected: 3 collectors").await;
+    scene.server.kill_and_restart();
+    until(&scene, "leaks", "Muster was down").await;
+    until(&scene, "leaks", "3 clean").await;
+    expect(&scene, "leaks", 0, "Protected: 3 collectors, no match in ");
+    assert_eq!(report(&scene, "")["verdict"]["unknown_agent_ms"], 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_that_loses_a_leak_is_unknown_and_named() {
+    let mut scene = masked().await;
+    let backup = scene
+        .server
+        .data
+        .with_file_name("all.bak")
+        .display()
+        .to_string();
+    scene.cli.ok(&["backup", &backup]);
+    leak(&scene, 1).await;
+    scene.fleet.agent(1).stop().await;
+    scene.server.stop();
+    std::fs::remove_dir_all(&scene.server.data).unwrap();
+    scene.cli.ok(&[
+        "restore",
+        &backup,
+        "--data-dir",
+        scene.server.data.to_str().unwrap(),
+    ]);
+    scene.server.again();
+
+    until(&scene, "leaks", "a restore from a backup lost the evidence").await;
+    expect(&scene, "leaks", 10, "Unknown: ");
+    let headline = certified(&scene)["headline"].to_string();
+    assert!(
+        headline.contains("Unknown: a restore from a backup"),
+        "{headline}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tolerance_changes_no_config_and_is_signed_with_what_was_allowed() {
+    let scene = scene(&[]).await;
+    let with = |more: &str| sensitive("mask", "").replace("[email]", &format!("[email], {more}"));
+    for more in ["allow: {values: ['.*@corp[.]test']}", ""] {
+        scene.apply(&with(more));
+        complete(&scene, SENSITIVE).await;
+    }
+    for bad in ["0.1", "11%", "-1%", "NaN%"] {
+        assert!(
+            refused(&scene, &with(&format!("tolerance: {bad}"))).contains("must be a percentage")
+        );
+    }
+    scene.apply(&with("tolerance: 0.25%"));
+    let done = complete(&scene, SENSITIVE).await;
+    assert_eq!(progress(&done, "web").rollout, "");
+    expect(&scene, "overlays export pii", 0, "0.25%");
+    let page = scene.server.write("page.html", "");
+    for text in ["0.25%", "@corp[.]test"] {
+        expect(&scene, &format!("leaks --html {}", page.display()), 0, text);
+    }
+}
