@@ -109,6 +109,7 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
   return (
     <div className="card-body">
       <section className="progress verdict" aria-label={rollout.overlay ? 'Agents in scope' : 'Progress'}>
+        {stated && <small className="muted">When the rollout completed</small>}
         {stated ? (
           <b className="figure" data-tone={protectionStatus(stated.protection).tone}>
             {withTimes(stated.headline)}
