@@ -27,12 +27,10 @@ fn exposed_names(leaks: &Value) -> BTreeSet<&str> {
 
 #[track_caller]
 fn assert_team_is_refused(company: &Company, command: &[&str]) {
-    let output = company
-        .team
-        .run(&[command, &["--yes", "--reason=tidying up"]].concat());
+    let output = company.team.run(&[command, &["--yes"]].concat());
     company.log(&format!("{}: {}", command.join(" "), output.stderr));
     assert!(
-        output.code == 6 && output.stderr.contains("fleet-wide"),
+        output.code == 6 && output.stderr.contains("not limited to a team"),
         "{output:#?}"
     );
 }
@@ -49,7 +47,9 @@ fn a_team_cannot_end_masking() {
         company.apply(FAMILY, 1, &renamed, "merge");
         let preview = company.team.json(&["preview", FAMILY, "--plan", PLAN]);
         assert!(
-            preview["findings"].to_string().contains("without masking"),
+            preview["findings"]
+                .to_string()
+                .contains("pipeline logs of 1 agent would export without overlay"),
             "{preview:#}"
         );
         assert_team_is_refused(&company, &START);
@@ -71,8 +71,8 @@ fn a_team_cannot_end_masking() {
     let id = start(&company.site.cli, FAMILY);
     company.until(&id, "halted");
     let shown = company.team.ok(&["rollout", "get", &id]);
-    assert!(shown.contains("leaks"), "{shown}");
-    assert_team_is_refused(&company, &["rollout", "resume", &id]);
+    assert!(shown.contains("Leak check failed"), "{shown}");
+    assert_team_is_refused(&company, &["rollout", "resume", &id, "--reason=intended"]);
     company.team.ok(&["rollout", "rollback", &id]);
     company.until(&id, "rolled back");
     company.until_masked(&pod);
@@ -140,7 +140,12 @@ fn a_late_pod_is_exposed_from_its_start_across_a_restart_unless_it_starts_safely
         "{leaks:#}"
     );
     protection::check(&company.site, &company.ledger, |_| Some(Due::Exposed));
-    assert_eq!(company.period(since_ms, since_ms + 10_000, &[]).1.code, 9);
+    let (leaks, output) = company.period(since_ms, since_ms + 10_000, &[]);
+    assert_eq!(output.code, 9);
+    assert!(
+        integer(&leaks["verdict"]["collectors"]) >= 2,
+        "the late pod is not counted: {leaks:#}"
+    );
     let file = company.site.file("certificate.json", "");
     let (_, signed) = company.period(since_ms, since_ms + 10_000, &["--certificate", &file]);
     assert!(

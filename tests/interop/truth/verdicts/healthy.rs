@@ -1,5 +1,6 @@
 //! Everyday churn raises no alarm.
 
+use std::ops::Range;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -53,6 +54,17 @@ fn deploy(company: &Company) -> (Pod, Vec<Pod>) {
     (lasting, pods)
 }
 
+fn arrivals(company: &Company, period_ms: Range<u64>) -> usize {
+    let streams = company.ledger.streams();
+    let times = streams
+        .iter()
+        .flat_map(|it| &it.records)
+        .flat_map(|it| &it.arrivals);
+    times
+        .filter(|at| period_ms.contains(&company.ledger.unix_ms(**at)))
+        .count()
+}
+
 fn assert_green(leaks: &Value, output: &Output) {
     let verdict = &leaks["verdict"];
     assert_eq!(verdict["protection"], PROTECTED, "{verdict:#}");
@@ -101,6 +113,10 @@ fn a_healthy_fleet_is_green_at_the_default_intervals() {
     let until_ms = company.next_second();
     let (leaks, output) = company.period(since_ms, until_ms, &[]);
     assert_eq!(company.ledger.exposures().first(), None);
+    println!(
+        "{} records arrived in the period",
+        arrivals(&company, since_ms..until_ms)
+    );
     assert_green(&leaks, &output);
     assert_eq!(leaks["verdict"]["tolerance"], "0.1%");
     assert_eq!(
