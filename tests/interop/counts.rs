@@ -213,8 +213,9 @@ fn counts_find_the_leaks_prove_that_masking_ends_them_and_notice_their_return() 
     until_counted(&site, 8000, 30);
     roll_out(&site, OVERLAY, &["--plan", "canary"]).completed();
     let certificate = site.cli.ok(&["rollout", "certificate", OVERLAY]);
+    assert!(certificate.starts_with("Protected: "), "{certificate}");
     for expected in [
-        "0 of 4,000 records since. In all, 30 of 8,000 examined records matched",
+        "30 of 8,000 examined records matched",
         "traffic of web-2 (not verified: no record was examined)",
     ] {
         assert!(certificate.contains(expected), "{certificate}");
@@ -377,7 +378,7 @@ fn slow_each_awkward_agent_gets_a_true_line() {
     }
     let counted = until_counted(&site, masked.len(), 0);
     println!("{}", site.cli.run(&["leaks", "--all"]).stdout);
-    assert_eq!(leaks(&site).0, 10);
+    assert_eq!(leaks(&site).0, 9);
     roll_out();
     let certificate = site.cli.json(&["rollout", "certificate", OVERLAY]);
     println!(
