@@ -360,7 +360,7 @@ fn slow_each_awkward_agent_gets_a_true_line() {
         site.cli.ok(&[&start[..], &skip].concat());
         let approve = ["approve", OVERLAY, "--revision", "1", "--plan", "canary"];
         site.cli.as_user("approver").run(&approve);
-        ended(&site.cli, &["rollout", "watch", OVERLAY]).completed();
+        ended(&site.cli, &["rollout", "watch", OVERLAY]).left_exposed(4);
     };
     roll_out();
 

@@ -206,6 +206,17 @@ pub struct Ended {
 // === impl Ended ===
 
 impl Ended {
+    /// An overlay's rollout has completed, and so many collectors still lack its masking.
+    pub fn left_exposed(&self, collectors: usize) {
+        let Output { code, stderr, .. } = &self.output;
+        assert_eq!(self.rollout["state"], "completed", "{self:#?}");
+        let verdict = format!("Exposed: {collectors} collector");
+        assert!(
+            *code == 9 && stderr.contains(&verdict),
+            "exit code {code}: {stderr}"
+        );
+    }
+
     pub fn completed(&self) {
         assert_eq!(
             (self.output.code, &self.rollout["state"]),

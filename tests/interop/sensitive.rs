@@ -147,12 +147,7 @@ fn a_local_file_cannot_change_the_overlay_unnoticed() {
     deliver(&site, &[("added", spec("added", 1, &[]))]);
     site.cli
         .apply(&source().join("../../deploy/overlays/personal-data.yaml"));
-    let end = ended(&site.cli, &[&START[..], &["--wait"]].concat());
-    assert_eq!(end.rollout["state"], "completed");
-    assert!(
-        end.output.code == 9 && end.output.stderr.contains("Exposed: 1 collector"),
-        "{end:#?}"
-    );
+    ended(&site.cli, &[&START[..], &["--wait"]].concat()).left_exposed(1);
 
     let Output { code, stdout, .. } = site.cli.run(&["compliance", "-o", "wide"]);
     assert!(

@@ -236,7 +236,12 @@ impl Deployment {
 
     fn complete(&mut self, name: &str) {
         let command = ["rollout", "start", name, "--plan=canary", "--yes", "--wait"];
-        ended(&self.site.cli, &command).completed();
+        let end = ended(&self.site.cli, &command);
+        // Until its family's first rollout, an adopted host runs its local file.
+        match self.layout == Layout::Adopted && name == OVERLAY && self.judged_until.is_zero() {
+            true => end.left_exposed(1),
+            false => end.completed(),
+        }
         self.judged_until = self.ledger.now();
         self.masked_since = self.judged_until;
         println!("{:.1?}: {name} is stable", self.judged_until);
