@@ -147,7 +147,7 @@ fn a_local_file_cannot_change_the_overlay_unnoticed() {
     deliver(&site, &[("added", spec("added", 1, &[]))]);
     site.cli
         .apply(&source().join("../../deploy/overlays/personal-data.yaml"));
-    ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();
+    ended(&site.cli, &[&START[..], &["--wait"]].concat()).left_exposed(1);
 
     let Output { code, stdout, .. } = site.cli.run(&["compliance", "-o", "wide"]);
     assert!(
