@@ -28,7 +28,7 @@ fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind(
         "Requested by local/demo",
         "Found: ",
         "Protected: ",
-        " records since. In all, ",
+        "Z. In all, ",
         "verified: the signature and ",
         "Console: http://127.0.0.1:",
         "checkout.log: permission denied",

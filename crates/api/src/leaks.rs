@@ -31,7 +31,7 @@ impl Api {
             },
             list_clean: request.list_clean,
             history: request.history,
-            ends_now: false,
+            ..Request::default()
         };
         check(&asked)?;
         let (names, removed) = named(&documents, &request.overlay)?;

@@ -126,8 +126,12 @@ fn read(
     let version = past.flatten().unwrap_or(present);
     let overlay = documents.overlay(name, version)?;
     let period = request.period(now_ms, versions::first_ms(documents, name));
+    let mut check = Check::of_overlay(documents, name, numbers);
+    if request.is_completing {
+        check.is_masking_due = overlay.masking().is_some();
+    }
     let query = Count {
-        scope: Scope::new(documents, vec![Check::of_overlay(documents, name, numbers)]),
+        scope: Scope::new(documents, vec![check]),
         versions: versions::forms(documents, name, numbers),
         expected,
         in_history: vec![],

@@ -157,12 +157,6 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     against.extend(crate::checks::errors(&request.family, &keys));
     shown.findings.extend(keys);
     shown.findings.extend(inputs.baseline_warnings());
-    let ends_masking = crate::survey::starts::uncovered(cx, &inputs.documents, revision);
-    shown.findings.extend(
-        ends_masking
-            .clone()
-            .map(|it| crate::checks::warning(api::FindingKind::Overlay, "", it)),
-    );
 
     // The hash covers the plan as requested, without the checks that telemetry and overlays add.
     let stored_plan = plan_to_store("", &plan).encode_to_vec();
@@ -183,6 +177,7 @@ fn compute(cx: &Context, request: &api::PreviewRequest, plan: PlanSpec) -> Resul
     inputs.describe_upgrades(&mut shown);
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);
+    let ends_masking = inputs.check_masking(&takeovers, &mut shown);
     shown.findings.extend(inputs.unmatched_agents());
     let mask = control::masks::of_revision(revision);
     let messages = shown.findings.iter_mut().map(|it| &mut it.message);
@@ -266,6 +261,27 @@ impl<'a> Inputs<'a> {
             }
         }
         Ok(())
+    }
+
+    /// Warns if the rollout would end masking, and returns that warning.
+    fn check_masking(
+        &self,
+        takeovers: &[(String, u64)],
+        shown: &mut api::PreviewResponse,
+    ) -> Option<String> {
+        let how = crate::survey::starts::ends_masking(
+            self.cx,
+            &self.documents,
+            &self.revision,
+            takeovers,
+            self.request.back,
+        )?;
+        shown.findings.push(crate::checks::warning(
+            api::FindingKind::Overlay,
+            "",
+            how.clone(),
+        ));
+        Some(how)
     }
 
     fn all_candidates(&self) -> impl Iterator<Item = &Candidate> {

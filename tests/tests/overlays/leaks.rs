@@ -74,7 +74,12 @@ async fn an_overlay_completes_despite_a_leak_and_names_it_until_an_exception_cov
         "still leaves 1 agent\n  agent-000001: email in logs",
     );
     expect(&scene, "leaks", 9, "1 leaking, 2 clean");
-    expect(&scene, "leaks -l host.name=agent-000000", 0, "0 of ");
+    expect(
+        &scene,
+        "leaks -l host.name=agent-000000",
+        0,
+        "Protected: 1 collector, no match in ",
+    );
     expect(
         &scene,
         "compliance",

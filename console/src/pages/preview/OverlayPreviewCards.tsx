@@ -66,6 +66,7 @@ export function OverlayPreviewCards({ preview, overlay }: { preview: PreviewResp
           <GapGroups label="Not covered" groups={escapes} />
         </Card>
       )}
+      {overlay.limits && <small className="muted">Limits: {overlay.limits}.</small>}
     </>
   )
 }

@@ -7,7 +7,6 @@ use formats::certificate::overlay::{Counts, LAST_MATCH, Records};
 use formats::certificate::verdict::{self, ALLOWED};
 use otelconfig::sensitive::status::Status;
 use partition::control::Documents;
-use primitives::wording::plural;
 use proto::api::{LeakGap, LeakGapCause, Protection};
 use proto::store;
 
@@ -25,6 +24,7 @@ pub(super) fn read(cx: &Context, documents: &Documents, rollout: &store::Rollout
     let request = Request {
         limit: usize::MAX,
         list_clean: true,
+        is_completing: true,
         ..Request::default()
     };
     leaks::of_versions(cx, documents, &rollout.family, vec![rollout.to], &request)
@@ -107,22 +107,20 @@ pub(super) fn facts(leaks: &Leaks) -> Vec<Caveat> {
 
 fn last_match(leaks: &Leaks) -> Option<Caveat> {
     let period = Some(&leaks.period).filter(|it| it.last_match_ms != 0)?;
-    let since = match period.examined_since {
-        0 => String::new(),
-        records => format!(". 0 of {} since", plural(records, "record")),
-    };
+
     Some(Caveat {
         by: String::new(),
-        detail: format!("Last match at {}{since}", second(period.last_match_ms)),
+        detail: format!("Last match at {}", second(period.last_match_ms)),
         kind: LAST_MATCH.to_owned(),
         subject: "live traffic".to_owned(),
     })
 }
 
-/// A backlog outlasts the time before the rule, since its records can still leave.
+/// A backlog outlasts the time before the rule, since its records can still leave. The totals include what an older
+/// version examined.
 fn is_caveat(gap: &LeakGap) -> bool {
     match gap.cause() {
-        LeakGapCause::Backlog => true,
+        LeakGapCause::Backlog | LeakGapCause::OlderVersion => true,
         LeakGapCause::NotSelected => false,
         _ => !matches!(gap.protection(), Protection::Exempt | Protection::Protected),
     }
@@ -132,7 +130,12 @@ fn gap(gap: &LeakGap) -> Caveat {
     Caveat {
         by: String::new(),
         detail: gap.detail.clone(),
-        kind: NOT_VERIFIED.to_owned(),
+        kind: if gap.protection() == Protection::Exposed {
+            "exposed"
+        } else {
+            NOT_VERIFIED
+        }
+        .to_owned(),
         subject: format!(
             "some traffic from {} to {}",
             second(gap.from_ms),

@@ -74,6 +74,8 @@ pub(super) struct Collectors {
     pub exposed_now: u64,
     /// That only count now.
     pub counting_now: u64,
+    /// The records that the running processes of protected collectors have examined.
+    pub examined_now: u64,
 }
 
 /// Time in which one agent was exposed by its config, or unknown.
@@ -207,6 +209,7 @@ impl Report {
         self.collectors.exposed += other.collectors.exposed;
         self.collectors.exposed_now += other.collectors.exposed_now;
         self.collectors.counting_now += other.collectors.counting_now;
+        self.collectors.examined_now += other.collectors.examined_now;
         self.unrecorded_s += other.unrecorded_s;
         self.partitions += other.partitions;
         self.complete_s = self.complete_s.into_iter().chain(other.complete_s).min();

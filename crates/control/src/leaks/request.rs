@@ -26,6 +26,9 @@ pub struct Request {
     /// The caller gave no end, so the verdict ends where the counts do.
     #[serde(default)]
     pub ends_now: bool,
+    /// The version that is asked about is about to become stable.
+    #[serde(skip)]
+    pub is_completing: bool,
     /// The number of agents to list.
     pub limit: usize,
     pub list_clean: bool,

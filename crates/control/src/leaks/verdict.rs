@@ -27,22 +27,9 @@ pub(super) fn add(
     period: Period,
 ) {
     let total = leaks.report.total();
-    let mut summary = summary(leaks, &total, request);
-    // Until the last family had masking, matches could leave.
-    let starts = [summary.masked_from_s(), summary.last_match_s]
-        .into_iter()
-        .filter(|it| {
-            summary.masks && (summary.examined_from_s + 1..=summary.masked_from_s()).contains(it)
-        });
-    let mut counted = starts.map(|from_s| {
-        (
-            examined_since(cx, &leaks.overlay.name, from_s, period, request),
-            from_s,
-        )
+    let [summary, present] = summaries(leaks, &total, request, |from_s| {
+        examined_since(cx, &leaks.overlay.name, from_s, period, request)
     });
-    if let Some(since) = counted.find(|it| it.0 > 0) {
-        (summary.examined, summary.examined_from_s) = since;
-    }
     let versions = leaks
         .period
         .other_versions
@@ -68,8 +55,47 @@ pub(super) fn add(
     leaks.period.headline.clone_from(&leaks.verdict.headline);
     leaks.present = api::LeakVerdict {
         notes: allowed(documents, leaks, [leaks.version].into_iter()),
-        ..conclude(leaks, &present(leaks, &total, summary))
+        ..conclude(leaks, &present)
     };
+}
+
+/// Of the period, and of the present. `records_after` counts the clean records after a second.
+fn summaries(
+    leaks: &Leaks,
+    total: &Counts,
+    request: &Request,
+    records_after: impl Fn(u64) -> u64,
+) -> [Summary; 2] {
+    let mut summary = summary(leaks, total, request);
+    // The records of a headline are all from after the last time in which a match could leave.
+    let after = |summary: &Summary, grades: &[Grade], leaked_s: u64| {
+        let from_s = grades
+            .iter()
+            .filter_map(|it| summary.extent(*it))
+            .map(|it| it.to_s)
+            .fold(leaked_s, u64::max);
+        let is_later = summary.masks && from_s > summary.examined_from_s;
+        match is_later.then(|| records_after(from_s)) {
+            None => (summary.examined, summary.examined_from_s),
+            Some(0) if request.until_ms == 0 => (leaks.report.collectors.examined_now, 0),
+            Some(0) => (summary.examined, 0),
+            Some(records) => (records, from_s),
+        }
+    };
+    let ended = [Grade::BeforeMasking, Grade::Updating, Grade::Exposed];
+    let mut present = present(leaks, total, summary.clone());
+    (present.examined, present.examined_from_s) = after(
+        &summary,
+        &ended,
+        if summary.leakers > 0 {
+            summary.last_match_s
+        } else {
+            0
+        },
+    );
+    (summary.examined, summary.examined_from_s) =
+        after(&summary, &ended[..if summary.is_recent { 2 } else { 1 }], 0);
+    [summary, present]
 }
 
 fn clock(at_s: u64) -> String {
@@ -101,7 +127,8 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
         last_match_s: total.last_match_s,
         exposed: collectors.exposed,
         exposed_now: collectors.exposed_now,
-        unverified_now: total.agents(|it| matches!(it, Status::Uncounted | Status::Blind)),
+        uncounted_now: total.agents(|it| it == Status::Uncounted),
+        blind_now: total.agents(|it| it == Status::Blind),
         counting_now: collectors.counting_now,
         has_exceptions: total.agents(|it| it == Status::Excepted) > 0,
         watched_ms: total.watched_ms,
@@ -121,11 +148,7 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
 }
 
 /// Leaves out what has ended: earlier gaps, and the matches of collectors that have stopped.
-fn present(leaks: &Leaks, total: &Counts, mut summary: Summary) -> Summary {
-    if summary.leakers > 0 {
-        (summary.examined, summary.examined_from_s) =
-            (leaks.period.examined_since, summary.last_match_s);
-    }
+fn present(leaks: &Leaks, total: &Counts, summary: Summary) -> Summary {
     let leaking = leaks
         .report
         .agents
@@ -234,7 +257,7 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
         notes.push(note(
             "not covered",
             format!(
-                "the time until {}, before every family had masking",
+                "the time until {}, before masking was rolled out",
                 clock(it.to_s)
             ),
         ));

@@ -94,7 +94,10 @@ pub fn check_removal(cx: &Context, documents: &Documents, family: &str) -> Resul
 /// Refuses a team's resume that would accept a failed `leaks` check, or try it again.
 pub(super) fn check_resume(cx: &Context, rollout: &store::Rollout) -> Result<(), Denied> {
     let continues_rollback = rollout.roll_back.as_ref().is_some_and(|it| it.halted);
-    let is_refused = !rollout.back && !continues_rollback && has_open_leak(cx, rollout);
+    let is_refused = super::lookup::is_open(rollout)
+        && !rollout.back
+        && !continues_rollback
+        && has_open_leak(cx, rollout);
     ends_masking(is_refused.then(|| {
         format!(
             "rollout {0} has failed its leak check: undo it with `muster rollout rollback {0}`",

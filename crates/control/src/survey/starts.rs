@@ -165,34 +165,81 @@ pub(crate) fn without_family(cx: &Context, documents: &Documents, family: &str) 
     ))
 }
 
-/// Says which local pipeline a revision would uncover, so that it exports unmasked.
-pub(crate) fn uncovered(
+/// Says how a revision would end masking, in its own family or in those that it `takes_from`.
+pub(crate) fn ends_masking(
     cx: &Context,
     documents: &Documents,
     next: &store::Revision,
+    takes_from: &[(String, u64)],
+    is_return: bool,
 ) -> Option<String> {
-    let stable = documents.stable_revision(&next.family)?;
     if next.baseline_of != 0 && next.roles.iter().any(|it| it.baseline.is_empty()) {
         return without_family(cx, documents, &next.family);
     }
-    let overlays = Some(masking(documents, stable)).filter(|it| !it.is_empty())?;
-    let mut found: BTreeMap<_, u64> = BTreeMap::new();
-    let starts = Starts::of(&next.family).read(cx, documents);
-    for start in starts.iter().filter(|it| it.connected > 0) {
-        if let Some(overlay) = overlays
-            .iter()
-            .find(|it| start.must_have(it, stable) && start.is_exposed(it))
-            && let Some(id) = bare(start, next)
-                .into_iter()
-                .find(|it| !bare(start, stable).contains(it))
+    let mut families = [&next.family]
+        .into_iter()
+        .chain(takes_from.iter().map(|it| &it.0));
+    families.find_map(|family| {
+        let stable = documents.stable_revision(family)?;
+        masking(documents, stable).iter().find_map(|overlay| {
+            let mut starts = Starts::of(family).read(cx, documents);
+            starts.retain(|it| {
+                it.connected > 0 && it.must_have(overlay, stable) && it.is_exposed(overlay)
+            });
+            let dropped = || {
+                deselected(&starts, stable, next).filter(|_| *family == next.family && !is_return)
+            };
+            let (subject, remedy) = uncovered(&starts, stable, next).or_else(dropped)?;
+            Some(format!(
+                "{subject} would export without overlay {}: {remedy}",
+                overlay.name
+            ))
+        })
+    })
+}
+
+/// A local pipeline that would run again, and the remedy.
+fn uncovered(
+    starts: &[Start],
+    stable: &store::Revision,
+    next: &store::Revision,
+) -> Option<(String, &'static str)> {
+    let mut found: BTreeMap<&String, u64> = BTreeMap::new();
+    for start in starts {
+        if let Some(id) = bare(start, next)
+            .into_iter()
+            .find(|it| !bare(start, stable).contains(it))
         {
-            *found.entry((id, &overlay.name)).or_default() += start.connected;
+            *found.entry(id).or_default() += start.connected;
         }
     }
-    let ((id, overlay), agents) = found.pop_first()?;
-    Some(format!(
-        "the local pipeline {id} of {} would export without overlay {overlay}: keep its name, or set `localConfig: replace` on the role",
-        plural(agents, "agent")
+    let (id, agents) = found.pop_first()?;
+    Some((
+        format!("the local pipeline {id} of {}", plural(agents, "agent")),
+        "keep its name, or set `localConfig: replace` on the role",
+    ))
+}
+
+/// A role whose next agents could get no config, and the remedy.
+fn deselected(
+    starts: &[Start],
+    stable: &store::Revision,
+    next: &store::Revision,
+) -> Option<(String, &'static str)> {
+    let is_kept = |old: &store::Role| {
+        next.roles.iter().any(|it| {
+            it.selector == old.selector
+                || Selector::from_stored(&old.selector)
+                    .implies(&Selector::from_stored(&it.selector))
+        })
+    };
+    let role = stable
+        .roles
+        .iter()
+        .find(|role| starts.iter().any(|it| it.role == role.name) && !is_kept(role))?;
+    Some((
+        format!("new agents that role {} no longer selects", role.name),
+        REMEDY,
     ))
 }
 

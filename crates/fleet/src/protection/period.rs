@@ -32,6 +32,7 @@ pub struct Summary {
     pub collectors: u64,
     /// Under `mask`, the records that masking versions examined without a match.
     pub examined: u64,
+    /// 0 if that differs between collectors, because the last has only just got its masking.
     pub examined_from_s: u64,
     pub sample_percent: Option<u32>,
     /// Under any action or exception.
@@ -43,8 +44,9 @@ pub struct Summary {
     /// Collectors whose config exposed them at some time, as far as they are named.
     pub exposed: u64,
     pub exposed_now: u64,
-    /// Collectors whose counts are missing now.
-    pub unverified_now: u64,
+    /// Collectors that export uncounted records now, and those whose counts do not arrive.
+    pub uncounted_now: u64,
+    pub blind_now: u64,
     /// Collectors that have only a counting version now.
     pub counting_now: u64,
     pub has_exceptions: bool,
@@ -217,11 +219,14 @@ impl Summary {
         }
     }
 
+    /// A killed pod is blind until it is found to be lost. With a tolerance, its recorded time decides instead.
     fn counts_are_missing_now(&self, _: Clock) -> Option<String> {
-        (self.unverified_now > 0).then(|| {
+        let time_decides = self.masks && self.tolerance_ppm > 0 && self.unknown_ms() > 0;
+        let missing = self.uncounted_now + if time_decides { 0 } else { self.blind_now };
+        (missing > 0).then(|| {
             format!(
                 "the traffic of {} is not verified",
-                plural(self.unverified_now, "collector")
+                plural(missing, "collector")
             )
         })
     }
@@ -270,10 +275,13 @@ impl Summary {
             plural(self.collectors, "collector"),
             plural(self.examined, "record"),
         );
+        let since = match self.examined_from_s {
+            0 => "each was updated".to_owned(),
+            from_s => clock(from_s),
+        };
         (self.examined > 0).then(|| {
             format!(
-                "{collectors}, no match in {records} since {}{}",
-                clock(self.examined_from_s),
+                "{collectors}, no match in {records} since {since}{}",
                 self.sample()
             )
         })

@@ -130,3 +130,17 @@ fn stored_grades_keep_their_numbers_and_older_gaps_are_unknown() {
         [Unknown, Unknown, Apart, BeforeMasking]
     );
 }
+
+#[test]
+fn a_killed_pod_is_within_the_tolerance_and_a_collector_that_stays_blind_is_not() {
+    for (grade, expected) in [
+        (Grade::Brief, Protection::Protected),
+        (Grade::Unknown, Protection::Unknown),
+    ] {
+        let summary = Summary {
+            blind_now: 1,
+            ..with_gap(grade, Gap::NoCounts, 125)
+        };
+        assert_eq!(summary.conclude(clock).protection, expected);
+    }
+}

@@ -247,10 +247,10 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value, has_counter
     let is_at_every_exit = |it: &Insertion| {
         branch::exporting(config).all(|(exit, _)| exit.reached(it.kind).any(|id| id == it.id))
     };
-    if overlay.masking().is_some()
-        && branch::exporting(config).next().is_some()
-        && overlay.insert.iter().all(is_at_every_exit)
-    {
+    if overlay.masking().is_some() && overlay.insert.iter().all(is_at_every_exit) {
+        if branch::exporting(config).next().is_none() {
+            return Verdict::Unaffected;
+        }
         gaps.clear();
     }
     if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {

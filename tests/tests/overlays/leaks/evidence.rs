@@ -73,7 +73,7 @@ async fn a_match_outlives_the_server_its_pod_and_its_overlay_and_is_in_a_backup(
     until(&scene, "leaks", "1 leaking, 2 clean").await;
     until(&scene, "leaks --since 2s", "3 clean").await;
     expect(&scene, "compliance", 9, &format!("{matched} of "));
-    expect(&scene, "leaks", 9, "outage");
+    expect(&scene, "leaks", 9, "Outage: Muster was down");
     assert_kept(&scene);
 
     scene.fleet.agent(1).stop().await;
@@ -172,12 +172,19 @@ async fn after_counting_the_zero_begins_at_the_last_match() {
             && report["total"]["matched"] == statement["total"]["matched"]
     );
     let headline = format!(
-        "Last match at {}. 0 of ",
+        "Last match at {}. In all, ",
         statement["total"]["last_match"].as_str().unwrap()
     );
     complete(&scene, SENSITIVE).await;
     expect(&scene, "rollout certificate overlay/pii", 0, &headline);
-    expect(&scene, "leaks", 0, &headline);
+    until(&scene, "leaks", "records since 2").await;
+    let (_, text) = run(&scene, "leaks");
+    let since = text.lines().next().unwrap().rsplit(' ').next().unwrap();
+    assert!(
+        text.starts_with("Protected: 3 collectors")
+            && Some(since) >= statement["total"]["last_match"].as_str(),
+        "{text}"
+    );
     eventually(SOON, "no match under mask", async || {
         let matched =
             Exposed::at(scene.server.api).value("muster_leak_matched_records{action=\"mask\"}");

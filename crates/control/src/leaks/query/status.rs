@@ -13,7 +13,7 @@ use state::inventory::Row;
 
 use super::{Count, Reader, describe, kinds};
 use crate::leaks::examiner::{Examined, Examiner, OWN_METRICS, uncounted};
-use crate::leaks::report::{Agent, Report};
+use crate::leaks::report::{Agent, Collectors, Report};
 use crate::leaks::{current_process, first_counts_ms};
 use crate::survey::scope;
 use crate::survey::short;
@@ -124,11 +124,7 @@ impl Reader<'_> {
         let is_there = is_in_scope && row.link == Link::Connected;
         let exception = self.exception(family, row);
         report.absent += u64::from(is_in_scope && !is_there);
-        report.collectors.all += u64::from(
-            (is_in_scope || !family.is_empty()) && self.ran_in_period(&agent.scoped, row),
-        );
-        report.collectors.exposed_now +=
-            u64::from(is_there && exception.is_none() && setup.grade() == Some(Grade::Exposed));
+        self.count(&mut report.collectors, agent, is_in_scope);
         let evidence = self.evidence(agent, family, steps.clone());
         let has_matches =
             evidence.matched > 0 && self.query.expected.contains(&agent.counter.counter);
@@ -166,6 +162,27 @@ impl Reader<'_> {
         };
         let rank = (status, evidence.matched, short(&name));
         report.list(self.query.request.limit, rank, listed);
+    }
+
+    fn count(&self, collectors: &mut Collectors, agent: &Counted<'_>, is_in_scope: bool) {
+        let (row, family, setup) = (agent.row, &*agent.scoped.owner.family, agent.examined.setup);
+        collectors.all += u64::from(
+            (is_in_scope || !family.is_empty()) && self.ran_in_period(&agent.scoped, row),
+        );
+        if row.link != Link::Connected || agent.examined.judgement.exception.is_some() {
+            return;
+        }
+        collectors.exposed_now += u64::from(setup.grade() == Some(Grade::Exposed));
+        let started_ms = agent
+            .series
+            .and_then(Series::latest)
+            .map(|it| it.started_ms);
+        let running = self.steps(agent.series).filter(|it| {
+            setup == Setup::Counter(it.counter)
+                && Some(it.started_ms) == started_ms
+                && it.is_clean()
+        });
+        collectors.examined_now += running.map(Step::examined).sum::<u64>();
     }
 
     fn evidence<'a>(
