@@ -123,7 +123,17 @@ impl Company {
 
     /// The team applies a family, for the pods whose names begin with its name.
     pub fn apply(&self, name: &str, precedence: usize, config: &Value, local: &str) {
-        let selector = format!("label:team = {TEAM}, host.name = {name}*");
+        self.apply_for((name, name), precedence, config, local);
+    }
+
+    pub fn apply_for(
+        &self,
+        (name, prefix): (&str, &str),
+        precedence: usize,
+        config: &Value,
+        local: &str,
+    ) {
+        let selector = format!("label:team = {TEAM}, host.name = {prefix}*");
         let role = json!({"name": "agent", "selector": selector, "localConfig": local, "config": format!("{config:#}")});
         let telemetry = if self.is_quick {
             json!({"interval": "2s"})

@@ -60,6 +60,13 @@ fn a_team_cannot_end_masking() {
         &["rollout", "back", FAMILY, "--baseline", "--plan", PLAN],
     );
     assert_team_is_refused(&company, &["families", "deactivate", FAMILY]);
+    company.apply_for((FAMILY, &pod.name), 1, &company.config(0), "merge");
+    assert_team_is_refused(&company, &START);
+    company.apply_for(("taker", FAMILY), 2, &renamed, "merge");
+    assert_team_is_refused(
+        &company,
+        &["rollout", "start", "taker", "--plan", PLAN, "--reach=1"],
+    );
 
     // The same rename is safe if it replaces the local file.
     company.apply(FAMILY, 1, &renamed, "replace");

@@ -67,3 +67,25 @@ async fn a_tolerance_changes_no_config_and_is_signed_with_what_was_allowed() {
         expect(&scene, &format!("leaks --html {}", page.display()), 0, text);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_patterns_verdict_leaves_out_what_the_old_version_examined() {
+    let scene = masked().await;
+    scene.apply(&sensitive("mask", "").replace("[email]", "[email, card]"));
+    let before = report(&scene, "")["total"]["examined"].as_u64().unwrap();
+    complete(&scene, SENSITIVE).await;
+    let (_, text) = run(&scene, "rollout certificate overlay/pii");
+    let claimed = text
+        .split("no match in ")
+        .nth(1)
+        .unwrap()
+        .split(' ')
+        .next()
+        .unwrap()
+        .replace(',', "");
+    let all = report(&scene, "")["total"]["examined"].as_u64().unwrap();
+    assert!(
+        before > 0 && claimed.parse::<u64>().unwrap() <= all - before,
+        "{text}"
+    );
+}

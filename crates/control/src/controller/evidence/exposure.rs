@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::offer::Reported;
+use otelconfig::gaps::Cause;
 use otelconfig::overlay::qualified;
 use partition::Partition;
 use proto::store::{self, Match};
@@ -55,12 +56,7 @@ pub(super) fn members(
                         && gates(*counter, row)
                         && !matches.was_exposed(row.uid, &used.name, started_ms)
                     {
-                        exposed.extend(
-                            judged
-                                .standing
-                                .gap()
-                                .map(|it| (row.uid, short(it.1).to_owned())),
-                        );
+                        exposed.extend(judged.standing.gap().map(|it| (row.uid, describe(it))));
                     }
                 }
             }
@@ -87,4 +83,15 @@ fn suspects(partition: &Partition, rollout: &store::Rollout) -> BTreeSet<Uid> {
     })
     .map(|it| it.uid)
     .collect()
+}
+
+/// A member that has applied the revision can lack masking only through a local file.
+fn describe((cause, detail): (Cause, &str)) -> String {
+    let remedy = match cause {
+        Cause::LocalPipeline => {
+            "set `localConfig: replace` on the role, or edit the host's local config file"
+        }
+        _ => "edit the host's local config file",
+    };
+    format!("{}: {remedy}", short(detail))
 }
