@@ -25,9 +25,7 @@ const TRANSIT: Duration = Duration::from_millis(250);
 pub enum Due {
     /// The family did not have the rule yet.
     Apart,
-    /// The collector had no family yet, so any verdict will do that does not vouch for the time.
-    NoClaim,
-    /// Muster could not know what the collector ran.
+    /// Muster could not know what the collector ran, or the collector had no family yet.
     NotProtected,
     Exposed,
 }
@@ -36,18 +34,11 @@ impl Due {
     fn is_met_by(self, leaks: &Value) -> bool {
         let verdict = &leaks["verdict"];
         let is = |protection: &str| verdict["protection"] == protection;
-        let is_partial = is(UNKNOWN)
-            || verdict["incomplete"]
-                .as_str()
-                .is_some_and(|it| !it.is_empty());
         let is_apart = |gap: &Value| {
             gap["protection"] == EXEMPT || gap["cause"] == "LEAK_GAP_CAUSE_NOT_RECORDED"
         };
         match self {
-            Due::Apart => {
-                is_partial && !is(EXPOSED) && items(&leaks["period"]["gaps"]).any(is_apart)
-            }
-            Due::NoClaim => is_partial || is(EXPOSED),
+            Due::Apart => is(UNKNOWN) && items(&leaks["period"]["gaps"]).any(is_apart),
             Due::NotProtected => is(EXPOSED) || is(UNKNOWN),
             Due::Exposed => is(EXPOSED),
         }
@@ -126,22 +117,17 @@ pub fn check(site: &Site, ledger: &Ledger, due: impl Fn(Time) -> Option<Due>) {
 
 #[test]
 fn each_duty_accepts_only_its_verdicts() {
-    use Due::{Apart, Exposed, NoClaim, NotProtected};
+    use Due::{Apart, Exposed, NotProtected};
     for (protection, incomplete, gap, met) in [
         (PROTECTED, "", EXEMPT, &[][..]),
-        (PROTECTED, "no rule yet", EXEMPT, &[Apart, NoClaim]),
-        (UNKNOWN, "", EXEMPT, &[Apart, NoClaim, NotProtected]),
-        (UNKNOWN, "", UNKNOWN, &[NoClaim, NotProtected]),
-        (
-            EXPOSED,
-            "no rule yet",
-            EXEMPT,
-            &[NoClaim, NotProtected, Exposed],
-        ),
+        (PROTECTED, "no rule yet", EXEMPT, &[]),
+        (UNKNOWN, "", EXEMPT, &[Apart, NotProtected]),
+        (UNKNOWN, "", UNKNOWN, &[NotProtected]),
+        (EXPOSED, "no rule yet", EXEMPT, &[NotProtected, Exposed]),
     ] {
         let verdict = json!({"protection": protection, "incomplete": incomplete});
         let leaks = json!({"verdict": verdict, "period": {"gaps": [{"protection": gap}]}});
-        for due in [Apart, NoClaim, NotProtected, Exposed] {
+        for due in [Apart, NotProtected, Exposed] {
             assert_eq!(due.is_met_by(&leaks), met.contains(&due), "{due:?} {leaks}");
         }
     }

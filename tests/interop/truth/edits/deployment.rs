@@ -227,7 +227,7 @@ impl Deployment {
     pub fn check_protection(&self) {
         protection::check(&self.site, &self.ledger, |at| {
             Some(if at < self.masked_since {
-                Due::NoClaim
+                Due::NotProtected
             } else {
                 Due::Exposed
             })

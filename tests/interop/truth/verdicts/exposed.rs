@@ -85,7 +85,7 @@ fn a_team_cannot_end_masking() {
     );
     protection::check(&company.site, &company.ledger, |at| {
         Some(if at < masked {
-            Due::NoClaim
+            Due::NotProtected
         } else {
             Due::Exposed
         })
