@@ -191,6 +191,7 @@ fn delivery() -> store::Delivery {
         crashed_epoch: 0,
         overlap: 0,
         removal_check: None,
+        old_facts: vec![],
         loss: None,
     }
 }
@@ -206,6 +207,7 @@ fn agent() -> store::Agent {
     store::Agent {
         account: None,
         first_config: None,
+        exports_nothing: false,
         uid: (1..=16).collect(),
         first_seen_ms: 1_700_000_000_000,
         attributes: vec![store::Attribute {
@@ -589,6 +591,7 @@ fn role() -> store::Role {
         baseline: BTreeMap::from([(text(""), file("service: {}"))]),
         collector: None,
         feature_gates: vec![],
+        addons: vec![],
     }
 }
 
@@ -610,6 +613,7 @@ fn revisions_are_frozen() {
         tests: vec![],
         composition: None,
         baseline_of: 0,
+        returns_to: vec![],
         overlay: None,
         variables: None,
         family: text("edge"),

@@ -2,6 +2,7 @@
 //!
 //! A rollout is started against a preview, and is refused if the fleet has changed too much since.
 
+mod addons;
 mod assignment;
 pub(crate) mod backlog;
 mod baseline;
@@ -14,6 +15,7 @@ mod keys;
 mod local_files;
 mod lost;
 mod matrix;
+mod returns;
 mod settings;
 mod summary;
 mod takeovers;
@@ -171,12 +173,14 @@ fn compute(
     let plan = with_implied_checks(&inputs.documents, revision, plan, request);
     let assignment = assign(cx, candidates, revision, &plan, request.back)?;
     inputs.summarise(&plan, &assignment, &mut shown);
+    inputs.describe_addons(&assignment, &mut shown);
     (shown.findings).extend(lost::warnings(&assignment.rollout, revision, candidates));
     inputs.compare_configs(&mut shown)?;
     let backlogs = backlog::of_members(cx, candidates, &shown.restart_risks, &plan, request.back);
     shown.findings.extend(backlogs);
 
     inputs.describe_upgrades(&mut shown);
+    shown.returns = inputs.returns();
     let takeovers = inputs.takeovers();
     inputs.describe_takeovers(&takeovers, &mut shown);
     let ends_masking = inputs.check_masking(&takeovers, &mut shown);
@@ -269,8 +273,10 @@ impl<'a> Inputs<'a> {
     fn compare_configs(&self, shown: &mut api::PreviewResponse) -> Result<(), Error> {
         let (revision, candidates) = (&self.revision, &self.candidates);
         let mut comparer = Comparer::new(self.cx, &revision.family);
-        comparer.compare(revision, candidates, shown)?;
-        shown.restart_risks = comparer.restart_risks(revision, candidates)?.into_api();
+        let destinations = returns::destinations(&self.documents, revision, candidates);
+        comparer.prefetch(candidates)?;
+        comparer.compare(&destinations, shown)?;
+        shown.restart_risks = comparer.restart_risks(&destinations)?.into_api();
         for (role, cleared) in &comparer.cleared {
             if let Some(message) = otelconfig::host::describe_cleared(cleared) {
                 shown.findings.push(crate::checks::warning(
@@ -289,13 +295,20 @@ impl<'a> Inputs<'a> {
         takeovers: &[(String, u64)],
         shown: &mut api::PreviewResponse,
     ) -> Option<String> {
-        let how = crate::survey::starts::ends_masking(
-            self.cx,
-            &self.documents,
-            &self.revision,
-            takeovers,
-            self.request.back,
-        )?;
+        let by_target = || {
+            crate::survey::starts::ends_masking(
+                self.cx,
+                &self.documents,
+                &self.revision,
+                takeovers,
+                self.request.back,
+            )
+        };
+        let how = match self.overlay_lost_by_return() {
+            Some(how) => how,
+            None if self.only_returns() => return None,
+            None => by_target()?,
+        };
         shown.findings.push(crate::checks::warning(
             api::FindingKind::Overlay,
             "",

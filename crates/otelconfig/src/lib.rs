@@ -2,6 +2,7 @@
 //!
 //! Start with `value`, the parsed document, then `merge` and `model`, through which the other modules read it.
 
+pub mod addon;
 pub mod bridge;
 pub mod census;
 pub mod collector;
@@ -15,6 +16,7 @@ pub mod family;
 pub mod gaps;
 pub mod host;
 pub mod import;
+pub mod independence;
 pub mod leak_test;
 pub mod merge;
 pub mod model;

@@ -39,7 +39,7 @@ fn run(name: &str, layout: Layout) {
     let before = deployment.family.clone();
     let mut outcomes = vec![deployment.edit(before.with(&row.edit), row.outage)];
     if row.undo {
-        outcomes.push(deployment.go_back(&[], before));
+        outcomes.push(deployment.undo(before));
     }
     let is_true = |warning: &str| row.may_warn.iter().any(|part| warning.contains(part));
     let mut violations = BTreeSet::new();
@@ -51,23 +51,7 @@ fn run(name: &str, layout: Layout) {
     let found = Vec::from_iter(violations.iter().map(|it| format!("{it:?}")));
     println!("| {name}, {layout:?}: violations {found:?}");
     deployment.check_protection();
-    match &row.expected_failure {
-        None => assert!(found.is_empty(), "{found:?} in {outcomes:#?}"),
-        Some(expected) => {
-            println!(
-                "| expected failure: Muster lacks {}. Right result: {}",
-                expected.lacks, expected.right
-            );
-            assert!(
-                !found.is_empty(),
-                "the row passes: delete its `expected_failure`"
-            );
-            assert_eq!(
-                found, expected.violations,
-                "the row fails for another reason"
-            );
-        }
-    }
+    assert!(found.is_empty(), "{found:?} in {outcomes:#?}");
 }
 
 /// One test for each row and layout, such as `rows::wrong_key::adopted`.
@@ -105,6 +89,8 @@ rows! {
     // These need their layout, or only vary a row above.
     [managed gateway]:
         delete_extension rename_extension;
+    [managed adopted]:
+        add_addon delete_addon undo_addon addon_without_its_key addon_with_a_missing_certificate;
     [managed]:
         add_comment add_pipeline_under_stock_masking undo_a_second_family
         wrong_key_with_durability wrong_key_with_only_the_overlays_telemetry add_exporter_without_its_key wrong_backend_path

@@ -116,6 +116,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         })),
         "PauseRollout" | "ResumeRollout" | "HaltRollout" | "RollbackRollout" =>
             (MoveRollout, rule!(Object, RolloutVerb, |s, r| s.rollout(&r.id))),
+        "UndoRollout" => (MoveRollout, rule!(Object, UndoRolloutRequest, |s, r| s.rollout(&r.id))),
         "PromoteRollout" => (MoveRollout, rule!(Object, PromoteRolloutRequest, |s, r| s.rollout(&r.id))),
         "AnswerCheck" => (MoveRollout, rule!(Object, AnswerCheckRequest, |s, r| s.rollout(&r.id))),
         "ReviewRollout" => (Approve, rule!(Object, ReviewRolloutRequest, |s, r| s.rollout(&r.id))),
@@ -170,6 +171,13 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
         "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
         "ListCompletions" => (Read, selects!(ListCompletionsRequest)),
+        "ListRecipes" => (Read, Rule::Shared),
+        "RenderRecipe" => (Edit, rule!(Selection, RenderRecipeRequest, |s, r| match r.selector.trim().is_empty() && r.family.is_empty() {
+            // The handler refuses it. Narrowing would make it select the whole team.
+            true => Ok(()),
+            false => s.narrow(&mut r.selector),
+        })),
+        "GetRolloutResult" => (Read, rule!(Object, GetRolloutResultRequest, |s, r| s.rollout(&r.id))),
         "ListErrors" => (Read, selects!(ListErrorsRequest)),
         "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),
         "GetUpgradeReadiness" => (Read, selects!(GetUpgradeReadinessRequest)),

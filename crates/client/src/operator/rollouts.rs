@@ -1,5 +1,7 @@
 //! `muster rollout`: starts, inspects and controls rollouts.
 
+mod undo;
+
 use clap::{Args, Subcommand};
 use proto::api;
 
@@ -27,6 +29,9 @@ pub enum Command {
     /// Preview a revision and start rolling it out
     #[command(after_help = start::EXAMPLES)]
     Start(start::StartArgs),
+    /// Undo the last change of a family or overlay, open or completed
+    #[command(after_help = undo::EXAMPLES)]
+    Undo(undo::UndoArgs),
     /// Start a rollout that returns a family to an earlier revision
     #[command(after_help = start::BACK_EXAMPLES)]
     Back(start::BackArgs),
@@ -55,6 +60,12 @@ pub enum Command {
     )]
     Get {
         /// Rollout ID, or a family or overlay/NAME for its active rollout (otherwise its newest)
+        rollout: String,
+    },
+    /// Show whether records pass the sources, filters and backends that a rollout added
+    #[command(after_help = "Example:\n  muster rollout result hosts")]
+    Result {
+        /// Rollout ID, or a family for its active rollout (otherwise its newest)
         rollout: String,
     },
     /// Follow a rollout until it ends
@@ -227,6 +238,7 @@ enum Verb {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Start(args) => start::run(args, client, out).await,
+        Command::Undo(args) => undo::run(args, client, out).await,
         Command::Back(args) => start::back(args, client, out).await,
         Command::List {
             family,
@@ -243,6 +255,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
             list(&request, watch, client, out).await
         }
         Command::Get { rollout } => show(&read(client, &rollout).await?, client, out).await,
+        Command::Result { rollout } => super::result::run(&rollout, client, out).await,
         Command::Watch { rollout, until } => {
             watch::run(read(client, &rollout).await?, until, client, out).await
         }

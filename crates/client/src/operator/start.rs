@@ -46,7 +46,8 @@ Examples:
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
 rollout that is still open, use `muster rollout rollback ROLLOUT` instead. Before the first revision
-comes the baseline, which by default leaves only local config files in effect.
+comes the family that an agent was taken from, or else the baseline, which by default leaves only
+local config files in effect.
 
 Examples:
   muster rollout back pii-redaction                                    # to the previous stable revision
@@ -206,7 +207,7 @@ async fn start(
 }
 
 /// Polls until the server has listed the rollout's agents, so that the printed counts are not all zero.
-async fn with_members(mut rollout: api::Rollout, client: &Client) -> api::Rollout {
+pub(super) async fn with_members(mut rollout: api::Rollout, client: &Client) -> api::Rollout {
     let deadline = Instant::now() + MEMBERS_TIMEOUT;
     while rollout_state(&rollout) == RolloutState::Planned && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
@@ -220,7 +221,7 @@ async fn with_members(mut rollout: api::Rollout, client: &Client) -> api::Rollou
 }
 
 /// Creates and prints a preview, asks for confirmation, and puts the preview's ID in `request`.
-async fn confirm_preview(
+pub(super) async fn confirm_preview(
     request: &mut api::StartRolloutRequest,
     yes: bool,
     client: &Client,
@@ -241,9 +242,7 @@ async fn confirm_preview(
         supersede: request.supersede.clone(),
     };
     let preview = preview::create(&preview, client).await?;
-    let mut style = out.stderr_style();
-    names::lookup_into(&mut style.names, render_preview::examples(&preview), client).await;
-    notice(render_preview::preview(&preview, false, &style));
+    print_preview(&preview, client, out).await;
     check_blocked(&preview, request)?;
     check_reach(&preview, request)?;
     let first = preview.before_canary.iter();
@@ -254,7 +253,13 @@ async fn confirm_preview(
     Ok(())
 }
 
-fn question(preview: &api::PreviewResponse, back: bool) -> String {
+pub(super) async fn print_preview(preview: &api::PreviewResponse, client: &Client, out: Output) {
+    let mut style = out.stderr_style();
+    names::lookup_into(&mut style.names, render_preview::examples(preview), client).await;
+    notice(render_preview::preview(preview, false, &style));
+}
+
+pub(super) fn question(preview: &api::PreviewResponse, back: bool) -> String {
     let (family, revision) = (clean(&preview.family), preview.revision);
     let members = plural(preview.members, "agent");
     if let Some(overlay) = &preview.overlay {
@@ -265,6 +270,15 @@ fn question(preview: &api::PreviewResponse, back: bool) -> String {
         };
     }
     match back {
+        true if !preview.returns.is_empty() => {
+            let mut parts = render_preview::returns(preview);
+            let returning: u64 = preview.returns.iter().map(|it| it.agents).sum();
+            let others = preview.members.saturating_sub(returning);
+            parts.extend(
+                (others > 0).then(|| format!("{} to the baseline", plural(others, "agent"))),
+            );
+            format!("Return {}?", parts.join(" and "))
+        }
         true if render_preview::is_baseline(preview) => {
             format!("Return {members} of {family} to the baseline?")
         }

@@ -1,5 +1,6 @@
 //! Turns API responses into text for people. These functions are pure: they use no terminal, clock or network.
 
+mod addons;
 pub mod admin;
 pub mod agent;
 pub mod agents;
@@ -40,6 +41,7 @@ pub mod plans;
 pub mod policies;
 pub mod preview;
 pub mod progress;
+pub mod recipes;
 pub mod restart_risks;
 pub mod rollout;
 pub mod sources;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use fleet::bucket::Bucket;
-use fleet::desired_state::{Condition, Deliveries, RevisionNumber, Snapshot, SnapshotRole};
+use fleet::desired_state::{Condition, RevisionNumber, Snapshot, SnapshotRole};
 use fleet::offer::Reported;
 use formats::certificate::document::{
     Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
@@ -279,7 +279,11 @@ impl Query for Evidence {
                 Bucket::Converged | Bucket::Unchanged => (Kind::Member, member.bucket.name()),
                 other => (Kind::Exception, other.name()),
             };
-            lines.push(line(member.uid, row, role, kind, status));
+            let earlier = row.and_then(|row| self.earlier_role(row, &snapshot));
+            lines.push(Line {
+                role: role.map(|it| it.name.clone()).unwrap_or_default(),
+                ..line(member.uid, row, earlier.or(role), kind, status)
+            });
         }
         let (listed, absent) = (columns.lists.get(id), columns.absent.get(id));
         let others = concerned.rows(&columns).map(|(_, row)| row);
@@ -299,6 +303,20 @@ impl Query for Evidence {
 }
 
 impl Evidence {
+    /// The role whose config a member runs, if the rollout has returned it to the family that it was taken from.
+    fn earlier_role<'s>(&self, row: &Row, snapshot: &'s Snapshot) -> Option<&'s SnapshotRole> {
+        let (last, own) = (
+            row.delivery.as_deref()?,
+            snapshot.family(&self.rollout.family)?,
+        );
+        if !own.gives_back(RevisionNumber(self.rollout.to), &last.family) {
+            return None;
+        }
+        snapshot
+            .family(&last.family)?
+            .role(RevisionNumber(last.revision), &last.role)
+    }
+
     /// Never true for the child of an overlay's rollout, whose certificate covers only the overlay.
     fn is_not_upgraded(&self, row: Option<&Row>) -> bool {
         self.rollout.parent.is_empty() && row.is_some_and(Row::runs_other_version)
@@ -335,16 +353,19 @@ impl Evidence {
     }
 }
 
+/// Its hashes are without add-ons. Each agent's line has the hash with its own.
 fn certified_role(role: &SnapshotRole) -> Role {
+    let hash = |row| role.delivery_at(row, otelconfig::addon::Set::NONE).to_hex();
     let rows = role.rows().into_iter().flat_map(|rows| rows.all());
     Role {
-        delivery_hash: match &role.delivery {
-            Deliveries::One(hash) => hash.to_hex(),
-            Deliveries::ByRow(_) => String::new(),
+        delivery_hash: match role.rows() {
+            None => hash(0),
+            Some(_) => String::new(),
         },
         name: role.name.clone(),
         rows: rows
-            .map(|(key, hash)| (key.clone(), hash.to_hex()))
+            .enumerate()
+            .map(|(at, (key, _))| (key.clone(), hash(at)))
             .collect(),
         selector: role.selector.to_string(),
     }

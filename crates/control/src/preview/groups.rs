@@ -17,13 +17,14 @@ use proto::store;
 use proto::uid::Uid;
 
 use super::changes::{Before, Cohort, RoleChanges, Written};
+use super::returns::Destination;
 use super::{EXAMPLES, Error, located};
 use crate::Context;
 use crate::typed::Effects;
 use partition::client::agents::{GetBody, GetRecord};
 use partition::client::{Located, Query, StoreError};
 use partition::control::masks;
-use partition::control::{Documents, config_map, role, variables};
+use partition::control::{Documents, role, variables};
 use partition::{Candidate, Partition, body};
 
 /// Parsed effective configs that are kept. Every agent may report a different one.
@@ -163,7 +164,7 @@ impl<'a> Comparer<'a> {
     }
 
     /// Reads what the comparison needs in two round trips, instead of one for each agent.
-    fn prefetch(&mut self, candidates: &[Vec<Candidate>]) -> Result<(), Error> {
+    pub(super) fn prefetch(&mut self, candidates: &[Vec<Candidate>]) -> Result<(), Error> {
         let (mut unapplied, mut bodies) = (Vec::new(), Vec::new());
         for (at, candidates) in candidates.iter().enumerate() {
             let mut reported = BTreeSet::new();
@@ -195,24 +196,41 @@ impl<'a> Comparer<'a> {
         Ok(())
     }
 
-    /// Adds the diffs, their effects and the warnings about local files. Identical diffs count as one.
+    /// Adds the diffs, their effects and the warnings about local files. Identical diffs count as one. Needs [`Comparer::prefetch`].
     pub(super) fn compare(
+        &mut self,
+        destinations: &[Destination<'_>],
+        shown: &mut api::PreviewResponse,
+    ) -> Result<(), Error> {
+        let mut effects = Effects::default();
+        for (revision, candidates) in destinations {
+            self.compare_with(revision, candidates, &mut effects, shown)?;
+        }
+        shown
+            .groups
+            .sort_by_key(|group| std::cmp::Reverse(group.agents));
+        shown.effects = effects.finish();
+        Ok(())
+    }
+
+    fn compare_with(
         &mut self,
         revision: &store::Revision,
         candidates: &[Vec<Candidate>],
+        effects: &mut Effects,
         shown: &mut api::PreviewResponse,
     ) -> Result<(), Error> {
-        self.prefetch(candidates)?;
         let mask = self.mask(revision, candidates);
-        let (mut groups, mut effects) = (Vec::new(), Effects::default());
         for (index, stored) in revision.roles.iter().enumerate() {
-            let rendered = variables::rendered(revision, stored);
-            let to = Written::new(String::new(), &config_map(&stored.config), rendered);
+            let to = Written::of_role(String::new(), revision, stored);
 
             let mut changes = RoleChanges::new(&stored.name, to, &mask);
+            let combinations =
+                BTreeSet::from_iter(located(candidates, index).map(|(_, it)| it.addons));
+            changes.combinations = combinations.len();
             for (base, cohort) in self.cohorts(index, candidates)? {
                 let (before, against) = self.before(&base)?;
-                changes.add(cohort, &before, against, &mut effects);
+                changes.add(cohort, &before, against, effects);
             }
             // A baseline is meant to uncover the local files.
             if revision.baseline_of == 0 {
@@ -220,10 +238,8 @@ impl<'a> Comparer<'a> {
                     .findings
                     .extend(changes.local_files.finding(&stored.name));
             }
-            groups.extend(changes.finish());
+            shown.groups.extend(changes.finish());
         }
-        groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
-        (shown.groups, shown.effects) = (groups, effects.finish());
         Ok(())
     }
 
@@ -263,9 +279,13 @@ impl<'a> Comparer<'a> {
         let members = located(candidates, role).filter(|(_, c)| c.unchanged || !c.pinned);
         for (position, (partition, member)) in members.enumerate() {
             let base = self.base(partition, member)?;
-            let key = ((member.row, member.overlap, member.extended), base);
+            let key = (
+                (member.row, member.addons, member.overlap, member.extended),
+                base,
+            );
             let cohort = cohorts.entry(key).or_insert_with(|| Cohort {
                 row: member.row,
+                addons: member.addons,
                 unchanged: member.unchanged,
                 overlap: member.overlap,
                 extended: member.extended,
@@ -373,7 +393,28 @@ impl<'a> Comparer<'a> {
             let documents = self.cx.control.read().clone();
             delivered(&documents, self.family)
         };
-        self.deliveries.get_or_init(all).get(before).cloned()
+        let listed = self.deliveries.get_or_init(all).get(before).cloned();
+        listed.or_else(|| self.with_addons(*before))
+    }
+
+    /// Combinations of add-ons cannot be listed, so each revision that agents can run is asked.
+    fn with_addons(&self, hash: Digest) -> Option<Delivered> {
+        let snapshot = self.cx.snapshot();
+        let mut revisions = snapshot.family(self.family)?.revisions.iter().rev();
+        revisions.find_map(|(number, roles)| {
+            let role = roles
+                .iter()
+                .find(|it| !it.addons().is_empty() && it.delivers(hash))?;
+            Some((
+                Some(hash),
+                (
+                    self.family.to_owned(),
+                    role.name.clone(),
+                    number.0,
+                    String::new(),
+                ),
+            ))
+        })
     }
 
     /// The config that a base stands for, and how the preview names it.
@@ -461,11 +502,7 @@ impl<'a> Comparer<'a> {
                     &role(stored)?.baseline(),
                     None,
                 ),
-                _ => Written::new(
-                    format!("{family}/{name} r{number}"),
-                    &config_map(&stored.config),
-                    variables::rendered(&revision, stored),
-                ),
+                _ => Written::of_role(format!("{family}/{name} r{number}"), &revision, stored),
             }
         };
         self.written

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use fleet::desired_state::{Deliveries, Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
+use fleet::desired_state::{Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
 use fleet::waves;
+use otelconfig::addon::Set;
 use otelconfig::collector::Need;
 use otelconfig::host::Overlap;
 use primitives::digest::Digest;
@@ -33,6 +34,12 @@ pub struct Candidate {
     /// Position of its row in [`fleet::desired_state::Rows::all`], if its role uses variables.
     #[serde(default)]
     pub row: Option<u32>,
+    /// Those of its role that select it.
+    #[serde(default)]
+    pub addons: Set,
+    /// Those of them that the stable revision does not give it with the same files.
+    #[serde(default)]
+    pub new_addons: Set,
     /// Why it is left out.
     pub left_out: Option<String>,
     /// The role that it would have if it were connected.
@@ -87,6 +94,10 @@ pub struct Candidate {
     /// Set if it is lost without a clean stop. An agent that registered after this time may be its replacement.
     #[serde(default)]
     pub lost_after_ms: Option<u64>,
+    /// Set if it returns to the family that it was taken from: that family, its revision and the index of the role there.
+    /// `row` and `need` then describe that role.
+    #[serde(default)]
+    pub returns_to: Option<Box<(String, u64, u32)>>,
 }
 
 /// The rollout for which candidates are chosen.
@@ -96,6 +107,8 @@ struct Selection<'a> {
     /// The one that the target gives the family.
     precedence: i64,
     roles: &'a [SnapshotRole],
+    /// See [`store::Revision::returns_to`].
+    returns_to: &'a [String],
 }
 
 /// When the family's last rollout opened, and its list that has the agent. `None` if that rollout has completed.
@@ -121,6 +134,7 @@ impl Partition {
             family,
             precedence,
             roles,
+            returns_to: &revision.returns_to,
         };
         let concerned = self.concerned(family, roles);
         let columns = self.index.read();
@@ -147,6 +161,10 @@ impl Selection<'_> {
     fn candidate(&self, row: &Row, last: LastList<'_>) -> Option<Candidate> {
         let names = matching(self.roles, row);
         let mut candidate = Candidate::unlisted(row, self.snapshot, self.family, &names)?;
+        // A baseline takes no agent from a family to which it gives way.
+        if !candidate.owned && self.snapshot.earlier_owner(self.returns_to, row).is_some() {
+            return None;
+        }
         let only_role = self.roles.iter().find(|role| names == [role.name.as_str()]);
         let obstacle = only_role.and_then(|it| bridge::unfit(row, self.snapshot, self.family, it));
         let applicant = Applicant {
@@ -182,31 +200,63 @@ impl Selection<'_> {
         let mut roles = (0..).zip(self.roles);
         let found = roles.find(|(_, role)| role.name == listed.role);
         let (index, role) = found.ok_or(LeftOut::Unclaimed)?;
+        let role = self.give_back(candidate, row).unwrap_or(role);
         let (target, position) = self.target(row, role)?;
         let taken_from = came_from(row, last).or(listed.taken_from);
         (candidate.role, candidate.row) = (Some(index), position);
+        if let Some(all) = role.combinations() {
+            let family = self.snapshot.family(self.family);
+            let stable = family.and_then(|it| it.role(it.stable?, &role.name)?.combinations());
+            candidate.addons = Set::selecting(&all.addons, row);
+            candidate.new_addons = all.new_for(row, stable);
+        }
         candidate.need = role.need(row, row.accepts_packages());
         candidate.refuses = refuses(row, role, target, candidate.need.as_ref());
         candidate.sound &= !candidate.refuses;
         candidate.taken_from = taken_from.map(|(family, role)| (family.into(), role.into()));
-        candidate.unchanged = taken_from.is_none() && self.is_unchanged(row, role, target);
+        candidate.unchanged = taken_from.is_none()
+            && candidate.returns_to.is_none()
+            && self.is_unchanged(row, role, target);
         candidate.pinned = !candidate.unchanged && self.is_pinned(row, role, target);
         Ok(())
     }
 
+    /// Sets [`Candidate::returns_to`], and returns that role. An agent that already runs a baseline stays.
+    fn give_back(&self, candidate: &mut Candidate, row: &Row) -> Option<&SnapshotRole> {
+        let (name, role) = self.snapshot.earlier_owner(self.returns_to, row)?;
+        let runs = RevisionNumber(row.delivery.as_ref()?.revision);
+        if self
+            .snapshot
+            .family(self.family)?
+            .returns
+            .contains_key(&runs)
+        {
+            return None;
+        }
+        let family = self.snapshot.family(name)?;
+        let stable = family.stable?;
+        let (index, role) = (0..)
+            .zip(family.roles(stable))
+            .find(|(_, it)| it.name == role)?;
+        candidate.returns_to = Some(Box::new((name.to_owned(), stable.0, index)));
+        Some(role)
+    }
+
     /// The agent's delivery in this role, with [`Candidate::row`].
     fn target(&self, row: &Row, role: &SnapshotRole) -> Result<(Digest, Option<u32>), LeftOut> {
-        let rows = match &role.delivery {
-            Deliveries::One(hash) => return Ok((*hash, None)),
-            Deliveries::ByRow(rows) => rows,
-        };
-        let by = || rows.by().to_owned();
-        let at = rows.position(row).ok_or_else(|| LeftOut::NoRow(by()))?;
+        let by = || role.rows().map_or("", |it| it.by()).to_owned();
+        let hash = role.delivery_for(row).ok_or_else(|| LeftOut::NoRow(by()))?;
+        let at = role
+            .rows()
+            .and_then(|it| u32::try_from(it.position(row)?).ok());
         match self.snapshot.family(self.family) {
             Some(family) if keeps_row_in_rollout(row, family, role) => {
-                Err(LeftOut::KeyChanged(by()))
+                Err(match at.and(row.old_key()) {
+                    Some(_) => LeftOut::KeyChanged(by()),
+                    None => LeftOut::AddonsChanged,
+                })
             }
-            _ => Ok((rows.all()[at].1, u32::try_from(at).ok())),
+            _ => Ok((hash, at)),
         }
     }
 
@@ -283,6 +333,8 @@ impl Candidate {
             uid: row.uid,
             role: None,
             row: None,
+            addons: Set::NONE,
+            new_addons: Set::NONE,
             left_out: None,
             absent_from: None,
             joining: joining(row, snapshot),
@@ -311,6 +363,7 @@ impl Candidate {
             ahead: false,
             pinned: false,
             taken_from: None,
+            returns_to: None,
             need: None,
             has_earlier_package: collector.is_some_and(|it| it.package_for(row).is_some()),
             first_seen_ms: row.first_seen_ms,
@@ -361,6 +414,7 @@ mod tests {
             revisions: Default::default(),
             owner_change: OwnerChange::Ask,
             rollout: None,
+            returns: Default::default(),
             rolled_back: vec![],
             unfinished: vec![],
         }
@@ -400,6 +454,7 @@ mod tests {
         let selection = Selection {
             snapshot: &snapshot,
             family: "web",
+            returns_to: &[],
             precedence: 5,
             roles: &[role_named("agent")],
         };

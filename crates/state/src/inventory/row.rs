@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-use fleet::desired_state::{Epoch, Ownership, PreviousOwner};
+use fleet::desired_state::{Epoch, OldFact, Ownership, PreviousOwner};
 use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
@@ -23,8 +23,8 @@ use super::answer::Answer;
 use super::build::Build;
 use super::facts::{self, Fact, Merged};
 use super::record::{
-    first_exits, is_healthy, last_full_report, old_key, overlap, previous_owner, reported,
-    resolved, reverted, state,
+    first_exits, is_healthy, last_full_report, old_facts, old_key, overlap, previous_owner,
+    reported, resolved, reverted, state,
 };
 use super::row_wire::WireRow;
 use super::upgrade::{Upgrade, accepts_packages};
@@ -188,7 +188,11 @@ pub(super) struct Exceptions {
     #[serde(default)]
     dropped_attributes: bool,
     #[serde(default)]
+    exports_nothing: bool,
+    #[serde(default)]
     old_key: Option<(String, String)>,
+    #[serde(default)]
+    old_facts: Vec<OldFact>,
     #[serde(default)]
     pub(super) upgrade: Option<Upgrade>,
     #[serde(default)]
@@ -274,7 +278,9 @@ impl Row {
             kept_from: agent.kept_from.clone(),
             managed: crate::bridge::managed(agent),
             dropped_attributes: agent.attributes_dropped > 0,
+            exports_nothing: agent.exports_nothing,
             old_key: old_key(agent, &Merged(facts)).map(|(by, key)| (by.into(), key.into())),
+            old_facts: old_facts(agent),
             upgrade: Upgrade::of(agent, &Merged(facts)),
             crashed: (agent.delivery.as_ref().map(|it| Epoch(it.crashed_epoch)))
                 .filter(|epoch| epoch.0 != 0),
@@ -319,6 +325,13 @@ impl Row {
         Some((by, key))
     }
 
+    /// See [`fleet::desired_state::Subject::old_facts`].
+    pub fn old_facts(&self) -> &[OldFact] {
+        self.exceptions
+            .as_ref()
+            .map_or(&[], |it| it.old_facts.as_slice())
+    }
+
     /// See [`fleet::bucket::LastOffer::crashed`].
     pub fn crashed(&self) -> Option<Epoch> {
         self.exceptions.as_ref()?.crashed
@@ -354,6 +367,17 @@ impl Row {
     /// The families that claimed it when an operator let it keep its owner.
     pub fn kept_from(&self) -> &[String] {
         self.exceptions.as_ref().map_or(&[], |rare| &rare.kept_from)
+    }
+
+    /// Whether it is a running, managed collector with no exporter in use.
+    pub fn exports_nothing(&self) -> bool {
+        self.exceptions
+            .as_ref()
+            .is_some_and(|it| it.exports_nothing)
+            && self.link == store::Link::Connected
+            && self.delivery.is_some()
+            && !self.stopped
+            && !self.is_sdk()
     }
 
     /// Whether it reported more attributes than are kept.
