@@ -24,4 +24,5 @@ mod paired;
 mod recipes;
 mod restarts;
 mod seeds;
+mod upgrades;
 mod verdicts;
