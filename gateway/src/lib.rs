@@ -2,6 +2,20 @@
 //!
 //! It answers quiescent agents from memory, hands everything else to the leader of the agent's partition
 //! (`Link`), and never evaluates what an agent should run. Losing a gateway loses nothing but time.
+//!
+//! `opamp/wire.rs` checks untrusted bytes without allocating before they are decoded. A session holds the last sequence
+//! number, a message digest, a pending bit and the last response. The `Link` and `Access` traits connect the gateway to
+//! leaders and tokens, in process or across a cluster. Each stream to a node is a pure state machine
+//! (`cluster/connection.rs`): connecting, handshaking, established or backing off.
+//!
+//! # Invariants
+//!
+//! - An idle WebSocket has no message buffer, and the offers of one config share its bytes.
+//! - A response containing an offer is never replayed from memory, because the offer may have been withdrawn.
+//! - It stops responding from memory once the partition leader has been without quorum for 9 s.
+//! - Metrics ingest never responds with 429 or 503, which would make a collector's next config time out.
+//! - Everything a client can make large has a named limit: in `limits.rs` for agents, and in `request.rs` for
+//!   operators, whose requests are measured before they are decoded, and share one memory budget.
 
 mod accept;
 pub mod api;

@@ -1,4 +1,8 @@
 //! Every limit of the edge: name, unit, default, reason. The one list that `--limit` and the manual are made from.
+//!
+//! `in_flight_bytes` counts compressed and decompressed bytes from arrival until the response. It excludes connection
+//! buffers (1 MiB for HTTP/2), WebSocket messages up to 4 KiB that do not go to a leader, decoded reports, allocator
+//! overhead and operator requests.
 
 mod setting;
 

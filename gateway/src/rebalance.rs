@@ -2,6 +2,11 @@
 //!
 //! A gateway cannot know where its agents will reconnect. An attempt therefore starts with a small credit, and earns more
 //! only by narrowing the gap to the emptiest gateway.
+//!
+//! - Agents without heartbeats stay, and so do connections that carry several agents.
+//! - If the agents come back, as with sticky sessions or without a load balancer, the gateway stops after 3% or eight
+//!   connections. It tries again after a minute, and doubles that pause up to a day. A gateway's start resets the
+//!   pause.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,6 +7,11 @@
 //! 3. `local` defines [`Node`].
 //! 4. `cluster` serves other nodes and `edge` serves gateways; `backup`, `notifications` and the like do their own work.
 //! 5. `lifecycle` starts and stops all of it.
+//!
+//! # Invariants
+//!
+//! - Webhook deliveries are queued by the entry that records their source's progress.
+//! - A node never writes OpAMP to a socket.
 
 mod access;
 mod actor;

@@ -1,4 +1,6 @@
 //! The collector binaries of this server: which of them stand for a role, and how many run at once.
+//!
+//! A node runs two collectors at a time for tests, and caches the results by binary, processors, pipelines and tests.
 
 mod cache;
 mod leak_tests;

@@ -1,4 +1,11 @@
 //! Removes unreferenced bodies, old audit events and ended rollouts from the groups that this node leads.
+//!
+//! A pass runs every 10 minutes, or every tenth of the shorter of `--keep-audit` and `--keep-rollouts` if that is
+//! sooner. The first pass comes that long after a start. One pass removes up to 1,000 rollouts, and a million audit
+//! events per group.
+//!
+//! A group removes the oldest events of its chain and stores the last one's number and hash as a checkpoint. The same
+//! Raft entry appends an `audit.prune` event that names the checkpoint.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,6 +2,21 @@
 //!
 //! Generated from the `.proto` files beside this crate, plus the few rules that belong to a form itself.
 //! It decides nothing: decisions are in `fleet`.
+//!
+//! | Package | Boundary |
+//! |---|---|
+//! | `opamp` | The OpAMP wire format |
+//! | `muster.v1` | The public API |
+//! | `muster.edge.v1`, `muster.cluster.v1` | Gateway to node, and node to node; peers check protocol version and cluster ID |
+//! | `muster.store.v1` | Data on disk |
+//!
+//! # Invariants
+//!
+//! Field numbers are never reused, and a new meaning needs a new field. `Entry.format` and the state machine's `FORMAT`
+//! version all documents together.
+//!
+//! New input is read through a `yaml::Budget`. `yaml::parse` reads stored text, so its limits never shrink. Each
+//! release updates the protocol range and `PREVIOUS_RELEASE` in `protocol.rs`.
 
 #[allow(clippy::all, clippy::disallowed_types, reason = "generated")]
 mod generated {

@@ -10,6 +10,32 @@
 //! - the applied position and the state it describes are one atomic write;
 //! - any failed write or fsync stops the node; nothing is answered after it;
 //! - data that fell behind what this node once promised is refused at open.
+//!
+//! # Invariants
+//!
+//! - A failed write of a snapshot stops the process too, since the alternative is a dead replica in a live process.
+//! - An erased replica keeps its vote and last log position, so it never elects a member that missed a move.
+//! - Membership changes one node at a time, from a committed configuration, on a confirmed leader. Leadership transfers
+//!   only to an up-to-date voter.
+//!
+//! Three checks detect lost data. `durable.mark` records acknowledged positions outside RocksDB, a random store ID
+//! exposes a replaced disk, and each append tells the follower what it previously acknowledged.
+//!
+//! # Writes and snapshots
+//!
+//! One thread batches the logs and votes of all groups into one write and fsync. The write-ahead log is compressed with
+//! zstd. Each group batches its proposals and has a worker for applying entries and handling snapshots.
+//!
+//! After a batch of several proposals, a group pauses for twice the batch's commit time, at most 100 ms, so that the
+//! next batch is larger. A partition commits up to 256 reports at a time, in order of arrival.
+//!
+//! A node builds one routine snapshot at a time, after `--keep-log` entries. A large partition waits until its new
+//! entries are about 16 times the size of its compressed snapshot.
+//!
+//! Snapshots are verified before installation. An interrupted transfer over 1 GiB resumes within ten minutes unless the
+//! receiver restarted; smaller ones start again.
+//!
+//! openraft uses the heartbeat interval as the heartbeat's timeout, so it also caps the round-trip time.
 
 mod acknowledged;
 mod batch;

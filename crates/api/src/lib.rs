@@ -1,5 +1,16 @@
 //! The gRPC services for operators. A handler authorises the caller, converts the request and calls `control` or
 //! `node`.
+//!
+//! There is one module for each gRPC service. `teams` limits a call to a team's objects before its handler runs, `idempotency`
+//! binds keys to requests, and `cursor` encodes page tokens.
+//!
+//! # Invariants
+//!
+//! - The API and backups use a `Query` even for a local replica. `scripts/check` enforces this.
+//! - An RPC without a rule in `teams/rules.rs` is refused to roles that are limited to a team.
+//! - Every mutating call checks the actor's role and commits its audit events in the same entry as the change.
+//! - Agent queries and family and rollout lists take turns on half of the cores (`heavy.rs`), leaving the rest to
+//!   agents. Applies and diffs queue there too, one call for each caller.
 
 pub mod admin;
 mod agents;

@@ -1,5 +1,8 @@
 //! Every check that a revision has to pass: what is wrong with a family as it is written, and with the agents that there
 //! are now. All findings at once; a revision is validated if no error is among them.
+//!
+//! Validation runs before the revision is proposed. An apply overtaken by another is refused, so nothing is stored
+//! unchecked.
 
 use std::collections::{BTreeMap, BTreeSet};
 

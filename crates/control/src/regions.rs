@@ -1,4 +1,10 @@
 //! Which regions a rollout needs. It goes on without the others while they are unavailable.
+//!
+//! The needed regions follow from its members per partition, as recorded when it opened.
+//!
+//! If a partition of a region that the rollout needs has no fresh evidence, no gate passes, and the others' counts can
+//! only stop a wave. A percentage of failures is then taken of the whole wave. Vanished members count only in regions
+//! that are wholly readable, since a successor may be in any of their partitions.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,13 @@
 //! Whether a rollback that has no revision to return to sends an agent the baseline, and which one.
 //!
 //! The baseline replaces the remote config that the agent had before, so an agent that still runs that is left alone.
+//!
+//! Running without a pipeline needs the feature gate `service.AllowNoPipelines`, which the Supervisor turns on from
+//! collector 0.122. Muster sends a pipeline from `nop` to `nop` instead in these cases:
+//!
+//! - `rollout rollback`: the agent reports both `nop` components, or its collector is older than 0.122.
+//! - `rollout back`: some member of the stable revision's rollout was older than 0.122. Builds without `nop` are then
+//!   left out.
 
 use std::sync::LazyLock;
 

@@ -2,6 +2,18 @@
 //!
 //! Start with `desired_state`, which says what an agent should run, then `offer` and `rollout`. `tests/sim/tests/scenarios`
 //! shows them at work. What a config means is in the crate `otelconfig`.
+//!
+//! # Invariants
+//!
+//! - No clock, randomness, I/O or async, and serde only as derives for reasons and for queries between nodes. Time and
+//!   seeds are arguments. Clippy bans clocks and hash maps here.
+//! - `desired()` is the only source of what an agent should run. Offers, displayed states and rollout counts all use
+//!   it.
+//! - The rules read only the families that own, list, lend or select an agent. `desired_state::Difference` relies on
+//!   that to skip agents.
+//! - A hash mismatch alone never causes an offer. A Supervisor answers a repeated config with `APPLIED` regardless of
+//!   health, so resending would make a failed config look fixed.
+//! - `roles.rs` matches a role across revisions that rename, split or merge it. Do not look roles up by name alone.
 
 pub mod sdk;
 

@@ -1,4 +1,8 @@
 //! The OTLP JSON requests that a test sends.
+//!
+//! The value is sent both alone and within other text, and with every type of data point. It is also sent under up to
+//! 64 attribute keys that the processors' settings name, such as those of `allowed_keys`. It is found in any letter
+//! case, and in a map that a processor turned into JSON.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

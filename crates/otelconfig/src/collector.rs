@@ -2,6 +2,9 @@
 //!
 //! A package is part of a delivery: [`Collector::marker`] puts it into the role's config map, and so into the delivery
 //! hash. Waves and rollbacks therefore treat it like a config.
+//!
+//! Agents of a role that names a version also get the file `muster-collector.yaml`. It has no settings, and makes the
+//! version part of the config's hash.
 
 use serde::{Deserialize, Serialize};
 

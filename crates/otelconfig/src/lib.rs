@@ -1,6 +1,12 @@
 //! What a collector's config means, and what Muster adds to it, as pure functions. It knows nothing of rollouts.
 //!
 //! Start with `value`, the parsed document, then `merge` and `model`, through which the other modules read it.
+//!
+//! # Invariants
+//!
+//! - No clock, randomness, I/O or async. `value::Value` is the crate's own document type, so it needs no YAML library.
+//! - Pipelines, lists of IDs and connectors are read through `model::Config`. Only `validate` looks at their shapes
+//!   itself.
 
 pub mod addon;
 pub mod bridge;

@@ -2,6 +2,13 @@
 //!
 //! Searches, policies and previews read the shared part once for all of those agents. A word that could change their answer
 //! must therefore stay in it.
+//!
+//! | Scalar | Placeholder for |
+//! |---|---|
+//! | The delivered config spells it out | Nothing, so drift and overlays are judged on the real value |
+//! | An exporter's destination | Nothing, so each distinct value has a body of its own |
+//! | The delivered config has a reference there, or the Supervisor writes it | Every word |
+//! | A default, or from a local file | IP addresses, hexadecimal IDs, and the values of settings such as `node` or `k8s.pod.name` |
 
 use std::net::IpAddr;
 

@@ -3,6 +3,28 @@
 //! A partition is read from this node's replica if the node is a member of its group, and over gRPC otherwise.
 //! Reads block the calling thread, so do not hold a lock across one. A read leaves out the partitions that do not
 //! respond: wrap it in [`Partitions::complete`] to fail instead, or in [`Partitions::partial`] to name them.
+//!
+//! Over gRPC, the call goes to the leader, which waits for the caller's epoch and confirms its quorum first. Without a
+//! confirmed leader, the most current replica responds and the reply is stale. Changes and backup exports go to the
+//! leader only, and a change with an unknown outcome is not resent.
+//!
+//! - **Bundles.** The calls that are due for one node share one RPC, after a wait of 1 to 8 ms. Each partition confirms
+//!   its quorum once for all of them. A call above 256 KiB goes alone, and so does one that a node of 0.4.0 has refused
+//!   in a bundle.
+//! - **Routes.** A node learns leaders from the other nodes' `Describe`, and asks again when a call is refused. A node
+//!   that failed to respond is probed in the background and not waited for, so only the first read after an outage
+//!   takes a timeout (3 s for each of at most two nodes).
+//! - **Round trips.** `gather` and `scatter` call all partitions concurrently, with one request each. Never query in a
+//!   loop over agents: pass the whole list to `scatter`.
+//! - **Locating an agent.** Replies carry their partition's index. For a bare UID, `Partitions::locate` asks one
+//!   candidate in each region and takes the record that was seen last.
+//! - **Format.** Queries and replies are MessagePack with field names, compressed with zstd; protobuf messages are
+//!   embedded as bytes. A new field needs `#[serde(default)]`. A query whose meaning changes needs a new name. A node
+//!   that does not know a name, or a reply that does not decode, counts as a missing partition. `MUSTER_BLESS=1` adds
+//!   new names and types to `crates/api/tests/queries.txt`. Delete a line there once the previous release neither sends
+//!   its query nor requires its field.
+//! - **Limits.** A request has at most 64 MiB compressed. One partition's reply has at most 1 GiB uncompressed, travels
+//!   in 256 KiB messages and may take 120 s.
 
 pub mod agents;
 mod batch;

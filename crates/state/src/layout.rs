@@ -1,4 +1,11 @@
 //! Which partitions a cluster has, and which of them can hold an agent.
+//!
+//! One control entry abandons a region. Its partitions' indexes are never reused, so an old replica has nothing to
+//! rejoin.
+//!
+//! `Layout::partitions` and the results of `gather_each` keep those indexes as gaps; `Layout::live_partitions` skips
+//! them. A query to a gap is not sent and does not count as missed. A gateway drops its routes when its region gets
+//! later groups.
 
 use std::ops::Range;
 

@@ -2,6 +2,10 @@
 //!
 //! Totals and gaps are [`rows`] in [`buckets`] of time. Matches that should have been masked are also stored by agent, in
 //! [`matches`]. None of it is kept in memory.
+//!
+//! A leak is stored before Muster shows it anywhere. The report, the gate, compliance, notifications and
+//! certificates all read it from there. An agent's matches are stored in eight time spans a day. If a period begins or
+//! ends inside a span, that agent's count can include matches from outside the period.
 
 pub mod buckets;
 mod columns;

@@ -3,6 +3,8 @@
 //! Between the processes of a cluster both ends show a certificate of the cluster's own authority. What a certificate
 //! says of its holder is a DNS name, such as `node-3.prod.muster`: so the checks are those of the TLS library, and none
 //! are our own.
+//!
+//! SPIFFE URIs would need a custom verifier.
 
 pub mod expiry;
 mod files;

@@ -7,6 +7,11 @@
 //! ```
 //!
 //! Every error ends as text for an operator, in a package's status or in the log. None decides anything by its kind.
+//!
+//! # Invariants
+//!
+//! - The Supervisor talks only to the updater, so a swap is judged and undone without Muster.
+//! - Only `Store::commit` changes which binary the next start runs, after that binary has stayed healthy.
 
 mod archive;
 mod download;

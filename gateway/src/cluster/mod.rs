@@ -3,6 +3,10 @@
 //! `node_stream` keeps one stream to each node, in the states of `connection` and over a `node_route`. The nodes'
 //! updates fill the routing `table` and the `tokens`, once `identity` has accepted their cluster. `link` sends agents'
 //! reports to partition leaders, and `proxy` sends operators' calls to the control leader.
+//!
+//! Nodes announce leaders every second and on change; gateways follow the highest term and the newest token list. A
+//! gateway binds each address to the first node identity it sees there. Only gateway traffic is relayed between nodes.
+//! A node cut off from the control leader transfers its partitions, since it cannot make offers.
 
 mod connection;
 mod identity;

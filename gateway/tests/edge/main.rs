@@ -1,5 +1,5 @@
 //! The gateway as its peers see it, byte by byte, before a scripted leader. Ids in comments are rows of the conformance list
-//! (`docs/reference/conformance.md`).
+//! (`cli/tests/end_to_end/conformance/mod.rs`).
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 mod bodies;

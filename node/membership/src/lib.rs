@@ -6,6 +6,13 @@
 //! - [`handover`] moves leadership away from a node that is stopping or unfit.
 //!
 //! The network is behind [`Peers`], and time comes from `partition::runtime`, so the simulator runs this code unchanged.
+//!
+//! # Invariants
+//!
+//! - A learner gets a vote only after it has caught up.
+//! - A leader announces a transfer before it checks the target, and a stopping node announces its stop before it checks
+//!   for transfers. One of them therefore always sees the other.
+//! - A refusal travels with its kind. No code decides by a message's text.
 
 mod error;
 pub mod handover;

@@ -2,6 +2,17 @@
 //!
 //! `send` streams a backup from a running node, `offline` reads one from a stopped node, and `restore` creates a new
 //! cluster from one. The control group is read last, so it is at least as recent as the partitions.
+//!
+//! A rollout that starts in between would lack its member lists, so the backup restarts.
+//!
+//! A restore verifies the file and seeds each group as a single voter. It keeps the log index, because versions are
+//! indexes, and adds a million terms to outrank the old cluster. One audited entry then increments the incarnation,
+//! halts rollouts and removes the old nodes. An epoch is 16 bits of incarnation and 48 bits of log index, so all old
+//! leases and fences are lower.
+//!
+//! Conflicts are decided once, at an agent's first full report after the restore. Three hashes are accepted: the last
+//! offered, the last reported and the desired one. An older offered hash is a conflict, since an operator may have
+//! rolled back to it after the backup. Later mismatches are ordinary drift.
 
 mod offline;
 mod restore;

@@ -1,4 +1,27 @@
 //! Compares what happened to the records with what Muster said. It does no I/O.
+//!
+//! A record is **accepted** once a collector has acknowledged it, or it is in the tailed file. If it never arrives, the
+//! change **lost** it, unless a fault that the test injected refused it, or it was in the memory of a replaced pod. A
+//! refusal for a wrong key, a wrong path or a request above 2 MiB is a loss. The checker compares that with the
+//! preview, the rollout and the certificate:
+//!
+//! | Violation | Meaning |
+//! |---|---|
+//! | `SilentLoss` | More was lost than stated. An unknown agent covers one pod, and a restart risk covers only its own component |
+//! | `SilentDuplicates` | Records arrived twice, and neither a restart risk nor, for up to 1,000, `repeating_agents` says that they can |
+//! | `SilentPreview` | The preview did not name a lost backlog, or one of the rollout's risks |
+//! | `OverstatedLoss` | The number is over 10% too high. It may include records that were refused or went with a pod: up to 1,000, or all after a rollback. It may also include the copies of a file that is read again |
+//! | `NeedlessUnknown` | The loss is unknown without a cause: a killed collector, a replaced pod, a restart of Muster, a rollback of a collector that was still starting or of a durable canary in an outage, or a config without `telemetry` |
+//! | `BrokenConfigCompleted` | A revision completed although one of its pipelines delivers nothing |
+//! | `LostDespiteDurability` | A family with `durability` lost a record, other than through the step's own wrong key or path |
+//! | `LeakAfterMasking` | An address arrived that was accepted after the overlay had completed |
+//! | `FalseAlarm` | A safe config got a warning, or a step without trouble warned, stopped, or waited although no record was delayed |
+//!
+//! The checker has a unit test for each rule. Release 0.3.0 fails it, with `SilentLoss` and `BrokenConfigCompleted`:
+//!
+//! ```text
+//! MUSTER_BIN=$(scripts/older 4b617ce7 testing) make truth TESTS='20_s_of_503 only_401'
+//! ```
 
 mod report;
 mod tests;

@@ -1,4 +1,27 @@
 //! Everyday edits under masking. Harm at a backend never ends as a success, and a harmless edit completes without a warning.
+//!
+//! `edits/table.yaml` has 28 harmless and 28 harmful edits, each a patch of one family. Every run has a masking
+//! overlay, three signals with records of 1 KB, and three backends with their own keys. A test is a row in one layout,
+//! such as `edits::rows::wrong_key::adopted`:
+//!
+//! | Layout | Collectors |
+//! |---|---|
+//! | `managed` | One host that has only Muster's config |
+//! | `adopted` | One host with a local file, whose family comes from `muster families import` |
+//! | `gateway` | Two agents that send to a gateway over gRPC |
+//!
+//! **Harm** is a signal that stops, a lost or unmasked record, a record or a key at the wrong backend, or a removed
+//! pipeline or listener that still runs. A **warning** is a finding, a restart risk, an agent that is left out, a
+//! recorded failure or a caveat.
+//!
+//! To add a row, write it into the table and list its name here. `verdict` has the rules.
+//!
+//! `make interop` runs three rows. Release 0.4.0 fails two of them: a deleted pipeline runs on unmasked, and
+//! `durability` loses a backlog.
+//!
+//! ```text
+//! MUSTER_BIN=$(scripts/older fadbeff9 testing) make truth TESTS='delete_pipeline::adopted turn_durability_on::managed'
+//! ```
 
 mod change;
 mod deployment;

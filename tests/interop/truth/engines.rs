@@ -1,4 +1,6 @@
 //! One overlay masks two families, one with each engine. What arrives is compared field by field, and with Muster's counts.
+//!
+//! It runs on the pinned collector and on that of `make collector`, which is the newest that builds.
 
 use std::path::Path;
 

@@ -1,6 +1,11 @@
 //! Whenever the backend got personal data, that second is not protected. It is exposed if Muster had the pod's config.
 //!
 //! Each world has one pod, so that the gap of another cannot cover for it.
+//!
+//! There are 20 schedules, each with one pod that leaks. They kill the collector or Muster, forget the pod, add a
+//! pattern, fill a persistent queue, or start a pod before its first offer. Each second in which the backend got an
+//! address must have the right verdict. After each event, the pod must be protected again. `tests/sim/src/evidence.rs`
+//! checks the evidence on a cluster with failovers, rolling restarts and a cut region, as part of `make simulate`.
 
 use std::thread::sleep;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

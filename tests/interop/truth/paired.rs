@@ -1,4 +1,11 @@
 //! Two collectors get the same records, faults and change. The one with `durability` must not deliver less.
+//!
+//! There are ten seeded schedules, each with an outage and a rollout. The schedules add large records, 12,000 small
+//! requests, partial rejections, a full queue or a second backend that stays down. One runs on a cluster, and kills its
+//! control leader during the rollout.
+//!
+//! With `durability`, at least as many records must arrive, including every accepted one that arrives without it. The
+//! only exception is a dead backend's full queue, which the preview must name as `coupled`.
 
 mod schedule;
 mod twin;

@@ -1,4 +1,11 @@
 //! Compares Muster's verdict for each second with the personal data that arrived in it.
+//!
+//! | When the address arrived | Required verdict |
+//! |---|---|
+//! | Before the family had the rule, or from a backlog of that time | Unknown, with a gap that is stated apart |
+//! | Before an adopted host first had a family with masking | Exposed or unknown |
+//! | While Muster was down, from a collector that ended before Muster returned | Exposed or unknown |
+//! | At any other time | Exposed |
 
 use std::collections::BTreeMap;
 use std::thread::sleep;

@@ -4,6 +4,53 @@
 //! It runs the server's partition leaders (`partition`), controller (`control`), `membership`, and the gateway's tables and
 //! connection states on openraft.
 //! `log`, `transport`, `member` and `time` implement their traits. After each event the checker verifies the invariants.
+//!
+//! # Invariants
+//!
+//! Checkers keep their own records, independent of the code under test. The cluster simulation has these:
+//!
+//! | Label | Invariant |
+//! |---|---|
+//! | 1 | Acknowledged entries survive and are visible to later reads |
+//! | 2 | A paused, halted or ended rollout makes no offers |
+//! | 3 | An open or failed offer is not repeated |
+//! | 4 | Only a stop order sends an empty config |
+//! | 5 | Full state is requested exactly when a message was lost |
+//! | 6 | Counts add up to the member list |
+//! | 7 | A retried message does not get a different offer |
+//! | 8 | Rollouts advance only on fresh evidence |
+//! | 9 | The audit chain verifies and records every transition |
+//! | 10 | The system settles or says what it is waiting for |
+//! | owner | Ownership changes only by override, takeover, a completed rollout's handover or mutual `auto` |
+//! | budget | Budgets hold across partitions |
+//! | start | A rollout begins only with its approvals, and never beside another of its family |
+//! | overlay | No family starts before its stage, a halt stops every family, and no offer after a family's adoption lacks the overlay. Worlds with an overlay have three families, and do not check `owner` |
+//! | lost | A recently served agent is not marked lost |
+//! | handover | On a cluster without faults, a node leads no group at the end of a graceful stop, even if a transfer to it was under way |
+//! | caught up | A learner gets a vote only once it has the log |
+//! | vote, same state, alive | Votes persist, replicas agree and none stops unprompted |
+//!
+//! Invariants 5 and `lost` allow for presence updates lost to a restart, election or broken stream. A leader that is
+//! elected just after an agent restarted at another gateway may request full state once, because it cannot tell the new
+//! sequence numbers from delayed ones.
+//!
+//! # Testing the checkers
+//!
+//! `tests/sim/src/fault.rs` defines deliberate bugs, such as acknowledging before fsync. They are planted in the
+//! simulated disk, log, transport and wiring, never in production code. A test for each requires the checker to catch
+//! it on a seed that otherwise passes, both with and without partitions on the control leader.
+//! `tests/sim/tests/standalone/bug.rs` plants one bug for each rule of evidence and authority. The simulations also
+//! fail if key events, such as rollbacks, never occur. When you add an invariant, break the code and confirm that it
+//! fires.
+//!
+//! # Gaps
+//!
+//! The cluster simulation runs the real `membership`, but replaces `node` and `raft`, so it cannot find bugs in
+//! storage, query routing or the API's handlers. Its gateways have the real tables and connection states, around
+//! simulated I/O and retries, and never relay. A moved replica is stopped, but not erased. Blocking queries to other
+//! nodes take no virtual time. It omits WebSockets, clock skew, overload and full-state pacing. Its families have one
+//! role. The other simulations have one node. No simulation models successors, own metrics, or PromQL and webhook
+//! checks.
 
 pub mod chance;
 pub mod evidence;

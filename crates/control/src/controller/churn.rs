@@ -1,4 +1,12 @@
 //! Keeps a running rollout's member lists in step with pods that come and go. [`fleet::churn`] decides; this stores.
+//!
+//! A successor usually lands in another partition than its predecessor, so the controller pairs them. It calls
+//! `fleet::churn::reconcile` before each step of a running rollout, and otherwise spends at most 4% of its time on it.
+//! Changed entries are appended to a list as further chunks; the last entry of a UID counts, in older versions too.
+//!
+//! A refill spans several Raft groups, so the order of its writes matters: the soak is reset, then replacements are
+//! added, then the replaced members are marked. Each replacement names its predecessor, which lets the next pass finish
+//! after a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -2,6 +2,13 @@
 //!
 //! A pass observes all open rollouts in one round trip, and starts a job for each family, which plans and commits. Most jobs have
 //! nothing to do and end at once. The others run beside later passes, so opening or completing one rollout delays no other's gate.
+//!
+//! Member verdicts are cached until their inputs change. When a wave opens, the controller recomputes 125,000 per pass
+//! and makes no decision until it has finished. Tests compare the caches with full scans.
+//!
+//! Elapsed times are saved every 5 s, or every minute if only a deadline is running. A stall of the process adds at
+//! most 2 s, so a suspended machine does not soak. Manual check results are stored; PromQL and webhook results are
+//! fetched again after failover.
 
 pub mod account;
 mod advance;

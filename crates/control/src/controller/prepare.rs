@@ -1,5 +1,16 @@
 //! Opens a planned rollout: builds its member lists, stores them in every partition, and only then adds the rollout to
 //! the desired state. Each step is idempotent, so the next pass repeats one that was interrupted.
+//!
+//! One entry binds the preview and records the outcome of the reach, role-conflict and approval checks. Once the
+//! rollout is approved, each partition selects its members. `fleet::waves` orders them by a hash of family, revision
+//! and uid, so the preview can name the real canaries. Partitions store the lists in chunks.
+//!
+//! A final fenced entry activates the lists and supersedes the old rollout, so a failed preparation leaves the old one
+//! running. `Rollout.failures_since` carries failures across consecutive replacements.
+//!
+//! An ownership override is decided on the record version it replaces and stamped with the current epoch. A member list
+//! is dated from the rollout's start, because operators cannot see when it is built. Removing an override during
+//! preparation rebuilds the lists.
 
 mod lists;
 mod succession;

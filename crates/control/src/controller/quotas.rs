@@ -1,5 +1,24 @@
 //! Divides the limits on updating agents among the partitions: collects their counts and sends them their quotas.
 //! [`state::partition::allocation`] calculates the division.
+//!
+//! Partitions make offers independently, so the controller divides budgets and `maxInFlight` among them. A quota key is
+//! a rollout, a role and a failure domain. Agents joining the stable revision have keys too.
+//!
+//! Twice a second the controller counts each partition, subtracts updating and unhealthy agents from the limits, and
+//! splits the rest among partitions with waiting agents. It withdraws old quotas before granting new ones.
+//!
+//! - A partition tracks an upper bound of its use. An offer stored during a count, or with an unknown outcome, may be
+//!   overcounted until the next count.
+//! - Counts are numbered by controller term and round. A partition refuses older counts and their quotas, which fences
+//!   a deposed controller. Unnumbered counts from old builds are accepted until the first numbered one.
+//! - Quotas last 10 s and do not carry over to the next wave. With no quota, no limited offer is made.
+//! - A partition whose leader is unreachable is charged the greater of its last quota and its use, as any replica has
+//!   it or else as it was last counted. If it cannot be read either, that lasts 10 s plus four offer timeouts (730 s by
+//!   default).
+//! - A new controller does not know earlier grants. If a partition is unreachable then, all limited offers wait that
+//!   long, unless its whole region is down and there are others.
+//! - Rollbacks do not wait for the budget, which the bad change may have exhausted. `rollout back` still obeys its own
+//!   `maxInFlight` and is served first.
 
 use std::collections::BTreeMap;
 

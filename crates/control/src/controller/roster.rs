@@ -2,6 +2,9 @@
 //!
 //! A pass over many rollouts takes seconds. The few that roll back or have just taken a step are the likeliest to need another, so
 //! they get quick passes of their own.
+//!
+//! With more than 128 open rollouts, up to 32 that took a step in the last 30 s get quick passes beside the regular
+//! ones, rollbacks first. A failure later in a soak waits for one regular pass, and its rollback then gets quick ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,4 +1,19 @@
 //! The rules that give a rollout's member its status, in order. The first rule that applies decides.
+//!
+//! `state::partition::status` collects their input.
+//!
+//! 1. `rolling_back`: A member that a rollback has reached is judged by its progress towards the previous config.
+//! 2. `kept_config`: A member that rejected the target and kept its earlier config needs no rollback.
+//! 3. `unchanged`: A member that the rollout does not change needs no evidence.
+//! 4. `pinned`, `exclusion`: A pinned or excluded member cannot be updated.
+//! 5. `waiting`: A member waits until its wave opens, and is skipped if a rollback comes first.
+//! 6. `refused`: A member that has failed with the target is not offered it again.
+//! 7. `crashed`: A crash with the target is a failure, even if the collector has recovered.
+//! 8. `leftover`: A member that still runs what the target removes has not taken the change.
+//! 9. `progress`: Any other member is judged by its progress towards the target.
+//!
+//! These rules and those of the desired state use one definition of "was offered", `ResolvedAssignment::was_offered`.
+//! The delivery that takes an agent over stores its previous owner, to which a rollback returns it.
 
 use super::Bucket;
 use crate::desired_state::Epoch;

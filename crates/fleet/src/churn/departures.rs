@@ -2,6 +2,9 @@
 //!
 //! Fixed limits cannot: among a thousand places, some see three departures within minutes by chance. So the members that
 //! have not been offered the revision serve as a control group.
+//!
+//! Departures are too frequent for chance at a probability below 1 in 10,000, or 1 in 50 if no member without the
+//! revision has departed.
 
 use super::{Agent, Times};
 use crate::reasons::Cause;

@@ -3,6 +3,15 @@
 //! A successor usually lands in another partition than its predecessor, so no partition can pair them. The controller
 //! gathers the agents of a role from all partitions, calls [`reconcile`], and stores the list entries that changed.
 //! The result depends on stored state only, so a pass that was cut off is completed by the next one.
+//!
+//! A wave that keeps most of its members goes on soaking:
+//!
+//! - Successors of converged members do not count against `success` while they catch up.
+//! - The soak restarts when a pod that got the revision departs, and then its successor does too, since the config may
+//!   be killing them. It does not restart if members without the revision are departing as well, which points to
+//!   ordinary churn.
+//! - Once a role has had departures, converged members that miss two check-ins count as `left`, up to a tenth of a
+//!   wave.
 
 mod departures;
 mod identity;

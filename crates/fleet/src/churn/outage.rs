@@ -1,4 +1,9 @@
 //! Tells an outage from a config that kills: in an outage, members without the revision go silent too.
+//!
+//! Silence during a rollout is an outage if peers went silent at the same time, and either:
+//!
+//! - at least three of them did, at half the rate of the updated members or more; or
+//! - a fifth of them did, and that rate explains the updated members' silence with a probability of 1% or more.
 
 use std::collections::BTreeSet;
 

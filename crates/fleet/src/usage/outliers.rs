@@ -3,6 +3,15 @@
 //! Agents are sorted by throughput, and each is compared with its neighbours in that order. A line through the
 //! neighbours' medians gives the expected use at the agent's load. The median absolute deviation (MAD) from that line,
 //! on a log scale, says how much the neighbours differ among themselves.
+//!
+//! 1. Peers are the agents with the same family and role. Unassigned agents are grouped by `service.name` and
+//!    `service.version`.
+//! 2. Each agent's CPU, memory and throughput are averaged over its last eight intervals. The first interval after a
+//!    start is left out.
+//! 3. The agent is compared with the peers nearest to it in throughput: a fifth of the group, but 40 to 400 agents. A
+//!    line through their medians gives the expected use at its load.
+//! 4. It is an outlier if it uses at least 1.8× the expected amount, at least 5 millicores or 16 MiB more, and lies
+//!    three standard deviations above its peers.
 
 use super::Usage;
 

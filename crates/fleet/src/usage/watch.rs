@@ -1,6 +1,9 @@
 //! Divides one agent's time into what an overlay's counter watched, and gaps.
 //!
 //! Time is watched only once an export covers it. Whatever no export explains becomes a gap.
+//!
+//! A stopping collector closes its queues, which makes them look empty. If it stops within 30 s after a backlog ends,
+//! Muster therefore checks its persistent queues again after the restart.
 
 use crate::protection::{Grade, Lapse, Setup};
 use crate::usage::counts::{Interval, Queued};

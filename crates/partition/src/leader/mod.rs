@@ -2,6 +2,23 @@
 //!
 //! [`state::partition`] makes the decisions. This module carries them out with per-agent locks, proposals, leases and
 //! notices.
+//!
+//! # Sessions and liveness
+//!
+//! - A gateway sends all sessions to a newly connected replica, then presence updates every 100 ms. If the gateway
+//!   dies, agents served since the last batch are asked for full state. At 250 ms that could exceed 1% of a fleet.
+//! - When a gateway connects or misses notices, the leader resends the pending agents. Requests within a second share
+//!   one scan.
+//! - A new leader sends its routes before its first notice, so that the gateway does not ask the deposed leader for the
+//!   pending work.
+//! - When an agent changes gateway, the leader recalls the old session. It waits up to 1 s, and only if the sequence
+//!   number would otherwise show a gap. A gap within one WebSocket is never waited for.
+//! - Full-state requests are limited to 500 a second per partition and one per agent every 30 s. Agents without
+//!   heartbeats skip the queue, since their next message may be days away.
+//! - Presence never waits for a write. Returns and departures are queued, up to 16,384 per gateway and partition.
+//! - A clean shutdown saves sequence numbers. After a crash of all processes, each agent sends full state once.
+//! - A new leader waits 20 s before counting silence, because gateways may still trust its predecessor. Time without
+//!   quorum does not count.
 
 mod admission;
 mod agent_locks;

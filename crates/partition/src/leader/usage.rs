@@ -1,5 +1,9 @@
 //! The collectors' own metrics and logs of one partition. Every replica keeps them in memory; they are never replicated.
 //! The leader also queues their counts of sensitive data, of which `control::leaks` stores sums.
+//!
+//! For each agent, Muster keeps the last eight intervals as reported, an hour of older ones merged into 5 minutes each,
+//! and the latest rates of up to 24 components. A component counts once per signal. All of this is in memory only, and
+//! is freed an hour after the last export.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};

@@ -5,6 +5,9 @@
 //! A filter is evaluated once per distinct value and class.
 //!
 //! The catalog is derived. It catches up from the rows before each query, and can be dropped at any time.
+//!
+//! After a change of the desired state or a member list, `peers` groups the agents that no rule can tell apart, and
+//! evaluates one row for each group. Tests compare the results with a plain scan.
 
 mod fold;
 mod peers;

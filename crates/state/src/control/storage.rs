@@ -1,6 +1,19 @@
 //! Writes revisions in the cluster's storage format, migrates them to format 2, and removes unused parts.
 //!
 //! In format 1 a revision contains its files. In format 2 it names their [parts](super::files), and each is stored once.
+//!
+//! - Memory holds a summary of each revision and rollout. A document is read on first use, and dropped after one to two
+//!   minutes without a reader. Each copy of `Documents` has a database snapshot of its own position, so these reads are
+//!   consistent.
+//! - The leader removes unused parts about a minute after a family is deleted. Each revision's entry expects the
+//!   versions of the parts that it reuses, and rewrites a marker whose version the removal expects. One of the two is
+//!   therefore refused if they race.
+//! - Only the control group has format 2. Its state, snapshots and backups get that stamp from the first entry of that
+//!   format.
+//! - The migration proposes ordinary entries, so replicas stay identical. It converts each revision that was last
+//!   written before the switch.
+//! - An entry of 1 MiB or more is compressed.
+//! - The desired state is rebuilt only for the families whose documents changed.
 
 use std::collections::BTreeSet;
 

@@ -1,6 +1,9 @@
 //! Drift and versions by rows and documents: feeds `fleet::drift` and `fleet::versions`.
 //!
 //! A row alone tells which kinds of drift an agent has. Which keys differ is read for one agent at a time, elsewhere.
+//!
+//! Muster detects a restored machine when it reports one of its last nine deliveries without having been offered it
+//! again.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,6 +2,11 @@
 //! common. An entry names the versions it was decided on; it is stored whole or refused whole.
 //!
 //! It evaluates nothing. Who proposes has decided; replicas of two software versions cannot diverge here.
+//!
+//! A document's version is the log index that wrote it. Each write expects a version, accepts any, or inserts only if
+//! absent. On a conflict, the proposer rereads and decides again, a bounded number of times. An entry can also carry
+//! audit events, an idempotency key, an epoch and a new fencing epoch. Unreadable entries are refused before they enter
+//! the log, where they would stop every replica.
 
 mod apply;
 pub mod compression;

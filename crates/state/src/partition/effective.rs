@@ -2,6 +2,25 @@
 //!
 //! Parsing and redacting a config takes about a millisecond, so both are done once for each body. A report is recognised
 //! without parsing if it differs from an earlier one only in its agent's [`own_texts`], or in the holes of a [`template`].
+//!
+//! The agent's uid, instance ID and host name and its Supervisor's process ID and port are always placeholders. Other
+//! values are learned. When two agents of one role report texts that differ only in some words, the leader makes a
+//! *template* with a hole for each. A word is an IPv6 address, or a run of letters, digits, `.`, `_` and `-`, so it
+//! cannot change the structure. A later report is matched by comparing bytes, and only the scalars with holes are read
+//! and redacted. Anything else gets the full parse.
+//!
+//! Pipelines, keys, masking rules and command lines have no holes. Templates are only in a leader's memory:
+//!
+//! | Limit | Value |
+//! |---|---|
+//! | Templates of one partition | 8 MiB. Those that have matched no second agent can displace only half of the others |
+//! | Templates for one role and number of lines | 16 |
+//! | Size of a template | 512 KiB |
+//! | Holes in a template | 64 |
+//! | Values from holes in an agent's record | 48 for a file and 96 in all, of up to 256 bytes each |
+//! | Extra parses for templates that never match a second agent | After the first 64, one for every 16 unmatched reports |
+//!
+//! For searches, each node parses a distinct body once, and remembers up to 32,768 of them, or 256 MiB as reported.
 
 mod own_texts;
 mod reader;

@@ -1,4 +1,19 @@
 //! The timers that fence offers.
+//!
+//! A halt must stop offers even on a leader that cannot be reached.
+//!
+//! 1. The partition leader holds a 3 s lease on the desired state. It renews the lease every 0.8 s with linearizable
+//!    reads of the control group and its own group, counting from when the first was sent.
+//! 2. It commits the offer with the desired state's epoch. The group refuses epochs below its fencing epoch.
+//! 3. After the commit it rechecks the **same** lease, since a newer one may have come with a halt. If that lease
+//!    expired, the response omits the offer.
+//! 4. The gateway receives a 2 s grant and checks it immediately before writing.
+//!
+//! A halt or pause commits to the control group, raises each partition's fencing epoch and waits for outstanding
+//! grants. For an unreachable leader it waits 5.3 s, until no lease or grant can be valid.
+//!
+//! The lease reads also date gate evidence: a leader's knowledge is only as fresh as its last confirmed quorum. A new
+//! leader applies all earlier entries, discards quotas and assumes its predecessor's grants may still be live.
 
 use std::time::Duration;
 

@@ -1,4 +1,14 @@
 //! The two-sided check of one edit. It does no I/O.
+//!
+//! | Violation | Meaning |
+//! |---|---|
+//! | `SuccessDespite(HARM)` | The rollout completed. Only a loss during the rollout is excused, if Muster states it in full or as unknown |
+//! | `RollbackLeft(HARM)` | The harm went on after the rollback |
+//! | `SilentLoss` | A rollout that was rolled back states less than was lost |
+//! | `UnderstatedLoss`, `OverstatedLoss` | The number differs from the backend's by more than the records of one export interval. It may be lower only in a row with `uncounted` |
+//! | `WrongEstimate` | An estimate is off by more than a factor of two and one interval, or no agent is unknown. It may include records that a closed listener turned away |
+//! | `Stopped`, `StatedLoss`, `Warned` | A harmless edit did not complete cleanly. A row's `may_warn` lists warnings that are true, as when `durability` is turned off |
+//! | `NoHarm` | A harmful edit completed without harm, so its row tests nothing |
 
 mod tests;
 

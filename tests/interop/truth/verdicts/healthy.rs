@@ -1,4 +1,9 @@
 //! Everyday churn raises no alarm.
+//!
+//! The test takes about seven minutes, with the shipped overlay and the default intervals. Its period has 30 replaced
+//! pods (managed, adopted with `--safe-start`, and rendered), a 10 s job, a team's rollout and a graceful restart of
+//! Muster. No address may arrive, and `muster leaks` must say "Protected" with exit code 0 and no warning. The test
+//! prints the verdict and its gaps.
 
 use std::ops::Range;
 use std::thread::sleep;

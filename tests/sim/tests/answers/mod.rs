@@ -1,6 +1,16 @@
 //! What each feature says about the same collector, for every situation in `cases.yaml`.
 //!
 //! `MUSTER_BLESS=1 cargo test -p sim --features suites answers` rewrites `answers.txt`. Review the diff.
+//!
+//! | Column | Answer |
+//! |---|---|
+//! | `effects` | The effects of the case's last step |
+//! | `policy` | Whether the collector's merged files meet `require: {mask: email}` |
+//! | `search`, `flows` | The searches that match its effective config, and its sources and destinations |
+//! | `preview` | The reach of each version of the overlay, and of a next one with another pattern |
+//! | `compliance`, `certificate`, `leak report` | Its status after the last step |
+//! | `recorder` | The watched and masked shares of a later period, and the causes of its gaps |
+//! | `gate` | The `leaks` check of a next revision, with which it exports matches |
 
 mod agreement;
 mod cases;

@@ -1,4 +1,19 @@
-//! The commands of scenarios and incidents. docs/develop/testing.md lists them.
+//! The commands of scenarios and incidents.
+//!
+//! | Commands | Effect |
+//! |---|---|
+//! | `agents N KEY=VALUE…`, `family`, `plan`, `budget` | Define the fleet; `tests/sim/tests/standalone/manifests.rs` has the short forms |
+//! | `overlay GLOB` | Store a new version of `overlay/mask` |
+//! | `undo FAMILY` | Undo its last change |
+//! | `start FAMILY`, `back FAMILY REVISION`, `approve FAMILY` | Start a new revision, return to an earlier one, or approve the latest |
+//! | `pause`, `resume`, `halt`, `rollback`, `pass`, `fail`, `promote` | Act on the newest rollout |
+//! | `pin FAMILY REVISION HOST-OR-SELECTOR`, `unpin`, `freeze DURATION NAME [FAMILY]` | Hold agents or waves |
+//! | `label`, `stop`, `unstop`, `retry`, `forget`, `reenrol`, `accept` | Act on hosts, named as `host-03` or `all` |
+//! | `sleep`, `wake`, `leave`, `clone`, `unhealthy` | What hosts do by themselves |
+//! | `bad FAILURE HOST…`, `repair HOST…` | Make hosts fail with the next revision, or stop that |
+//! | `restart-controller`, `restore`, `evidence off` | Disturb the server |
+//! | `run DURATION` | Lets time pass, and prints the controller's audit events |
+//! | `status`, `list BUCKET`, `schedule`, `history`, `runs`, `versions`, `offers`, `owners` | Print the state |
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,23 @@
 //! Evaluates one report: a pure function that returns the entry to commit and the response.
+//!
+//! # Lost and reverted offers
+//!
+//! A process can die between committing an offer and sending it, which should not halt a rollout. At the offer timeout,
+//! Muster requests full state. It repeats the offer once if the agent reports another hash from a collector that
+//! started before the offer. After twice the timeout the result is `no answer` regardless.
+//!
+//! An offer repeated for a retried message is committed too, so it cannot race a withdrawal. An offer granted to two
+//! connections is not withdrawn by one of them.
+//!
+//! A Supervisor that reverts while disconnected reports only `APPLIED` for the old hash. Within a session, that counts
+//! as a rollback. In a session's first message it does not, because the sender could be a clone.
+//!
+//! # A starting Supervisor
+//!
+//! Muster holds offers and restart commands until a starting Supervisor reports an effective config or its collector's
+//! health. Before that, the Supervisor could lose an offer and still report it as applied. After 20 s, its next message
+//! ends the wait. Muster waits only for Supervisors with the capabilities `reports_effective_config`, `reports_health`
+//! and `reports_heartbeat`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -2,6 +2,20 @@
 //!
 //! There are two signs: a gateway says that it is overloaded, and many agents are silent at once, which is all that
 //! shows of a queue in front of the gateway. Either sign alone delays the verdict `lost`. Both together suspend it.
+//!
+//! Their thresholds and effects:
+//!
+//! - A gateway refuses or times out reports, or its threads are busy 95% of the time.
+//! - At least 50 agents of a partition, and a tenth of it, are overdue. Agents that got an open rollout's revision do
+//!   not count. If requests queue in a load balancer, this is the only sign.
+//!
+//! | Signs | An agent is lost | Gates |
+//! |---|---|---|
+//! | None | After `--lost-after` intervals | Judge as usual |
+//! | One | After four times as long | If the sign is a gateway's, wait for `no answer` and `unhealthy` members instead of stopping |
+//! | Both | Not until the overload ends | Also pass nothing |
+//!
+//! An overloaded gateway can drop responses, so the offer timeout starts again when it has caught up.
 
 use proto::uid::Uid;
 
