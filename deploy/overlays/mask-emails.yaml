@@ -1,6 +1,12 @@
 # Masks plain ASCII email addresses in the logs, traces and metrics of every family. It is an example of a hand-written
 # overlay: personal-data.yaml finds more spellings, and damages less other data.
 #
+# It needs collector 0.156.0, and has these limits:
+# - Span links stay unmasked, because no stock processor can edit them.
+# - A map or array attribute that holds an address becomes a JSON string. So does a log body with an address in a key.
+# - Keys that differ only in an address are merged into one.
+# - It misses encoded addresses such as jane%40example.com, and masks look-alikes such as getty@tty1.service.
+#
 #   muster test -f mask-emails.yaml --otelcol /usr/bin/otelcol-contrib
 #   muster apply -f mask-emails.yaml
 #   muster rollout start overlay/mask-emails

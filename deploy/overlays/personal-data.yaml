@@ -1,6 +1,6 @@
 # Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family, and counts what still leaves.
 # To find out first where they occur, change the action to `count`, which changes no data.
-# docs/guides/sensitive-data.md lists what each pattern finds and what it costs.
+# docs/reference/masking.md lists what each pattern finds and what it costs.
 #
 #   muster apply -f personal-data.yaml
 #   muster rollout start overlay/personal-data

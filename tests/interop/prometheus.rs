@@ -265,7 +265,7 @@ fn collector(broken: bool) -> Prometheus {
 /// Every `- promql:` line of the manual, and the two forms that plans written for 0.1.0 contain.
 async fn assert_documented(scene: &Scene, expected: &str) {
     let manual = concat!(
-        include_str!("../../docs/guides/gates.md"),
+        include_str!("../../docs/reference/gates.md"),
         include_str!("../../docs/reference/manifests.md")
     );
     let examples = manual

@@ -19,8 +19,7 @@ processors: {transform/personal-data: {profile_statements: ['set(resource.attrib
 
 /// The manual's overlay, and what its tables say is sent and arrives.
 fn manual() -> (String, Vec<(String, String)>) {
-    let guide =
-        std::fs::read_to_string(source().join("../../docs/guides/sensitive-data.md")).unwrap();
+    let guide = std::fs::read_to_string(source().join("../../docs/reference/masking.md")).unwrap();
     let code = |cell: &str| {
         let mut parts = cell.strip_prefix('`')?.strip_suffix('`')?.split("0{");
         let first = parts.next()?.to_owned();

@@ -1,4 +1,4 @@
-# A plugin for Helm 4 that adds the stable overlays to a release's collector configs. See docs/guides/rendering.md.
+# A plugin for Helm 4 that adds the stable overlays to a release's collector configs. See docs/reference/overlays.md.
 apiVersion: v1
 type: postrenderer/v1
 name: muster

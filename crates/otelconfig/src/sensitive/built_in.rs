@@ -1,4 +1,4 @@
-//! The stock engine's built-in patterns, in RE2 syntax. `docs/guides/sensitive-data.md` lists what each finds and leaves.
+//! The stock engine's built-in patterns, in RE2 syntax. `docs/reference/masking.md` lists what each finds and leaves.
 //!
 //! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: rewrite it, which removes the
 //! look-alikes, then collect the matches.
