@@ -32,6 +32,8 @@ const HANDSHAKE: Duration = Duration::from_secs(2);
 /// A new collector must be healthy for `SETTLE`, beginning within `START`.
 const SETTLE: Duration = Duration::from_secs(10);
 const START: Duration = Duration::from_secs(60);
+/// A Supervisor that has not reported yet is bootstrapping a collector, except for moments.
+const CHILDLESS_MAX: Duration = Duration::from_secs(4);
 
 type Health = Option<ComponentHealth>;
 
@@ -127,6 +129,7 @@ impl Supervisor {
         let mut good_since: Option<Instant> = None;
         loop {
             let report = reports.borrow_and_update().clone();
+            let bootstrapping = self.process.id().filter(|_| report.is_none());
             let is_good = report
                 .as_ref()
                 .is_some_and(|it| it.healthy || !needs_health);
@@ -140,6 +143,7 @@ impl Supervisor {
             tokio::select! {
                 error = self.ended() => return Err(error),
                 changed = reports.changed() => changed?,
+                Some(()) = childless(bootstrapping) => bail!("it ended while the Supervisor was starting"),
                 () = sleep_until(good_since.map_or(began + START, |it| it + SETTLE)) => match is_good {
                     true => return Ok(()),
                     false => bail!("it was not healthy within {START:?}. {last_error}"),
@@ -162,6 +166,24 @@ impl Supervisor {
         // The channel closes when the connection's task ends.
         let _closed = timeout(HANDSHAKE, self.health.wait_for(|_| false)).await;
     }
+}
+
+/// Waits until the process has had no child for `CHILDLESS_MAX`. Returns `None` if the kernel does not say.
+///
+/// The Supervisor ignores a collector that dies during its bootstrap, and would leave the host without one for 30 s.
+async fn childless(process: Option<u32>) -> Option<()> {
+    let mut seen = Instant::now();
+    while seen.elapsed() < CHILDLESS_MAX {
+        sleep(Duration::from_millis(100)).await;
+        let threads = std::fs::read_dir(format!("/proc/{}/task", process?)).ok()?;
+        let lists = threads
+            .flatten()
+            .map(|it| std::fs::read(it.path().join("children")));
+        if lists.flatten().map(|it| it.len()).max()? > 0 {
+            seen = Instant::now();
+        }
+    }
+    Some(())
 }
 
 #[allow(

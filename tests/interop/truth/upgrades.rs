@@ -66,7 +66,7 @@ fn upgrade_and_undo(scheme: &str, transport: &str) {
     assert_eq!(steps, ["package installed", "package offered"]);
 
     swap_with_backlog(&hosts, COLLECTOR, || {
-        hosts.cli.ok(&["rollout", "back", FAMILY, "--yes"]);
+        hosts.cli.ok(&["rollout", "undo", FAMILY, "--yes"]);
     });
     hosts.lose_nothing();
 }
@@ -149,7 +149,12 @@ fn a_build_that_crashes_is_replaced_by_the_host_itself() {
         &hosts.newest("/trusted/new", "exit 3"),
         "exited unexpectedly",
     );
-    assert_eq!(hosts.mirror.requested(), ["/trusted/new"]);
+    let dies_at_once = mirror::archive_with(&binary(NEWEST), "[[ $1 != --config ]] || exit 3", "");
+    hosts.stops_at_the_canary(
+        &hosts.mirror.publish(NEWEST, "/trusted/dead", dies_at_once),
+        "it ended while the Supervisor was starting",
+    );
+    assert_eq!(hosts.mirror.requested(), ["/trusted/new", "/trusted/dead"]);
     hosts.lose_nothing();
 }
 

@@ -238,7 +238,7 @@ enum Verb {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Start(args) => start::run(args, client, out).await,
-        Command::Undo(args) => undo::run(args, client, out).await,
+        Command::Undo(args) => Box::pin(undo::run(args, client, out)).await,
         Command::Back(args) => start::back(args, client, out).await,
         Command::List {
             family,
