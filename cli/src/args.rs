@@ -6,23 +6,23 @@ use client::exit;
 use client::operator::Operator;
 
 const EXAMPLES: &str = "\
-Roll out a config change:
-  muster apply -f fleet/                   store the manifests; nothing is delivered
-  muster preview pii-redaction             show the affected agents, diffs and waves
-  muster rollout start pii-redaction       preview, confirm and start
-  muster rollout watch pii-redaction       follow progress
-  muster rollout halt pii-redaction        stop offering the revision
-  muster rollout back pii-redaction        go back to the previous stable revision
+Look at the fleet:
+  muster agents list                           what runs?
+  muster flows                                 is data flowing?
+  muster leaks                                 is it protected?
+  muster rollout list                          what is changing?
 
-Mask personal data in every family:
-  muster apply -f personal-data.yaml           store an overlay with `sensitive`
-  muster rollout start overlay/personal-data   preview, confirm and start it in stages
-  muster compliance                            list the agents that still lack it
-  muster leaks                                 count the sensitive data that still leaves
+Mask everywhere:
+  muster apply -f personal-data.yaml           store an overlay; nothing is delivered yet
+  muster rollout start overlay/personal-data   preview, confirm and roll it out to every family
 
-Inspect the fleet:
-  muster agents list -l 'role = agent, env = prod' --state failed
-  muster agents errors";
+Change safely:
+  muster edit hosts                            store a new revision of the family `hosts`
+  muster rollout start hosts --wait            preview, confirm and roll it out in waves
+  muster rollout undo hosts                    take it back
+
+Add a source:
+  muster add nginx-logs -l 'app = web'";
 
 /// An open control plane for OpenTelemetry collectors.
 #[derive(Parser)]

@@ -20,7 +20,7 @@ pub fn run(args: &ManualArgs, root: Command) -> Result<(), Failure> {
         return Output::new(Format::Table).text(&markdown(root));
     };
     std::fs::create_dir_all(directory)
-        .and_then(|()| clap_mangen::generate_to(root, directory))
+        .and_then(|()| clap_mangen::generate_to(unhidden(root), directory))
         .with_context(|| format!("cannot write man pages to {}", directory.display()))
         .map_err(Failure::from)
 }
@@ -29,6 +29,11 @@ pub fn completion(shell: clap_complete::Shell, mut root: Command) -> Result<(), 
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut root, "muster", &mut script);
     Output::new(Format::Table).text(&String::from_utf8_lossy(&script))
+}
+
+/// Help leaves out the rarer verbs, but a reference has them all.
+fn unhidden(command: Command) -> Command {
+    command.hide(false).mut_subcommands(unhidden)
 }
 
 fn markdown(root: Command) -> String {
@@ -52,13 +57,10 @@ fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
             .map(ToString::to_string),
     );
     blocks.push(code(command.clone().render_usage()));
+    let aliases = Vec::from_iter(command.get_all_aliases()).join("`, `");
+    blocks.extend((!aliases.is_empty()).then(|| format!("Alias: `{aliases}`")));
 
-    let subcommands = || {
-        command
-            .get_subcommands()
-            .filter(|subcommand| !subcommand.is_hide_set())
-    };
-    let links = subcommands().map(|subcommand| {
+    let links = command.get_subcommands().map(|subcommand| {
         let name = subcommand.get_name();
         let about = subcommand.get_about().map(ToString::to_string);
         (
@@ -79,7 +81,7 @@ fn describe(command: &Command, path: &str, blocks: &mut Vec<String>) {
             .map(code),
     );
 
-    for subcommand in subcommands() {
+    for subcommand in command.get_subcommands() {
         describe(
             subcommand,
             &format!("{path} {}", subcommand.get_name()),
@@ -126,7 +128,7 @@ fn argument(arg: &Arg) -> (String, String) {
             .into_iter()
             .collect(),
     );
-    let aliases = arg.get_visible_aliases().into_iter().flatten();
+    let aliases = arg.get_all_aliases().into_iter().flatten();
     let aliases = String::from_iter(aliases.map(|it| format!(", `--{it}`")));
     (format!("{short}`{arg}`{aliases}"), text)
 }
@@ -145,6 +147,25 @@ fn code(text: impl std::fmt::Display) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn other_names_are_in_the_reference_but_not_in_help() {
+        let root = <crate::args::Cli as clap::CommandFactory>::command();
+        let mut rollout = root.find_subcommand("rollout").unwrap().clone();
+        let (help, page) = (rollout.render_help().to_string(), super::markdown(root));
+        assert!(
+            help.contains("\n  undo ") && !help.contains("alias"),
+            "{help}"
+        );
+        for verb in ["rollback", "back", "halt", "pass"] {
+            assert!(!help.contains(&format!("\n  {verb} ")), "{help}");
+            assert!(
+                page.contains(&format!("### muster rollout {verb}\n")),
+                "{verb}"
+            );
+        }
+        assert!(page.contains("Alias: `status`"));
+    }
+
     #[test]
     fn the_cli_reference_is_up_to_date() {
         let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/cli.md");

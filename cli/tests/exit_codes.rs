@@ -270,10 +270,7 @@ fn watch_outlives_a_lost_server_and_ends_with_the_rollout() {
         Some(true),
         "{stdout}"
     );
-    assert!(
-        stderr.contains("muster rollout rollback halted"),
-        "{stderr}"
-    );
+    assert!(stderr.contains("muster rollout undo halted"), "{stderr}");
 }
 
 #[test]

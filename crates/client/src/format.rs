@@ -8,7 +8,7 @@ use crate::exit::Failure;
 pub enum Format {
     /// Human-readable table
     Table,
-    /// Table with more columns
+    /// Table with every detail
     Wide,
     /// API response as JSON
     Json,

@@ -90,6 +90,11 @@ async fn a_second_token_neither_reviews_nor_passes_its_issuers_rollout() {
     ok(&ann, "rollout start other --plan manual --yes");
     others[0].until(&ann, "state", "converged").await;
     assert_refused(&second, "rollout pass other", "goes back to ann");
-    ok(&approver, "rollout pass other");
+    assert_refused(
+        &second,
+        "rollout promote other --check sre",
+        "goes back to ann",
+    );
+    ok(&approver, "rollout promote other --check sre");
     complete(&ann, "other", &mut others).await;
 }

@@ -171,7 +171,7 @@ async fn read_revision(
         )
     })?;
     match detail.manifest.as_str() {
-        "" => notice("This version removes the overlay from every family."),
+        "" => notice("This revision removes the overlay from every family."),
         manifest => notice(clean_lines(manifest)),
     }
     Ok(api::Revision {

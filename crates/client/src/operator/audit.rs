@@ -35,7 +35,7 @@ Examples:
 pub enum Command {
     /// List audit entries, newest first; exits with 10 if some partitions cannot be read
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster audit list --since 2h\n  muster audit list --actor alice --object family/pii-redaction\n  muster audit list --since 14:00 --until 14:05 --action rollout."
     )]
     List(ListArgs),

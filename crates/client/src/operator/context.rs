@@ -56,7 +56,7 @@ pub enum Command {
     #[command(after_help = "Example:\n  muster context current")]
     Current,
     /// List contexts
-    #[command(visible_alias = "ls", after_help = "Example:\n  muster context list")]
+    #[command(alias = "ls", after_help = "Example:\n  muster context list")]
     List,
     /// Delete a context; its token file and saved sign-in are kept
     #[command(after_help = "Example:\n  muster context delete staging")]

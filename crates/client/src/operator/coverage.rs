@@ -48,7 +48,7 @@ struct ReportArgs {
     #[arg(long, value_name = "NAME")]
     expectation: Option<String>,
     /// Only this environment
-    #[arg(long, visible_alias = "env", value_name = "NAME")]
+    #[arg(long, alias = "env", value_name = "NAME")]
     environment: Option<String>,
     /// List, and fail on, only these kinds of gap
     #[arg(long, value_enum, value_delimiter = ',', value_name = "KIND")]
@@ -72,7 +72,7 @@ enum Command {
     #[command(after_help = SET_EXAMPLES)]
     Set(SetArgs),
     /// List expectations
-    #[command(visible_alias = "ls", after_help = "Example:\n  muster coverage list")]
+    #[command(alias = "ls", after_help = "Example:\n  muster coverage list")]
     List,
     /// Delete an expectation
     #[command(after_help = "Example:\n  muster coverage delete cmdb")]
@@ -97,7 +97,7 @@ struct SetArgs {
     #[arg(short = 'l', long)]
     selector: Option<String>,
     /// Environment of the count, or of hosts that the file gives none [default: the selector's]
-    #[arg(long, visible_alias = "env", value_name = "NAME")]
+    #[arg(long, alias = "env", value_name = "NAME")]
     environment: Option<String>,
     /// Header, or position from 1, of the host column [default: detected]
     #[arg(long, conflicts_with = "count", value_name = "COLUMN")]

@@ -47,7 +47,7 @@ Examples:
 pub enum Command {
     /// List families with their stable and target revisions
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster families list\n  muster families list -o json | jq -r '.families[] | select(.failed > 0).name'"
     )]
     List(WatchOption),

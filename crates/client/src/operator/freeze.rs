@@ -31,7 +31,7 @@ pub enum Command {
     },
     /// List active and scheduled freezes
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster freeze list\n  muster freeze list --past"
     )]
     List {

@@ -69,7 +69,7 @@ pub enum Operator {
     /// Inspect, label and control agents
     #[command(
         subcommand,
-        visible_alias = "agent",
+        alias = "agent",
         after_help = "Examples:\n  muster agents list -l 'role = agent' --state failed\n  muster agents get web-1\n  muster agents count --by service.version"
     )]
     Agents(agents::Command),
@@ -88,15 +88,15 @@ pub enum Operator {
     /// Inspect, validate, deactivate and delete families
     #[command(
         subcommand,
-        visible_alias = "family",
+        alias = "family",
         after_help = "Examples:\n  muster families list\n  muster families diff pii-redaction"
     )]
     Families(families::Command),
     /// Inspect and delete overlays, which add components to many families
-    #[command(subcommand, visible_alias = "overlay", after_help = overlays::EXAMPLES)]
+    #[command(subcommand, alias = "overlay", after_help = overlays::EXAMPLES)]
     Overlays(overlays::Command),
     /// Inspect and delete policies, which set rules for every family
-    #[command(subcommand, visible_alias = "policy", after_help = policies::EXAMPLES)]
+    #[command(subcommand, alias = "policy", after_help = policies::EXAMPLES)]
     Policies(policies::Command),
     /// List the agents that violate a policy or lack an overlay, with the cause
     Compliance(compliance::ComplianceArgs),
@@ -107,7 +107,7 @@ pub enum Operator {
     /// Inspect, export and delete rollout plans
     #[command(
         subcommand,
-        visible_alias = "plan",
+        alias = "plan",
         after_help = "Examples:\n  muster plans list\n  muster plans delete careful"
     )]
     Plans(plans::Command),
@@ -120,7 +120,7 @@ pub enum Operator {
     /// Manage manifest sources, such as Git repositories
     #[command(
         subcommand,
-        visible_alias = "source",
+        alias = "source",
         after_help = "Examples:\n  muster sources list\n  muster sources set platform-git --plan careful"
     )]
     Sources(sources::Command),
@@ -131,7 +131,7 @@ pub enum Operator {
     /// Find the configs that a new collector version would break
     #[command(
         subcommand,
-        visible_alias = "upgrades",
+        alias = "upgrades",
         after_help = "Example:\n  muster upgrade check --otelcol ./otelcol-contrib"
     )]
     Upgrade(upgrade::Command),
@@ -141,24 +141,24 @@ pub enum Operator {
     Approve(approve::ApproveArgs),
     /// Reject a revision so that it cannot be rolled out
     Reject(approve::RejectArgs),
-    /// Start, watch, halt and roll back rollouts
+    /// Start, watch, pause and undo rollouts
     #[command(
         subcommand,
-        visible_alias = "rollouts",
-        after_help = "Examples:\n  muster rollout start pii-redaction --plan careful --wait\n  muster rollout watch pii-redaction\n  muster rollout halt pii-redaction --reason INC-4711"
+        alias = "rollouts",
+        after_help = "Examples:\n  muster rollout start pii-redaction --plan careful --wait\n  muster rollout watch pii-redaction\n  muster rollout undo pii-redaction --reason INC-4711"
     )]
     Rollout(rollouts::Command),
     /// Block new rollout waves during a time window
     #[command(
         subcommand,
-        visible_alias = "freezes",
+        alias = "freezes",
         after_help = "Examples:\n  muster freeze set incident --for 2h --reason INC-4711\n  muster freeze list"
     )]
     Freeze(freeze::Command),
     /// Hold agents at a revision temporarily
     #[command(
         subcommand,
-        visible_alias = "pins",
+        alias = "pins",
         after_help = "Examples:\n  muster pin set legacy --family web --agent web-7 --for 30d --reason 'old kernel'\n  muster pin list"
     )]
     Pin(pin::Command),
@@ -168,12 +168,12 @@ pub enum Operator {
     /// Send signed webhooks for events that need attention
     #[command(
         subcommand,
-        visible_alias = "notification",
+        alias = "notification",
         after_help = "Examples:\n  muster notifications add chat --url-file slack-url --format slack\n  muster notifications deliveries"
     )]
     Notifications(notifications::Command),
     /// Manage named servers and their credentials (offline)
-    #[command(subcommand, visible_alias = "contexts", after_help = context::EXAMPLES)]
+    #[command(subcommand, alias = "contexts", after_help = context::EXAMPLES)]
     Context(context::Command),
     /// Sign in to the server with its identity provider
     #[command(after_help = "Example:\n  muster login --server https://muster.example:4321")]
@@ -190,7 +190,7 @@ pub enum Operator {
     /// Create, list and revoke agent and operator tokens
     #[command(
         subcommand,
-        visible_alias = "token",
+        alias = "token",
         after_help = "Examples:\n  muster tokens create prod-edge --label env=prod --expires-in 90d > token\n  muster tokens create ci --kind operator --role editor"
     )]
     Tokens(tokens::Command),

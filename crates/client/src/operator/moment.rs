@@ -100,9 +100,9 @@ pub fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Parses a revision number, with or without the `r` that tables show: `4` or `r4`.
+/// Parses a revision number, with or without the `r` that tables show: `4` or `r4`. Older consoles show `v4`.
 pub fn revision(text: &str) -> Result<u64, String> {
-    let number = text.strip_prefix('r').unwrap_or(text).parse();
+    let number = text.strip_prefix(['r', 'v']).unwrap_or(text).parse();
     number.map_err(|_| "expected a revision number, such as 4 or r4".to_owned())
 }
 
@@ -190,6 +190,7 @@ mod tests {
     #[test]
     fn revision_is_written_as_lists_show_it_or_as_a_number() {
         assert_eq!((revision("4"), revision("r4")), (Ok(4), Ok(4)));
+        assert_eq!(revision("v4"), Ok(4));
         for text in ["", "r", "four", "-1"] {
             assert!(revision(text).is_err(), "{text}");
         }

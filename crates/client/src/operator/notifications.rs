@@ -25,10 +25,7 @@ pub enum Command {
     #[command(after_help = ADD_EXAMPLES)]
     Add(AddArgs),
     /// List webhooks
-    #[command(
-        visible_alias = "ls",
-        after_help = "Example:\n  muster notifications list"
-    )]
+    #[command(alias = "ls", after_help = "Example:\n  muster notifications list")]
     List,
     /// Remove a webhook and its pending deliveries
     #[command(after_help = "Example:\n  muster notifications remove pager")]

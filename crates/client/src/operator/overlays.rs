@@ -17,7 +17,7 @@ use crate::render::text::{clean, clean_lines};
 
 pub const EXAMPLES: &str = "\
 Store an overlay with `muster apply`. The commands preview, approve, reject and rollout take
-overlay/NAME in place of a family, and its version as the revision.
+overlay/NAME in place of a family.
 
 Examples:
   muster overlays list
@@ -25,7 +25,7 @@ Examples:
   muster rollout start overlay/personal-data --wait";
 
 const DELETE_EXAMPLES: &str = "\
-Stores a version that selects no family. Families keep the overlay until that version is rolled out.
+Stores a revision that selects no family. Families keep the overlay until that revision is rolled out.
 
 Examples:
   muster overlays delete personal-data --reason 'the applications mask addresses now'
@@ -34,9 +34,9 @@ Examples:
 #[derive(Subcommand)]
 pub enum Command {
     /// List overlays and how many families have them
-    #[command(visible_alias = "ls", after_help = "Example:\n  muster overlays list")]
+    #[command(alias = "ls", after_help = "Example:\n  muster overlays list")]
     List(WatchOption),
-    /// Show one overlay: its versions and the families that have it
+    /// Show one overlay: its revisions and the families that have it
     #[command(
         after_help = "Examples:\n  muster overlays get personal-data\n  muster overlays get personal-data -o wide"
     )]
@@ -45,7 +45,7 @@ pub enum Command {
         #[arg(value_parser = name)]
         overlay: String,
     },
-    /// Print a version as a manifest that `muster apply` accepts
+    /// Print a revision as a manifest that `muster apply` accepts
     #[command(
         after_help = "Examples:\n  muster overlays export personal-data > overlay.yaml\n  muster overlays export personal-data --revision 1"
     )]
@@ -53,7 +53,7 @@ pub enum Command {
         /// Name of the overlay
         #[arg(value_parser = name)]
         overlay: String,
-        /// Version to print [default: the latest]
+        /// Revision to print [default: the latest]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
         /// Print the components and tests that `sensitive` generated, in place of its patterns

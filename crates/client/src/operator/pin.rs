@@ -33,7 +33,7 @@ pub enum Command {
     },
     /// List pins
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster pin list\n  muster pin list --family web"
     )]
     List {

@@ -15,7 +15,7 @@ use crate::render::{applied, plans as render};
 pub enum Command {
     /// List plans with their waves and failure policy
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster plans list\n  muster plans list -o wide"
     )]
     List,

@@ -22,7 +22,7 @@ Examples:
 pub enum Command {
     /// List policies with their mode, rules, destinations and tests
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster policies list\n  muster policies list -o wide"
     )]
     List,

@@ -33,11 +33,11 @@ pub enum Command {
     #[command(after_help = undo::EXAMPLES)]
     Undo(undo::UndoArgs),
     /// Start a rollout that returns a family to an earlier revision
-    #[command(after_help = start::BACK_EXAMPLES)]
+    #[command(hide = true, after_help = start::BACK_EXAMPLES)]
     Back(start::BackArgs),
     /// List rollouts, newest first
     #[command(
-        visible_alias = "ls",
+        alias = "ls",
         after_help = "Examples:\n  muster rollout list\n  muster rollout list --family pii-redaction --open --watch\n  muster rollout list --unreviewed"
     )]
     List {
@@ -55,7 +55,7 @@ pub enum Command {
     },
     /// Show one rollout: waves, counts, errors
     #[command(
-        visible_alias = "status",
+        alias = "status",
         after_help = "Examples:\n  muster rollout get pii-redaction\n  muster rollout get pii-redaction -o json | jq .total"
     )]
     Get {
@@ -78,7 +78,7 @@ pub enum Command {
     },
     /// Pause a rollout; no new offers are sent until it is resumed
     #[command(
-        after_help = "Example:\n  muster rollout pause pii-redaction --reason 'deploy freeze until Monday'"
+        after_help = "To stop a rollback, or an overlay's rollout that has reached your family, use `muster rollout halt`.\n\nExample:\n  muster rollout pause pii-redaction --reason 'deploy freeze until Monday'"
     )]
     Pause(VerbArgs),
     /// Resume a paused or halted rollout
@@ -87,11 +87,15 @@ pub enum Command {
     )]
     Resume(ProceedArgs),
     /// Halt a rollout; the revision is offered to no more agents
-    #[command(after_help = "Example:\n  muster rollout halt pii-redaction --reason INC-4711")]
+    #[command(
+        hide = true,
+        after_help = "Example:\n  muster rollout halt pii-redaction --reason INC-4711"
+    )]
     Halt(VerbArgs),
     /// Roll back an open rollout; its agents get the config they would have without it
     #[command(
-        after_help = "After a rollout has completed, `muster rollout back FAMILY` takes the family back to its previous\nrevision instead.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout rollback pii-redaction --wait   # exits with 7 if an agent still runs the revision"
+        hide = true,
+        after_help = "`muster rollout undo` does the same, and also works after the rollout has completed.\n\nExamples:\n  muster rollout rollback pii-redaction --reason INC-4711\n  muster rollout rollback pii-redaction --wait   # exits with 7 if an agent still runs the revision"
     )]
     Rollback(RollbackArgs),
     /// Leave families out of an overlay's open rollout, as named exceptions
@@ -99,14 +103,15 @@ pub enum Command {
         after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/personal-data legacy --reason 'frozen until the audit ends'"
     )]
     Skip(SkipArgs),
-    /// Let a rollout go on past the `promote` step of its open waves
+    /// Let a rollout go on past a `promote` step or a manual approval
     #[command(
-        after_help = "You can promote a rollout that you started. A wave that is promoted early still has to soak and\npass its other checks.\n\nExamples:\n  muster rollout promote pii-redaction --reason 'staging looks good'\n  muster rollout promote pii-redaction --wait"
+        after_help = "You can promote a rollout that you started. A wave that is promoted early still has to soak and\npass its other checks.\n\nExamples:\n  muster rollout promote pii-redaction --reason 'staging looks good'\n  muster rollout promote pii-redaction --wait\n  muster rollout promote pii-redaction --check sre-on-call"
     )]
     Promote(PromoteArgs),
     /// Pass a manual approval check so that the rollout can continue
     #[command(
-        after_help = "Examples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
+        hide = true,
+        after_help = "The same as `muster rollout promote --check`.\n\nExamples:\n  muster rollout pass pii-redaction\n  muster rollout pass pii-redaction --check platform --reason 'dashboards look good'"
     )]
     Pass(CheckArgs),
     /// Fail a manual approval check, which stops the rollout
@@ -211,6 +216,9 @@ pub struct RollbackArgs {
 pub struct PromoteArgs {
     #[command(flatten)]
     verb: VerbArgs,
+    /// Give the manual approval that the plan asks of this person or team
+    #[arg(long, value_name = "WHO", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    check: Option<String>,
     /// Watch the rollout until it ends; exits with 7 unless it completes
     #[arg(short, long)]
     wait: bool,
@@ -275,8 +283,8 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         }
         Command::Skip(args) => skip(args, client, out).await,
         Command::Promote(args) => promote(args, client, out).await,
-        Command::Pass(args) => decide_check(args, true, client, out).await,
-        Command::Fail(args) => decide_check(args, false, client, out).await,
+        Command::Pass(args) => show(&decide_check(args, true, client).await?, client, out).await,
+        Command::Fail(args) => show(&decide_check(args, false, client).await?, client, out).await,
         Command::Certificate(args) => certificate::export(args, client, out).await,
         Command::Verify(args) => certificate::verify(&args, out),
         Command::SigningKey(args) => certificate::signing_key(args, client, out).await,
@@ -362,15 +370,34 @@ async fn skip(args: SkipArgs, client: &Client, out: Output) -> Result<(), Failur
 }
 
 async fn promote(args: PromoteArgs, client: &Client, out: Output) -> Result<(), Failure> {
-    let request = api::PromoteRolloutRequest {
-        id: read(client, &args.verb.rollout).await?.id,
-        reason: args.verb.reason,
-        idempotency_key: idempotency_key(),
+    let VerbArgs {
+        rollout, reason, ..
+    } = args.verb;
+    let rollout = match args.check {
+        Some(check) => {
+            decide_check(
+                CheckArgs {
+                    rollout,
+                    check,
+                    reason,
+                },
+                true,
+                client,
+            )
+            .await?
+        }
+        None => {
+            let request = api::PromoteRolloutRequest {
+                id: read(client, &rollout).await?.id,
+                reason,
+                idempotency_key: idempotency_key(),
+            };
+            let action = format!("promote rollout {rollout}");
+            client
+                .call(&action, Rollouts::promote_rollout, &request)
+                .await?
+        }
     };
-    let action = format!("promote rollout {}", args.verb.rollout);
-    let rollout = client
-        .call(&action, Rollouts::promote_rollout, &request)
-        .await?;
     notice(format_args!("rollout {} promoted", clean(&rollout.id)));
     match args.wait {
         true => watch::run(rollout, args.until, client, out).await,
@@ -382,8 +409,7 @@ async fn decide_check(
     args: CheckArgs,
     pass: bool,
     client: &Client,
-    out: Output,
-) -> Result<(), Failure> {
+) -> Result<api::Rollout, Failure> {
     let request = api::AnswerCheckRequest {
         id: read(client, &args.rollout).await?.id,
         check: args.check,
@@ -393,8 +419,7 @@ async fn decide_check(
     };
     let verb = if pass { "pass" } else { "fail" };
     let action = format!("{verb} a check of rollout {}", args.rollout);
-    let call = client.call(&action, Rollouts::answer_check, &request);
-    show(&call.await?, client, out).await
+    client.call(&action, Rollouts::answer_check, &request).await
 }
 
 async fn review(args: ReviewArgs, client: &Client, out: Output) -> Result<(), Failure> {

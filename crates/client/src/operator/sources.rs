@@ -23,7 +23,7 @@ Examples:
 #[derive(Subcommand)]
 pub enum Command {
     /// List sources and the objects they own
-    #[command(visible_alias = "ls", after_help = "Example:\n  muster sources list")]
+    #[command(alias = "ls", after_help = "Example:\n  muster sources list")]
     List,
     /// Set whether a source can start rollouts, and which tokens can apply it
     #[command(

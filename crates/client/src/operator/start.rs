@@ -45,7 +45,7 @@ Examples:
 
 pub const BACK_EXAMPLES: &str = "\
 Returns the whole family to a previously active revision, in waves like any other rollout. To undo a
-rollout that is still open, use `muster rollout rollback ROLLOUT` instead. Before the first revision
+rollout that is still open, use `muster rollout undo FAMILY` instead. Before the first revision
 comes the family that an agent was taken from, or else the baseline, which by default leaves only
 local config files in effect.
 

@@ -27,7 +27,7 @@ pub enum Command {
     #[command(after_help = CREATE_EXAMPLES)]
     Create(CreateArgs),
     /// List tokens, without their secrets
-    #[command(visible_alias = "ls", after_help = "Example:\n  muster tokens list")]
+    #[command(alias = "ls", after_help = "Example:\n  muster tokens list")]
     List,
     /// Give a token a new secret and print it once; the old secret works until the overlap ends
     #[command(

@@ -17,7 +17,7 @@ use crate::operator::diagnose::http_status;
 use crate::operator::names;
 use crate::operator::rollout::{self, Until};
 use crate::output::{Output, notice, now_ms};
-use crate::render::beside::commands::controlled_by;
+use crate::render::beside::commands::{controlled_by, undo};
 use crate::render::text::{clean, timestamp};
 use crate::render::{Style, beside, frame, progress, rollout as render};
 
@@ -314,7 +314,8 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
     let lead = clean(controlled_by(last));
     Err(match rollout_state(last) {
         RolloutState::Halted => failure.hint(format!(
-            "details:   muster rollout get {id}\nresume:    muster rollout resume {lead}\nroll back: muster rollout rollback {lead}"
+            "details: muster rollout get {id}\nresume:  muster rollout resume {lead}\nundo:    muster {}",
+            clean(&undo(last))
         )),
         RolloutState::RolledBack => failure.hint(format!("its checks and the collectors' errors: muster rollout get {id}")),
         _ => failure,

@@ -213,7 +213,7 @@ mod tests {
             lines(Some(&running()), &halted, &Style::default()),
             [
                 "to resume: muster rollout resume r1",
-                "to roll back: muster rollout rollback r1",
+                "to undo: muster rollout undo r1",
                 "pii r3 → r4 halted. 2 failures in wave 2",
             ]
         );

@@ -77,11 +77,11 @@ Examples:
 #[derive(Subcommand)]
 pub enum Command {
     /// List agents
-    #[command(visible_alias = "ls", after_help = LIST_EXAMPLES)]
+    #[command(alias = "ls", after_help = LIST_EXAMPLES)]
     List(ListArgs),
     /// Show one agent: health, usage, delivery, components
     #[command(
-        visible_alias = "show",
+        alias = "show",
         after_help = "Examples:\n  muster agents get web-1\n  muster agents get 0192f3 --effective\n  muster agents get web-1 --config > sent.yaml\n  muster agents get web-1 --why pii-redaction"
     )]
     Get(GetArgs),

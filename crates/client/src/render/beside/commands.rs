@@ -64,7 +64,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
     let Rollout { id, family, to, .. } = rollout;
     let (name, plan) = (shell_quote(&reason.name), with_plan(&rollout.plan));
     let lead = controlled_by(rollout);
-    let roll_back = ("roll back", format!("rollout rollback {lead}"));
+    let roll_back = ("undo", undo(rollout));
     let accept = (
         "accept that",
         format!("rollout halt {lead} && muster rollout resume {lead}"),
@@ -82,7 +82,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
     match reason.kind() {
         Kind::Approvals => vec![("approve", format!("approve {family} --revision {to}{plan}"))],
         Kind::ManualApproval => vec![
-            ("approve", format!("rollout pass {id} --check {name}")),
+            ("approve", format!("rollout promote {id} --check {name}")),
             ("refuse", format!("rollout fail {id} --check {name}")),
         ],
         Kind::Promotion => vec![("promote", format!("rollout promote {id}")), roll_back],
@@ -111,6 +111,15 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::RoleBehind => vec![fix],
         _ => vec![],
     }
+}
+
+/// The command that takes an open rollout back. `rollout undo` refuses a rollout that is itself an undo, and a family's
+/// part of an overlay's rollout does not show whether it is one.
+pub fn undo(rollout: &Rollout) -> String {
+    let removes = rollout.overlay.as_ref().is_some_and(|it| it.removal);
+    let may_be_undo = rollout.back || removes || !rollout.parent.is_empty();
+    let verb = if may_be_undo { "rollback" } else { "undo" };
+    format!("rollout {verb} {}", controlled_by(rollout))
 }
 
 /// The ID to resume and roll back. For a rollout that an overlay started, it is that of the overlay's rollout.
@@ -178,13 +187,22 @@ mod tests {
         assert_eq!(
             commands(&paused),
             [
-                "to approve: muster rollout pass r1 --check 'sre on call'",
+                "to approve: muster rollout promote r1 --check 'sre on call'",
                 "to refuse: muster rollout fail r1 --check 'sre on call'",
                 "to resume: muster rollout resume r1",
-                "to roll back: muster rollout rollback r1",
+                "to undo: muster rollout undo r1",
             ]
         );
         assert_eq!(commands(&running()), [""; 0]);
+    }
+
+    #[test]
+    fn an_undo_is_taken_back_with_a_rollback() {
+        let back = Rollout {
+            back: true,
+            ..running()
+        };
+        assert_eq!(undo(&back), "rollout rollback r1");
     }
 
     #[test]
