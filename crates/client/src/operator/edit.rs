@@ -31,7 +31,7 @@ pub struct EditArgs {
     /// family/NAME, overlay/NAME, plan/NAME, policy/NAME or budget
     #[arg(value_name = "KIND/NAME")]
     object: Object,
-    /// Revision of a family or overlay to start from [default: the latest]
+    /// Revision of a family or overlay to start from [default: the latest, or the stable one if that failed or was undone]
     #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
     revision: u64,
     /// Note to store with the new revision
@@ -47,15 +47,15 @@ pub async fn run(args: EditArgs, client: &Client, out: Output) -> Result<(), Fai
         )));
     }
     let editor = draft::editor()?;
-    let stored = object.read("edit", args.revision, client).await?;
+    let mut stored = object.read("edit", args.revision, client).await?;
     check_editable(object, &stored)?;
     let mut header = format!(
         "# Editing {object}. Save and quit to store it; an unchanged or empty file cancels.\n"
     );
-    if let Some(warning) = failure_warning(&args, &stored, client).await? {
-        notice(format_args!("warning: {warning}"));
+    if let Some(note) = choose_start(&args, &mut stored, client).await? {
+        notice(&note);
         // A full-screen editor hides stderr.
-        header += &format!("# Warning: {warning}\n");
+        header += &format!("# {note}\n");
     }
     let draft = Draft::create(&object.file_name(), header, &stored.yaml)?;
     notice(format_args!("editing {}", draft.quoted_path()));
@@ -123,29 +123,40 @@ fn check_editable(object: &Object, stored: &api::GetManifestResponse) -> Result<
     Ok(())
 }
 
-/// Warns if the edit starts from a revision whose rollout failed.
-async fn failure_warning(
+/// Puts the stable revision's text into `stored` if the latest was abandoned. Returns what to say about the choice.
+async fn choose_start(
     args: &EditArgs,
-    stored: &api::GetManifestResponse,
+    stored: &mut api::GetManifestResponse,
     client: &Client,
 ) -> Result<Option<String>, Failure> {
     if !args.object.kind.has_revisions() {
         return Ok(None);
     }
     let history = previous::history(&args.object.key(), client).await?;
+    let latest = stored.latest_revision;
     let number = match args.revision {
-        0 => stored.latest_revision,
+        0 => history.start_of_edit(latest),
         number => number,
     };
-    let summary = history.revisions.iter().find(|it| it.number == number);
-    let Some(failure) = summary.and_then(|it| it.failure.as_ref()) else {
-        return Ok(None);
-    };
+    if args.revision != 0 || number == latest {
+        return Ok(failure_warning(&history, number));
+    }
+    let stable = args.object.read("edit", number, client).await?;
+    check_editable(&args.object, &stable)?;
+    stored.yaml = stable.yaml;
+    Ok(Some(format!(
+        "This is the stable revision, r{number}. To start from the abandoned r{latest}, add --revision {latest}"
+    )))
+}
+
+/// Warns if the edit starts from a revision whose rollout failed.
+fn failure_warning(history: &previous::History, number: u64) -> Option<String> {
+    let failure = history.revision(number)?.failure.as_ref()?;
     let outcome = match failure.rolled_back {
         true => "was rolled back",
         false => "was stopped",
     };
-    let mut warning = format!("this is r{number}, whose rollout {outcome}");
+    let mut warning = format!("warning: this is r{number}, whose rollout {outcome}");
     let causes = [&failure.error, &failure.cause];
     if let Some(cause) = causes.into_iter().find(|it| !it.is_empty()) {
         warning += &format!(" ({})", clean(cause));
@@ -154,7 +165,7 @@ async fn failure_warning(
         let stable = history.stable;
         warning += &format!(". To start from the stable revision, add --revision {stable}");
     }
-    Ok(Some(warning))
+    Some(warning)
 }
 
 async fn store(
