@@ -54,7 +54,7 @@ async fn a_bridge_lists_its_collectors_without_their_secrets() {
         http.ask(&message).await;
     }
 
-    let shown = server.cli().ok(&["agents", "get", "bridge"]);
+    let shown = server.cli().ok(&["agents", "get", "bridge", "-o", "wide"]);
     let words = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     let table = "LABEL a edge daemonset 0.158.0 1/2 managed a gateway - - 0/0 reporting b new - - 0/0 - Health";
     assert!(words.contains(table), "{shown}");

@@ -149,10 +149,13 @@ async fn a_noisy_neighbour_and_a_dead_exporter_stand_out() {
     let explanation = "× the memory of 11 peers at similar load";
     let alone = cli.ok(&["agents", "outliers", "-l", "host.name = agent-000003"]);
     assert!(alone.contains(explanation), "{alone}");
-    let shown = cli.ok(&["agents", "show", &uid(3)]);
+    let shown = cli.ok(&["agents", "show", &uid(3), "-o", "wide"]);
     for expected in [explanation, "█", "debug/a"] {
         assert!(shown.contains(expected), "no `{expected}` in {shown}");
     }
+
+    let brief = cli.ok(&["agents", "get", &uid(3)]);
+    assert!(brief.contains("Outlier: "), "{brief}");
 
     let top = |by| cli.json(&["agents", "top", "--by", by, "--limit", "1"])["agents"].clone();
     assert_eq!(top("memory")[0]["uid"], uid(3));

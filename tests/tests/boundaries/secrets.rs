@@ -104,10 +104,10 @@ async fn a_team_cannot_obtain_an_overlays_secret_by_naming_a_family() {
     );
     roll_out(admin, "overlay/audit", &mut []).await;
     web.apply(&file);
-    assert!(!ok(web, "families get payments-x --config").contains("otlp/audit"));
+    assert!(!ok(web, "families get payments-x --config -o wide").contains("otlp/audit"));
     site.apply(payments, &of_team("payments-api", "payments", 2));
     for command in [
-        "families get payments-api --config",
+        "families get payments-api --config -o wide",
         "families diff payments-api",
     ] {
         let shown = ok(payments, command);

@@ -23,7 +23,7 @@ async fn the_teams_manifest_does_not_change() {
     );
     let shown = scene
         .cli
-        .ok(&words("families get web --revision 2 --config"));
+        .ok(&words("families get web --revision 2 --config -o wide"));
     for expected in ["r1 with mask r1", "# ~muster-overlays.yaml", PATTERN] {
         assert!(shown.contains(expected), "{shown}");
     }

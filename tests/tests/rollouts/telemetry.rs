@@ -138,7 +138,7 @@ async fn a_baseline_survives_a_restart_of_the_server() {
     let ended = scene.state(&id, "rolled back").await;
     let cost = ended.roles[0].cost.unwrap();
     assert!(cost.before.is_some() && cost.after.is_some(), "{cost:?}");
-    let shown = scene.cli.ok(&["rollout", "get", &id]);
+    let shown = scene.cli.ok(&["rollout", "get", &id, "-o", "wide"]);
     assert!(
         shown.contains("Data-flow check passed") && shown.contains("cost per agent"),
         "{shown}"

@@ -233,7 +233,7 @@ fn the_data_and_the_backups_of_5798b93_open_with_their_overlays_policies_variabl
         assert_certificate_verifies(&server);
         let cli = server.cli();
         assert_unchanged(&cli, "sites.yaml");
-        let config = cli.ok(&["families", "get", "sites", "--config"]);
+        let config = cli.ok(&["families", "get", "sites", "--config", "-o", "wide"]);
         assert!(config.contains("batch/second"), "{config}");
         cli.ok(&["rollout", "certificate", "overlay/second-batch"]);
     }

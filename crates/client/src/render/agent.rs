@@ -4,12 +4,14 @@ use proto::api;
 
 use crate::render::agents::{health, last_seen};
 use crate::render::beside::commands::for_condition;
-use crate::render::health::tree;
+use crate::render::health::{problems, tree};
 use crate::render::table::{facts, table};
 use crate::render::text::{
     assignment, clean, clean_lines, lines, or_dash, plural, prefixed, revision, short, timestamp,
 };
 use crate::render::{Style, Tone};
+
+const MORE: &str = "-o wide adds attributes, components and history; --effective prints the config";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
@@ -55,7 +57,8 @@ pub fn history(transitions: &[api::Transition], style: &Style) -> String {
     )
 }
 
-/// All sections of `agents get`. `usage` is the rendered usage section, or empty.
+/// The agent's status and whatever is wrong with it, and with `-o wide` all that it reports.
+/// `usage` is the rendered usage section, or empty.
 pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
     let empty = api::Agent::default();
     let agent = response.agent.as_ref().unwrap_or(&empty);
@@ -63,7 +66,19 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
         let (age, hash) = (style.age(it.at_ms), short(&it.hash));
         format!("{age}  {hash}: {}\n", clean(&it.why))
     };
-    let health = response.health.as_ref().map(|health| tree(health, style));
+    let health = match style.wide {
+        true => response.health.clone(),
+        false => response.health.as_ref().and_then(problems),
+    };
+    let health = health.map(|health| tree(&health, style));
+    let own_claim = response
+        .agent
+        .as_ref()
+        .map(|it| format!("{}: {}", it.family, it.role));
+    let claims = match response.claims == own_claim.as_slice() {
+        true => style.if_wide(lines(&response.claims)),
+        false => lines(&response.claims),
+    };
     let recent = (!response.history.is_empty()).then(|| history(&response.history, style));
     let effective = (!response.effective.is_empty())
         .then(|| format!("muster agents get {} --effective\n", clean(&agent.uid)));
@@ -72,7 +87,7 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
             "Logged",
             super::logged::of_agents(&response.collector_errors, style),
         ),
-        ("Claims", lines(&response.claims)),
+        ("Claims", claims),
         (
             "Collectors",
             super::bridge::collectors(&response.collectors),
@@ -83,12 +98,18 @@ pub fn full(response: &api::AgentDetail, usage: &str, style: &Style) -> String {
         ("Refused", response.refused.iter().map(refusal).collect()),
         ("Health", health.unwrap_or_default()),
         ("Labels", labels(response)),
+    ];
+    let details = [
         ("Attributes", attributes(response)),
         ("Components", components(response)),
         ("Effective config", effective.unwrap_or_default()),
         ("Last transitions", recent.unwrap_or_default()),
     ];
-    head(agent, response, style) + usage + &style.sections(sections)
+    let more = match style.wide {
+        true => style.sections(details),
+        false => format!("\n{}\n", style.paint(Tone::Quiet, MORE)),
+    };
+    head(agent, response, style) + usage + &style.sections(sections) + &more
 }
 
 fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> String {
@@ -119,10 +140,16 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> Strin
         ("Conditions", clean(&agent.conditions.join("; "))),
         ("To fix", clean(&fixes.collect::<Vec<_>>().join("; "))),
         ("Last seen", last_seen(agent)),
-        ("First seen", timestamp(response.first_seen_ms)),
-        ("Connection", clean(connection.trim_start())),
+        (
+            "First seen",
+            style.if_wide(timestamp(response.first_seen_ms)),
+        ),
+        ("Connection", style.if_wide(clean(connection.trim_start()))),
         ("Token", clean(&response.token)),
-        ("Capabilities", clean(&response.capabilities.join(", "))),
+        (
+            "Capabilities",
+            style.if_wide(clean(&response.capabilities.join(", "))),
+        ),
     ])
 }
 
@@ -266,7 +293,14 @@ mod tests {
             }],
             ..Default::default()
         };
-        let text = detail(&response, Part::All, &Style::at(100_000));
+        let text = detail(
+            &response,
+            Part::All,
+            &Style {
+                wide: true,
+                ..Style::at(100_000)
+            },
+        );
         for line in [
             "Role        pii/agent r7\n",
             "  Delivered  pii/agent r7 abcdef012345, offered 1m ago, 2 offers, no answer yet\n",

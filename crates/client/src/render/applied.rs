@@ -81,23 +81,42 @@ pub fn keep_config(agents: u64) -> String {
     }
 }
 
-/// One line for each validation error or warning, with all the roles that have it.
+/// Whether a finding says what holds for every such change, so that its author has nothing to fix.
+///
+/// The API's lowest severity is a warning, and these share their kinds with real ones. A reworded message is a warning again.
+pub fn is_note(finding: &api::Finding) -> bool {
+    const STARTS: [&str; 4] = [
+        "not tested for leaks: ",
+        "the stock engine costs ",
+        "the native engine costs ",
+        "it turns on `telemetry` in ",
+    ];
+    matches!(
+        finding.kind(),
+        api::FindingKind::LeakTest | api::FindingKind::Overlay
+    ) && !is_error(finding)
+        && STARTS
+            .iter()
+            .any(|start| finding.message.starts_with(*start))
+}
+
+/// One line for each validation error, warning or note, with all the roles that have it.
 pub fn findings(findings: &[api::Finding], style: &Style) -> String {
     let same = |a: &api::Finding, b: &api::Finding| {
         (&a.severity, &a.path, &a.message) == (&b.severity, &b.path, &b.message)
     };
     let line = |group: Vec<&api::Finding>| {
         let finding = group[0];
-        let tone = if is_error(finding) {
-            Tone::Bad
-        } else {
-            Tone::InProgress
+        let (tone, severity) = match finding.severity.as_str() {
+            _ if is_note(finding) => (Tone::Quiet, "note"),
+            severity if is_error(finding) => (Tone::Bad, severity),
+            severity => (Tone::InProgress, severity),
         };
         let roles = prefixed(" ", &roles(group.iter().map(|it| it.role.as_str())));
         let path = prefixed(" ", &finding.path);
         format!(
             "{}{roles}{path}: {}\n",
-            style.paint(tone, &clean(&finding.severity)),
+            style.paint(tone, &clean(severity)),
             clean(&finding.message)
         )
     };

@@ -5,8 +5,8 @@ pub mod delivery;
 pub mod evidence;
 
 use proto::api::{
-    CheckAnswer, CheckKind, Debt, Outcome, Reason, Rollout, RolloutState, WaveRollout, WaveState,
-    Window,
+    CheckAnswer, CheckEvidence, CheckKind, Debt, Outcome, Reason, Rollout, RolloutState,
+    WaveRollout, WaveState, Window,
 };
 
 use crate::compat::rollout_state;
@@ -151,7 +151,12 @@ pub fn window(window: &Window, style: &Style) -> Option<String> {
 /// The results of a wave's checks, without the one that it `waits` for, which has its own line.
 pub fn checks(wave: &WaveRollout, waits: Option<&Reason>, style: &Style) -> Vec<String> {
     let is_new = |text: &str| waits.is_none_or(|waits| waits.message != text);
-    let measured = evidence::of_wave(wave).filter(|(_, it)| is_new(&it.summary));
+    // The wave's own line says that it passed. A check that did not verify every sampled agent says more.
+    let is_implied = |it: &CheckEvidence| {
+        let all_passed = it.outcome() == Outcome::Pass && it.passed > 0 && it.passed == it.sampled;
+        !style.wide && wave.wave_state() == WaveState::Passed && all_passed && !it.accepted
+    };
+    let measured = evidence::of_wave(wave).filter(|(_, it)| is_new(&it.summary) && !is_implied(it));
     let measured = measured.map(|found| evidence::check(wave, found, style));
     let is_judged =
         [WaveState::InFlight, WaveState::Soaking, WaveState::Stopped].contains(&wave.wave_state());

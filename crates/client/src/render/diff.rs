@@ -2,10 +2,12 @@
 
 use proto::api;
 
-use crate::render::applied::{findings, keep_config, not_checked, object};
+use crate::render::applied::{findings, is_note, keep_config, not_checked, object};
 use crate::render::families::{settings, unified};
 use crate::render::text::{clean, clean_lines, head, lines, plural, prefixed};
-use crate::render::{Style, Tone, effects, leak_tests, overlays, preview, restart_risks};
+use crate::render::{
+    Style, Tone, effects, generated, leak_tests, overlays, preview, restart_risks,
+};
 
 #[derive(Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -115,7 +117,10 @@ pub fn chapters(
             effects::list(&all_effects(response, diff_lines != usize::MAX), style),
         ),
         ("Refusals", of_each(&|it| lines(&it.refusals))),
-        ("Warnings", of_each(&|it| findings(&findings_of(it), style))),
+        (
+            "Warnings",
+            of_each(&|it| findings(&findings_of(it).1, style)),
+        ),
         ("Restart risks", of_each(&risks)),
         ("Not rolled out", of_each(&held)),
     ];
@@ -207,15 +212,15 @@ fn effects_of(diff: &api::ObjectDiff) -> Vec<api::Effect> {
     distinct.cloned().collect()
 }
 
-/// The three parts of the response repeat some findings.
-fn findings_of(diff: &api::ObjectDiff) -> Vec<api::Finding> {
+/// The notes, and the other findings. The three parts of the response repeat some.
+fn findings_of(diff: &api::ObjectDiff) -> (Vec<api::Finding>, Vec<api::Finding>) {
     let of_result = diff.result.iter().flat_map(|it| &it.findings);
     let of_revisions = diff.revisions.iter().flat_map(|it| &it.findings);
     let of_preview = diff.preview.iter().flat_map(|it| &it.findings);
     let mut seen = std::collections::BTreeSet::new();
     let all = of_result.chain(of_revisions).chain(of_preview);
     let distinct = all.filter(|it| seen.insert((&it.role, &it.message)));
-    distinct.cloned().collect()
+    distinct.cloned().partition(is_note)
 }
 
 fn object_chapter(diff: &api::ObjectDiff, diff_lines: usize, style: &Style) -> Chapter {
@@ -259,6 +264,12 @@ fn object_chapter(diff: &api::ObjectDiff, diff_lines: usize, style: &Style) -> C
             ),
         ]);
     }
+    let notes = findings_of(diff).0.into_iter();
+    sections.push((
+        "Notes",
+        List,
+        notes.map(|it| clean(&it.message) + "\n").collect(),
+    ));
     chapter(heading, sections)
 }
 
@@ -269,13 +280,14 @@ fn changes(diff: &api::ObjectDiff, lines: usize, style: &Style) -> String {
     for group in groups {
         text += &preview::group_heading(group, style);
         if !group.unchanged {
-            text += &head(&clean_lines(&group.diff), lines);
+            text += &head(&clean_lines(&generated::changes(&group.diff, style)), lines);
         }
     }
     for role in diff.revisions.iter().flat_map(|it| &it.roles) {
         if !role.text.is_empty() && groups.iter().all(|it| it.role != role.role) {
             text += &format!("role {}, which no agent would get\n", clean(&role.role));
-            text += &head(&clean_lines(&role.text), lines);
+            let folded = generated::unified(&role.text, &role.changes, style);
+            text += &head(&clean_lines(&folded), lines);
         }
     }
     text

@@ -7,10 +7,10 @@ use crate::render::applied::findings;
 use crate::render::effects;
 use crate::render::family::{drift, outdated};
 use crate::render::table::table;
-use crate::render::text::{clean, clean_lines, cut, indent, or_dash, revision, thousands};
-use crate::render::{Style, Tone};
+use crate::render::text::{clean, clean_lines, cut, indent, lines, or_dash, revision, thousands};
+use crate::render::{Style, Tone, generated};
 
-/// Summary lines of a diff are truncated to this many characters. The unified diff below them is complete.
+/// Summary lines of a diff are truncated to this many characters. The unified diff below them has whole lines.
 const CHANGE_WIDTH: usize = 160;
 
 /// The DRIFT, OUTSIDE and SOURCE columns appear only if some family has a value, or with `-o wide`.
@@ -111,10 +111,10 @@ pub fn diff(response: &api::DiffRevisionsResponse, style: &Style) -> String {
             "\n{}\n",
             style.paint(Tone::Title, &format!("role {}", clean(&role.role)))
         );
-        for change in &role.changes {
-            text += &indent(&cut(&clean(change), CHANGE_WIDTH), 2);
+        for change in generated::changes(&lines(&role.changes), style).lines() {
+            text += &indent(&cut(change, CHANGE_WIDTH), 2);
         }
-        text += &unified(&role.text, style);
+        text += &unified(&generated::unified(&role.text, &role.changes, style), style);
     }
     text
 }

@@ -3,14 +3,14 @@
 use proto::api;
 
 use crate::compat::is_error;
-use crate::render::applied::findings;
+use crate::render::applied::{findings, is_note};
 use crate::render::governance::{given, tally};
 use crate::render::table::{facts, table};
 use crate::render::text::{
     agents_match, clean, clean_lines, cut, indent, or_dash, plural, prefixed, revision, short,
     thousands,
 };
-use crate::render::{Style, Tone};
+use crate::render::{Style, Tone, generated};
 
 /// Without `-o wide`, the variables are truncated to this many rows.
 const VARIABLE_ROWS: usize = 10;
@@ -31,7 +31,9 @@ pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) ->
         text += &revision_section(revision, with_config, style);
     }
     if !response.revisions.is_empty() {
-        let failures = response.revisions.iter().filter_map(|it| {
+        let in_use = [family.stable, family.target];
+        let (title, recent) = super::revisions::recent(&response.revisions, &in_use, style);
+        let failures = recent.iter().filter_map(|it| {
             Some(format!(
                 "r{}: {}\n",
                 it.number,
@@ -39,7 +41,7 @@ pub fn detail(response: &api::FamilyDetail, with_config: bool, style: &Style) ->
             ))
         });
         text += &style.sections([
-            ("Revisions", revisions(&response.revisions, family, style)),
+            (title.as_str(), revisions(&recent, family, style)),
             ("Past failures", failures.collect()),
         ]);
     }
@@ -124,11 +126,14 @@ fn head(family: &api::Family, overlays: String, style: &Style) -> String {
             },
         ),
         ("Drift", style.paint(Tone::Bad, &drift(family))),
-        ("Drift policy", clean(&family.drift_policy)),
-        ("Owner change", clean(&family.owner_change)),
+        ("Drift policy", style.if_wide(clean(&family.drift_policy))),
+        ("Owner change", style.if_wide(clean(&family.owner_change))),
         (
             "Components",
-            prefixed("if an agent lacks one: ", &family.missing_components),
+            style.if_wide(prefixed(
+                "if an agent lacks one: ",
+                &family.missing_components,
+            )),
         ),
         ("Approvals", approvals),
         ("Rollout", clean(&family.rollout)),
@@ -169,9 +174,12 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
         ]),
         2,
     );
-    text += &indent(&findings(&revision.findings, style), 2);
+    let mut found = revision.findings.clone();
+    found.retain(|it| style.wide || !is_note(it));
+    text += &indent(&findings(&found, style), 2);
+    text.push('\n');
     for role in &revision.roles {
-        text += &role_section(role, with_config);
+        text += &role_section(role, with_config, style);
     }
     if let Some(variables) = &revision.variables {
         text += &variables_section(variables, with_config || style.wide);
@@ -237,9 +245,9 @@ fn approvals(revision: &api::Revision, style: &Style) -> String {
     }
 }
 
-fn role_section(role: &api::Role, with_config: bool) -> String {
+fn role_section(role: &api::Role, with_config: bool, style: &Style) -> String {
     let mut text = format!(
-        "\n  role {}{}: {}\n    {}\n",
+        "  role {}{}: {}\n    {}\n",
         clean(&role.name),
         prefixed(", after ", &role.after.join(", ")),
         agents_match(role.matched),
@@ -259,6 +267,10 @@ fn role_section(role: &api::Role, with_config: bool) -> String {
         );
     }
     for file in role.config.iter().filter(|_| with_config) {
+        if let Some(line) = generated::file(file, style) {
+            text += &indent(&line, 4);
+            continue;
+        }
         text += &format!(
             "    # {}\n{}",
             or_dash(&file.name),
@@ -496,7 +508,7 @@ mod tests {
             family: Some(family),
             ..Default::default()
         };
-        let text = detail(&response, false, &Style::default());
+        let text = detail(&response, false, &Style::wide());
         for line in [
             "Source          git (change the family there)\n",
             "Versions        12 × 0.151.0, 2 × 0.149.0\n",

@@ -15,6 +15,16 @@ pub fn tree(root: &api::Health, style: &Style) -> String {
     text
 }
 
+/// Only the parts that are unhealthy or have an error, with those that lead to them.
+pub fn problems(health: &api::Health) -> Option<api::Health> {
+    let components = Vec::from_iter(health.components.iter().filter_map(problems));
+    let is_well = health.healthy && health.last_error.is_empty() && components.is_empty();
+    (!is_well).then(|| api::Health {
+        components,
+        ..health.clone()
+    })
+}
+
 fn branches(parent: &api::Health, prefix: &str, style: &Style, text: &mut String) {
     let last = parent.components.len().saturating_sub(1);
     for (index, child) in parent.components.iter().enumerate() {
@@ -57,6 +67,16 @@ mod tests {
             components,
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_problem_is_found_below_a_healthy_parent() {
+        let (well, ill) = (health("a", true, vec![]), health("b", false, vec![]));
+        assert_eq!(problems(&health("", true, vec![well.clone()])), None);
+        assert_eq!(
+            problems(&health("", true, vec![well, ill.clone()])),
+            Some(health("", true, vec![ill]))
+        );
     }
 
     #[test]

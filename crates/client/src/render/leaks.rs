@@ -22,7 +22,7 @@ pub fn report(leaks: &api::Leaks, all: bool, style: &Style) -> String {
     if parts.is_empty() {
         return String::new();
     }
-    let mut last = format!("Method:  {METHOD}\n");
+    let mut last = style.if_wide(format!("Method:  {METHOD}\n"));
     for it in &leaks.overlays {
         last += &match leaks.overlays.len() {
             1 => format!("Limits:  {}\n", clean(&it.limits)),
@@ -85,8 +85,11 @@ fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
     };
     text += &summary(leaks, &total, is_brief);
     text + &style.sections([
-        ("By pattern", detail(patterns(&total))),
-        ("By family", detail(head(&families(&leaks.families), lines))),
+        ("By pattern", style.if_wide(patterns(&total))),
+        (
+            "By family",
+            detail(head(&families(&leaks.families, all || style.wide), lines)),
+        ),
         ("By source", head(&sources(&leaks.sources, style), lines)),
         (
             "Gaps",
@@ -212,11 +215,13 @@ fn period(period: &api::LeakPeriod, total: &api::LeakCounts) -> String {
     }
     if total.matched > 0 {
         text += &format!(
-            "\nMatched: {} of {}; {} should have been masked",
+            "\nMatched: {} of {}",
             thousands(total.matched),
             plural(total.examined, "examined record"),
-            thousands(period.leaked)
         );
+        if period.leaked > 0 {
+            text += &format!("; {} leaked despite masking", thousands(period.leaked));
+        }
     }
     text
 }
@@ -303,10 +308,12 @@ fn patterns(total: &api::LeakCounts) -> String {
     }
 }
 
-fn families(families: &[api::FamilyLeaks]) -> String {
+/// Without `all`, only the signals that had a match.
+fn families(families: &[api::FamilyLeaks], all: bool) -> String {
     let mut rows = vec![];
     for family in families {
-        for signal in family.counts.iter().flat_map(|it| &it.signals) {
+        let signals = family.counts.iter().flat_map(|it| &it.signals);
+        for signal in signals.filter(|it| all || it.matched > 0) {
             let patterns = signal
                 .patterns
                 .iter()
@@ -437,10 +444,10 @@ mod tests {
     }
 
     #[test]
-    fn an_exposure_leads_in_red_then_come_agents_notes_and_the_method() {
+    fn an_exposure_leads_in_red_then_come_agents_notes_and_the_limits() {
         let text = shown(Protection::Exposed);
         assert!(text.starts_with("\u{1b}[31mThe verdict"), "{text}");
-        let parts = ["web-1 [2J", "Allowed: keys sender", "Method:"];
+        let parts = ["web-1 [2J", "Allowed: keys sender", "Limits:"];
         assert!(parts.map(|it| text.find(it).unwrap()).is_sorted(), "{text}");
     }
 

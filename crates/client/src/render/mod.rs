@@ -25,6 +25,7 @@ pub mod families;
 pub mod family;
 pub mod flows;
 pub mod frame;
+mod generated;
 pub mod governance;
 pub mod groups;
 pub mod health;
@@ -43,6 +44,7 @@ pub mod preview;
 pub mod progress;
 pub mod recipes;
 pub mod restart_risks;
+mod revisions;
 pub mod rollout;
 pub mod sources;
 pub mod table;
@@ -59,7 +61,7 @@ use names::Names;
 #[derive(Clone, Debug, Default)]
 pub struct Style {
     pub colour: bool,
-    /// Set by `-o wide`, which adds columns and turns off truncation.
+    /// Set by `-o wide`, which adds columns and details, and turns off truncation.
     pub wide: bool,
     /// The current Unix time in milliseconds, from which ages are computed.
     pub now_ms: u64,
@@ -128,6 +130,11 @@ impl Style {
         } else {
             text::cut(&text, width)
         }
+    }
+
+    /// `text` with `-o wide`, and otherwise nothing, which leaves out its fact or section.
+    pub fn if_wide(&self, text: String) -> String {
+        if self.wide { text } else { String::new() }
     }
 
     /// Prints each body indented under its title. Sections with an empty body are omitted.

@@ -69,8 +69,9 @@ pub fn detail(response: &api::OverlayDetail, style: &Style) -> String {
         ("Rollout", clean(&overlay.rollout)),
         ("Patterns", outdated.unwrap_or_default()),
     ]);
+    let (title, recent) = super::revisions::recent(&response.versions, &[overlay.stable], style);
     head + &style.sections([
-        ("Versions", versions(&response.versions, style)),
+        (title.as_str(), versions(&recent, style)),
         ("Families", adoptions(&response.families, style)),
     ])
 }

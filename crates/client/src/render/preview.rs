@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 
 use proto::api;
 
-use crate::render::applied::findings;
+use crate::render::applied::{findings, is_note};
 use crate::render::families::{settings, unified};
 use crate::render::text::{
     agents_match, clean, grouped, head, indent, lines, plural, prefixed, roles, shell_quote, short,
     thousands,
 };
-use crate::render::{Style, Tone, effects, family, leak_tests, overlays, restart_risks};
+use crate::render::{Style, Tone, effects, family, generated, leak_tests, overlays, restart_risks};
 
 /// Diffs and agent lists are truncated to these numbers of lines, except with `--full`.
 const DIFF_LINES: usize = 40;
@@ -47,7 +47,7 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         ("Agents that match two roles", list(&preview.conflicts)),
         ("Taken from other families", list(&preview.takeovers)),
         ("Left out", left_out(preview, style)),
-        ("Leak tests", leak_tests::results(&preview.tests, style)),
+        ("Leak tests", test_results(preview, detailed, style)),
     ];
     let details = [
         ("Overlays", family::overlay_versions(&preview.overlays)),
@@ -159,6 +159,16 @@ fn other_findings(preview: &api::PreviewResponse) -> Vec<api::Finding> {
         .iter()
         .filter(|it| it.kind() != api::FindingKind::BeforeCanary);
     others.cloned().collect()
+}
+
+/// Empty if no test ran and a finding already says so.
+fn test_results(preview: &api::PreviewResponse, detailed: bool, style: &Style) -> String {
+    let says_so = |it: &api::Finding| it.kind() == api::FindingKind::LeakTest && is_note(it);
+    let not_run = |it: &api::LeakTestResult| it.outcome() == api::TestOutcome::NotTested;
+    if !detailed && preview.findings.iter().any(says_so) && preview.tests.iter().all(not_run) {
+        return String::new();
+    }
+    leak_tests::results(&preview.tests, style)
 }
 
 /// For example `Waves: gateway 1 + 1; agent 1 + 3 + 33`.
@@ -279,6 +289,10 @@ fn changes(preview: &api::PreviewResponse, detailed: bool, lines: usize, style: 
         let all = api::DiffGroup {
             agents: groups.iter().map(|it| it.agents).sum(),
             against: against(first),
+            diff: match detailed {
+                true => first.diff.clone(),
+                false => generated::changes(&first.diff, style),
+            },
             examples: first
                 .examples
                 .iter()

@@ -165,7 +165,8 @@ async fn after_counting_the_zero_begins_at_the_last_match() {
         complete(&scene, SENSITIVE).await;
     }
     until(&scene, "leaks", " records since").await;
-    expect(&scene, "leaks", 0, "; 0 should have been masked");
+    // A leak would be named at the end of this line.
+    expect(&scene, "leaks", 0, " examined records\n");
     let (report, statement) = (report(&scene, ""), certified(&scene));
     assert!(
         report["total"]["matched"] != 0

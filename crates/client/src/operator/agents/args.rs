@@ -79,7 +79,7 @@ pub enum Command {
     /// List agents
     #[command(alias = "ls", after_help = LIST_EXAMPLES)]
     List(ListArgs),
-    /// Show one agent: health, usage, delivery, components
+    /// Show one agent: its status, its usage and what is wrong with it
     #[command(
         alias = "show",
         after_help = "Examples:\n  muster agents get web-1\n  muster agents get 0192f3 --effective\n  muster agents get web-1 --config > sent.yaml\n  muster agents get web-1 --why pii-redaction"

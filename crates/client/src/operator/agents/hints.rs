@@ -65,7 +65,7 @@ pub async fn unknown_keys(selector: &str, client: &Client) {
             known.unreadable.is_empty() && known.keys.iter().all(|it| it.key != key)
         }) {
             notice(format_args!(
-                "warning: no agent has the key `{key}`; `muster agents get AGENT` shows the keys that one has"
+                "warning: no agent has the key `{key}`; `muster agents get AGENT -o wide` shows the keys that one has"
             ));
         }
     }

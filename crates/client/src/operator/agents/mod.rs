@@ -115,7 +115,7 @@ async fn count(args: CountArgs, client: &Client, out: Output) -> Result<(), Fail
     if !out.is_machine_readable() && request.by != "family" && groups::without_values(&response) {
         let key = clean(&request.by);
         notice(format_args!(
-            "no agent has `{key}`; `muster agents get AGENT` shows the keys it has"
+            "no agent has `{key}`; `muster agents get AGENT -o wide` shows the keys it has"
         ));
     }
     Ok(())

@@ -85,8 +85,15 @@ pub fn outliers(response: &api::ListOutliersResponse, style: &Style) -> String {
     table(&headers, response.outliers.iter().map(row))
 }
 
-/// The output of `agents usage`, which is also a section of `agents get`.
+/// The output of `agents usage`.
 pub fn detail(response: &api::AgentUsageDetail, style: &Style) -> String {
+    metrics(response, style) + &losses(response)
+}
+
+fn losses(response: &api::AgentUsageDetail) -> String {
+    if response.losses.is_empty() {
+        return String::new();
+    }
     let losses = response.losses.iter().rev();
     let rows = losses.map(|it| {
         vec![
@@ -95,11 +102,14 @@ pub fn detail(response: &api::AgentUsageDetail, style: &Style) -> String {
             clean(&it.summary),
         ]
     });
-    let mut text = metrics(response, style);
-    if !response.losses.is_empty() {
-        text += &format!("\n{}", table(&["FROM", "TO", "LOSS"], rows));
-    }
-    text
+    format!("\n{}", table(&["FROM", "TO", "LOSS"], rows))
+}
+
+fn outlier_lines(response: &api::AgentUsageDetail, style: &Style) -> String {
+    let line = |it: &api::UsageOutlier| {
+        style.paint(Tone::Bad, &format!("Outlier: {}", clean(&it.explanation))) + "\n"
+    };
+    response.outliers.iter().map(line).collect()
 }
 
 fn metrics(response: &api::AgentUsageDetail, style: &Style) -> String {
@@ -136,10 +146,7 @@ fn metrics(response: &api::AgentUsageDetail, style: &Style) -> String {
             format!("{span}; last export {} ago", style.age(now.to_ms)),
         ),
     ]);
-    for outlier in &response.outliers {
-        let finding = format!("Outlier: {}", clean(&outlier.explanation));
-        text += &format!("{}\n", style.paint(Tone::Bad, &finding));
-    }
+    text += &outlier_lines(response, style);
     if !response.components.is_empty() {
         text += &format!("\n{}", components(&response.components));
     }
@@ -150,8 +157,29 @@ fn metrics(response: &api::AgentUsageDetail, style: &Style) -> String {
     text
 }
 
+/// The section of `agents get`: the current figures and the components that fail, or with `-o wide` the [`detail`].
 pub fn section(response: &api::AgentUsageDetail, style: &Style) -> String {
-    style.sections([("Usage", detail(response, style))])
+    let current = response.usage.as_ref().and_then(|it| it.current);
+    let Some(now) = current.filter(|_| !style.wide) else {
+        return style.sections([("Usage", detail(response, style))]);
+    };
+    let [accepted, refused, sent, failed] =
+        [now.accepted, now.refused, now.sent, now.failed].map(rate);
+    let mut text = format!(
+        "Records a second: {accepted} accepted, {refused} refused, {sent} sent, {failed} failed\n\
+         CPU {}, memory {}, queue {}; measured {} ago\n",
+        cores(now.cpu_cores),
+        bytes(now.rss_bytes as f64),
+        percent(now.queue_fill),
+        style.age(now.to_ms)
+    );
+    text += &outlier_lines(response, style);
+    let mut failing = response.components.clone();
+    failing.retain(|it| it.failed > 0.0);
+    if !failing.is_empty() {
+        text += &components(&failing);
+    }
+    style.sections([("Usage", text + &losses(response))])
 }
 
 fn components(all: &[api::ComponentUsage]) -> String {

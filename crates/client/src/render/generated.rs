@@ -1,0 +1,106 @@
+//! Folds the config that Muster generates, which is far longer than what people write. `-o wide` folds nothing.
+
+use proto::api;
+use proto::counting::is_component;
+
+use crate::render::Style;
+use crate::render::text::plural;
+
+const FILES: [&str; 3] = [
+    otelconfig::durability::FILE,
+    otelconfig::overlay::FILE,
+    otelconfig::telemetry::FILE,
+];
+
+/// The line that stands for a generated file. `None` if the file is to be printed.
+pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
+    let lines = plural(file.body.lines().count() as u64, "generated line");
+    (!style.wide && FILES.contains(&file.name.as_str()))
+        .then(|| format!("# {}: {lines} (-o wide prints them)\n", file.name))
+}
+
+/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line.
+pub fn changes(text: &str, style: &Style) -> String {
+    let (folded, shown): (Vec<&str>, Vec<&str>) = text
+        .lines()
+        .partition(|line| !style.wide && is_of_counter(line));
+    let mut text: String = shown.into_iter().flat_map(|line| [line, "\n"]).collect();
+    if !folded.is_empty() {
+        let count = plural(folded.len() as u64, "generated change");
+        text += &format!("… and {count} for counting sensitive data (-o wide lists them)\n");
+    }
+    text
+}
+
+/// A role's unified diff up to its first counter, if its `changes` add or remove one. A team's own config comes before that.
+pub fn unified(diff: &str, changes: &[String], style: &Style) -> String {
+    if style.wide || !changes.iter().any(|it| is_of_counter(it)) {
+        return diff.to_owned();
+    }
+    let is_before = |line: &&str| !is_component(line.trim_start_matches(['+', '-', ' ']));
+    let shown = Vec::from_iter(diff.lines().take_while(is_before));
+    match diff.lines().count() - shown.len() {
+        0 => diff.to_owned(),
+        rest => format!(
+            "{}\n… and {} (-o wide prints the generated config)\n",
+            shown.join("\n"),
+            plural(rest as u64, "more line")
+        ),
+    }
+}
+
+/// Whether a change adds or removes a whole component or pipeline of a counter.
+fn is_of_counter(change: &str) -> bool {
+    // A path quotes these IDs, because they have dots.
+    let parts = Vec::from_iter(change.splitn(3, '"'));
+    let [start, id, value] = parts[..] else {
+        return false;
+    };
+    match start.split_once(' ') {
+        Some(("+" | "-", "connectors." | "processors." | "exporters.")) => {
+            is_component(id) && (value.is_empty() || value.starts_with(": "))
+        }
+        Some(("-", "service.pipelines.")) => value.is_empty() && id.contains("/muster.count."),
+        // Its name is not enough, or anyone could hide a pipeline from a reviewer.
+        Some(("+", "service.pipelines.")) => value
+            .strip_prefix(": {exporters: [")
+            .and_then(|it| it.split_once(']'))
+            .is_some_and(|(exporters, _)| exporters.split(", ").all(is_component)),
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const COUNTER: &str = r#"+ connectors."forward/muster.count.1": {}
+- service.pipelines."logs/muster.count.0"
++ service.pipelines."logs/muster.count.1": {exporters: [nop/muster.count.1]}
+"#;
+
+    #[test]
+    fn counters_are_folded_but_not_what_only_has_their_name() {
+        let own = r#"+ exporters."otlp/muster.count.1": {endpoint: elsewhere}
++ service.pipelines."logs/muster.count.2": {exporters: [nop/muster.count.1, otlp]}
+~ processors.batch.timeout: "1s" → "2s"
+"#;
+        let all = format!("{COUNTER}{own}");
+        let folded = changes(&all, &Style::default());
+        assert!(
+            folded.starts_with(&format!("{own}… and 3 generated changes")),
+            "{folded}"
+        );
+        assert_eq!(changes(&all, &Style::wide()), all);
+    }
+
+    #[test]
+    fn a_unified_diff_ends_at_the_first_counter() {
+        let diff = "+a: 2\n+  forward/muster.count.1: {}\n+exporters:\n";
+        let listed = Vec::from_iter(COUNTER.lines().map(str::to_owned));
+        let folded = unified(diff, &listed, &Style::default());
+        assert!(folded.starts_with("+a: 2\n… and 2 more lines"), "{folded}");
+        assert_eq!(unified(diff, &listed, &Style::wide()), diff);
+        assert_eq!(unified(diff, &[], &Style::default()), diff);
+    }
+}
