@@ -1,4 +1,4 @@
-//! `muster demo`: a server and a simulated fleet, in which personal data is counted, masked and proved gone.
+//! `muster demo`: a server and a simulated fleet, and three jobs: mask everywhere, change safely and add a source.
 //!
 //! Each step runs this binary with the arguments that it prints, so the demo shows only commands that work.
 
@@ -14,39 +14,30 @@ use tokio_util::sync::CancellationToken;
 
 const MANIFESTS: [(&str, &str); 4] = [
     ("plan.yaml", include_str!("../../deploy/demo/plan.yaml")),
+    ("kubernetes.yaml", KUBERNETES),
     (
-        "redacted.yaml",
-        include_str!("../../deploy/demo/redacted/pii-redaction.yaml"),
-    ),
-    (
-        "broken.yaml",
-        include_str!("../../deploy/demo/broken/pii-redaction.yaml"),
+        "checkout.yaml",
+        include_str!("../../deploy/demo/checkout.yaml"),
     ),
     (
         "teams.yaml",
         concat!(
             include_str!("../../deploy/demo/teams/builds.yaml"),
             "---\n",
-            include_str!("../../deploy/demo/teams/checkout.yaml"),
-            "---\n",
             include_str!("../../deploy/demo/teams/databases.yaml"),
         ),
     ),
 ];
 
+const KUBERNETES: &str = include_str!("../../deploy/demo/kubernetes.yaml");
 const MASK: &str = include_str!("../../deploy/overlays/personal-data.yaml");
 
-/// The families in `teams.yaml`.
-const TEAM_FAMILIES: [&str; 3] = ["builds", "checkout", "databases"];
-
-const START: &str = "--plan quick --yes --wait --timeout 3m";
+const START: &str = "--plan demo --yes --timeout 3m";
 
 /// Printed at the end, and run by `--exit`.
-const SUGGESTIONS: [(&str, Code); 4] = [
+const SUGGESTIONS: [(&str, Code); 2] = [
     ("agents outliers", Code::Ok),
     ("coverage --only missing", Code::NotCovered),
-    ("families list", Code::Ok),
-    ("audit list --object rollout/ --limit 5", Code::Ok),
 ];
 
 const UNHEALTHY: &str = "--state unhealthy";
@@ -69,7 +60,9 @@ pub async fn run(args: DemoArgs) -> anyhow::Result<()> {
     tokio::spawn(crate::server::signals(stop.clone()));
     let nodes = topology::node_list(args.agents.into());
     let count = MASK.replace("action: mask", "action: count");
+    let typo = KUBERNETES.replace("spike_limit_percentage", fleet::TYPO);
     let generated = [
+        ("typo.yaml", &*typo),
         ("nodes.csv", &*nodes),
         ("count.yaml", &*count),
         ("mask.yaml", MASK),
@@ -85,18 +78,22 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     let agents = usize::from(args.agents);
     notice(format!(
         "Starting a server and {agents} simulated agents of four teams. No real collector runs, so the counts are\n\
-         simulated too, and leak tests do not run."
+         simulated too. To be brief, the rollouts do not soak, and their previews are not shown."
     ));
     sandbox.ready().await?;
     let console = format!("Console: {}", sandbox.console_url());
     notice(&console);
     let mut fleet = DemoFleet::start(sandbox.opamp_url(), agents).await?;
     prepare(sandbox, &fleet).await?;
-    tell_the_story(sandbox).await?;
+    mask_everywhere(sandbox).await?;
+    change_safely(sandbox).await?;
+    add_a_source(sandbox).await?;
 
     // Faults and churn come last, so that they cannot change the outcome of a scripted rollout.
     if args.exit {
-        heading("More commands to try. One expected host has no collector, so `coverage` fails");
+        heading(
+            "More to try: a collector that uses too much memory, a host without one, and a few that are unhealthy",
+        );
         for (command, code) in SUGGESTIONS {
             sandbox.run(command, code).await?;
         }
@@ -105,7 +102,6 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     sandbox.until_listed(UNHEALTHY, unhealthy).await?;
     let list_unhealthy = format!("agents list {UNHEALTHY}");
     if args.exit {
-        heading("A few collectors have just turned unhealthy");
         sandbox.run(&list_unhealthy, Code::Ok).await?;
     }
     // After the listing, because a collector that shuts down also reports itself unhealthy.
@@ -117,11 +113,11 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     heading(
         "The fleet stays up until Ctrl-C, with a few unhealthy collectors. Try these in another terminal:",
     );
-    for command in SUGGESTIONS
-        .map(|it| it.0)
-        .into_iter()
-        .chain([&*list_unhealthy])
-    {
+    for command in SUGGESTIONS.map(|it| it.0).into_iter().chain([
+        &*list_unhealthy,
+        "flows",
+        "rollout undo checkout",
+    ]) {
         notice(format!("  {} {command}", sandbox.invocation()));
     }
     notice(format!("\n{console}"));
@@ -131,51 +127,52 @@ async fn present(args: &DemoArgs, sandbox: &mut Sandbox) -> anyhow::Result<()> {
     }
 }
 
-/// The pipelines before the audit: three teams sync their families from Git, and one applies its own.
+/// Two teams sync their families from Git, and two apply their own. Security has an overlay that only counts.
 async fn prepare(sandbox: &Sandbox, fleet: &DemoFleet) -> anyhow::Result<()> {
     let pods = fleet.pods();
     for command in [
         "coverage set nodes --hosts nodes.csv",
-        "apply -f plan.yaml -f redacted.yaml",
+        "apply -f plan.yaml -f kubernetes.yaml -f checkout.yaml",
         "sources set teams --plan demo",
         "apply -f teams.yaml --source teams --activate",
-        &format!("rollout start pii-redaction {START} --reach {pods}"),
+        "rollout start checkout --plan demo --yes",
+        &format!("rollout start kubernetes {START} --wait --reach {pods}"),
+        "rollout watch builds --timeout 3m",
+        "rollout watch checkout --timeout 3m",
+        "rollout watch databases --timeout 3m",
+        "apply -f count.yaml",
     ] {
         sandbox.run_quietly(command).await?;
-    }
-    for family in TEAM_FAMILIES {
-        let watch = format!("rollout watch {family} --timeout 3m");
-        sandbox.run_quietly(&watch).await?;
     }
     Ok(())
 }
 
-async fn tell_the_story(sandbox: &Sandbox) -> anyhow::Result<()> {
-    let start_overlay = format!("rollout start overlay/personal-data {START}");
+async fn mask_everywhere(sandbox: &Sandbox) -> anyhow::Result<()> {
     heading(
-        "1. An audit finds personal data. Security has rolled out an overlay that counts it in every pipeline",
+        "1. Mask everywhere. One overlay counts personal data, then masks it. No team edits its config",
     );
-    for command in ["apply -f count.yaml", &start_overlay] {
-        sandbox.run_quietly(command).await?;
-    }
-    sandbox.run("leaks --limit 2", Code::Ok).await?;
-
-    heading("2. One word changes, from count to mask. No team edits its config");
+    let start = format!("rollout start overlay/personal-data {START} --wait");
+    sandbox.run_quietly(&start).await?;
+    sandbox.headline("leaks").await?;
     sandbox.run("apply -f mask.yaml", Code::Ok).await?;
-    sandbox.run(&start_overlay, Code::Ok).await?;
-
-    heading(
-        "3. A team has applied a config with a typo. It stops at the canary, and rolls itself back",
-    );
-    sandbox.run_quietly("apply -f broken.yaml").await?;
-    let start_typo = format!("rollout start pii-redaction {START}");
-    sandbox.run(&start_typo, Code::NotCompleted).await?;
-
-    heading(
-        "4. The signed proof. Its exceptions are bastion hosts, which have no family and export nothing",
-    );
+    sandbox.run(&start, Code::Ok).await?;
     let certificate = "rollout certificate overlay/personal-data --html certificate.html";
-    sandbox.run(certificate, Code::Ok).await
+    sandbox.headline(certificate).await
+}
+
+async fn change_safely(sandbox: &Sandbox) -> anyhow::Result<()> {
+    heading(
+        "2. Change safely. A team has applied a typo. It stops at the canary, and rolls itself back",
+    );
+    sandbox.run_quietly("apply -f typo.yaml").await?;
+    let start = format!("rollout start kubernetes {START} --wait");
+    sandbox.run(&start, Code::NotCompleted).await
+}
+
+async fn add_a_source(sandbox: &Sandbox) -> anyhow::Result<()> {
+    heading("3. Add a source. The checkout hosts get nginx logs, which the overlay masks too");
+    let add = format!("add nginx-logs -l role=checkout {START}");
+    sandbox.run(&add, Code::Ok).await
 }
 
 fn heading(text: &str) {

@@ -1,17 +1,6 @@
-# Waves for a demonstration: one agent, then a tenth, then everyone, with soaks that a person will sit through.
-# A plan for a real fleet soaks for minutes to hours and gates on more than one agent.
+# One canary, then all other agents, without a soak. A plan for a real fleet soaks for minutes to hours.
 apiVersion: muster/v1
 kind: Plan
 metadata: { name: demo }
-spec:
-  waves:
-    - { size: 1, soak: 1s }
-    - { size: 10%, soak: 2s, gate: { success: 99%, maxFailures: 1 } }
-    - { size: 100% }
-  onStop: hold
----
-apiVersion: muster/v1
-kind: Plan
-metadata: { name: quick }
 spec:
   waves: [{ size: 1 }, { size: 100% }]

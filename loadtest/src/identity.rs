@@ -33,6 +33,8 @@ pub struct Identity {
     pub non_identifying: BTreeMap<String, String>,
     /// Adds attributes to `non_identifying`, and values to its effective config.
     pub pod: Option<Pod>,
+    /// Items per second that each receiver accepts of each of its signals. `None`: a varying load, drawn from `seed`.
+    pub steady_rate: Option<u32>,
     /// Seed of what this agent draws later (jitter).
     pub seed: u64,
 }
@@ -80,6 +82,7 @@ impl Identity {
                 ("region", REGIONS[pick(4, REGIONS.len())]),
             ]),
             pod: None,
+            steady_rate: None,
             seed: u64::from_be_bytes([
                 dice[8], dice[9], dice[10], dice[11], dice[12], dice[13], dice[14], dice[15],
             ]),

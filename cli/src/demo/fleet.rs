@@ -10,8 +10,8 @@ use muster_loadtest::{AgentHandle, Behaviour, Fleet, FleetConfig, Script};
 
 use super::topology;
 
-/// The misspelled key in `broken.yaml`.
-const TYPO: &str = "blocked_valuse";
+/// The misspelled key in `typo.yaml`.
+pub const TYPO: &str = "spike_limit_precentage";
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(60);
 const REPLACE_EVERY: Duration = Duration::from_secs(45);
@@ -58,10 +58,11 @@ impl DemoFleet {
         config.options.apply_timeout = Duration::from_secs(1);
         let fleet = Fleet::start(config)?;
         let vms = topology::vm_count(agents);
-        let pods = (0..agents - vms).map(|node| start_pod(&fleet, node));
+        let pods = (0..agents - vms).map(|node| start_pod(&fleet, node, agents - vms));
         let pods = pods.collect();
         for number in 0..vms {
-            let vm = topology::vm(number, fleet.len());
+            let mut vm = topology::vm(number, fleet.len());
+            vm.steady_rate = Some(topology::host_rate(number));
             let script = match vm.role.as_str() {
                 "checkout" => Script::new([Behaviour::SensitiveData]),
                 _ => script(),
@@ -79,7 +80,7 @@ impl DemoFleet {
         })
     }
 
-    /// The number of agents that the family `pii-redaction` claims.
+    /// The number of agents that the family `kubernetes` claims.
     pub fn pods(&self) -> usize {
         self.pods.len()
     }
@@ -106,7 +107,7 @@ impl DemoFleet {
             .find(|node| self.pods[*node].role() == "agent");
         if let Some(node) = next {
             self.pods[node].stop().await;
-            self.pods[node] = start_pod(&self.fleet, node);
+            self.pods[node] = start_pod(&self.fleet, node, nodes);
             self.replaced = node;
         }
     }
@@ -121,19 +122,21 @@ impl DemoFleet {
     }
 }
 
-fn start_pod(fleet: &Fleet, node: usize) -> AgentHandle {
+fn start_pod(fleet: &Fleet, node: usize, nodes: usize) -> AgentHandle {
     let script = match node {
         // It never sees the typo, which stops at the gateways.
         NOISY => Script::new([Behaviour::Noisy { cpu: 1, memory: 6 }]),
         _ => script(),
     };
-    fleet.agent(fleet.spawn_as(topology::pod(node, fleet.len()), script))
+    let mut pod = topology::pod(node, fleet.len());
+    pod.steady_rate = Some(topology::pod_rate(node, nodes));
+    fleet.agent(fleet.spawn_as(pod, script))
 }
 
 /// Simulated collectors do not know the keys of a processor, so they are told what a real one refuses.
 fn script() -> Script {
     let error = format!(
-        "'processors' error reading configuration for \"redaction\": '' has invalid keys: {TYPO}"
+        "'processors' error reading configuration for \"memory_limiter\": '' has invalid keys: {TYPO}"
     );
     Script::rejecting(TYPO, &error)
 }

@@ -98,27 +98,49 @@ impl Sandbox {
         format!("{} --server http://{}", program.display(), self.api)
     }
 
-    /// Prints and runs `muster <arguments>`, which must exit with `expected`.
+    /// Prints and runs `muster <arguments>`, which must exit with `expected`. Its previews and hints are shown only if it does not.
     pub async fn run(&self, arguments: &str, expected: Code) -> anyhow::Result<()> {
-        notice(format!("\n$ muster {arguments}"));
-        let status = self.client(arguments).status().await?;
-        ensure!(
-            status.code() == Some(expected as i32),
-            "`muster {arguments}` ended with {status}; expected {}",
-            expected as i32
-        );
+        notice(format!("$ muster {arguments}"));
+        self.execute(arguments, expected, Stdio::inherit()).await?;
+        Ok(())
+    }
+
+    /// Prints and runs `muster <arguments> | head -1`, which must succeed.
+    pub async fn headline(&self, arguments: &str) -> anyhow::Result<()> {
+        notice(format!("$ muster {arguments} | head -1"));
+        let text = self.execute(arguments, Code::Ok, Stdio::piped()).await?;
+        notice(text.lines().next().unwrap_or_default());
         Ok(())
     }
 
     /// Runs `muster <arguments>`, which must succeed. Prints nothing.
     pub async fn run_quietly(&self, arguments: &str) -> anyhow::Result<()> {
-        let output = self.client(arguments).output().await?;
-        let errors = String::from_utf8_lossy(&output.stderr);
-        ensure!(
-            output.status.success(),
-            "`muster {arguments}` failed\n{errors}"
-        );
+        self.execute(arguments, Code::Ok, Stdio::piped()).await?;
         Ok(())
+    }
+
+    /// Returns its `stdout`, if that is piped.
+    async fn execute(
+        &self,
+        arguments: &str,
+        expected: Code,
+        stdout: Stdio,
+    ) -> anyhow::Result<String> {
+        let child = self
+            .client(arguments)
+            .stdout(stdout)
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let output = child.wait_with_output().await?;
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        ensure!(
+            output.status.code() == Some(expected as i32),
+            "`muster {arguments}` ended with {}; expected {}\n{text}{}",
+            output.status,
+            expected as i32,
+            String::from_utf8_lossy(&output.stderr)
+        );
+        Ok(text)
     }
 
     /// Waits until `muster agents list <filter>` finds `count` agents. Prints nothing.

@@ -108,6 +108,19 @@ pub fn pod(node: usize, index: usize) -> Identity {
     describe(identity, cluster, zone, version, &attributes)
 }
 
+/// The records a second, of each signal, on node number `node` of `nodes`. The gateways share what all others send.
+pub fn pod_rate(node: usize, nodes: usize) -> u32 {
+    match node < GATEWAYS {
+        true => (GATEWAYS..nodes).map(host_rate).sum::<u32>() / GATEWAYS as u32,
+        false => host_rate(node),
+    }
+}
+
+/// The records a second that each source on host number `number` produces.
+pub fn host_rate(number: usize) -> u32 {
+    40 + 2 * (number * 37 % 80) as u32
+}
+
 /// The nodes of a fleet of `agents` as CSV, with one more that has no collector.
 pub fn node_list(agents: usize) -> String {
     let line = |node| {

@@ -175,6 +175,8 @@ pub struct Meter {
     seed: u64,
     /// Items per second.
     usual_load: f64,
+    /// Replaces the usual load and its variation.
+    steady_load: Option<f64>,
     delta: bool,
     /// When `totals` began and when they end, since 1970.
     start: Duration,
@@ -201,6 +203,7 @@ impl Meter {
         } else {
             1.0
         };
+        let receivers = pipelines.receivers.len() as f64;
         Meter {
             resource: Resource {
                 attributes: attributes.collect(),
@@ -209,6 +212,7 @@ impl Meter {
             pipelines,
             seed: identity.seed,
             usual_load: 20.0 * 10f64.powf(exponent) * fan_in,
+            steady_load: identity.steady_rate.map(|it| f64::from(it) * receivers),
             delta: false,
             start,
             time: start,
@@ -262,7 +266,8 @@ impl Meter {
         let (seed, draw) = (self.seed, now.as_millis() as u64 * 4);
         let around_one = |n: u64, by: f64| 1.0 + by * (2.0 * unit(seed, n) - 1.0);
         let burst = if unit(seed, draw) < 0.05 { 2.5 } else { 1.0 };
-        let load = self.usual_load * around_one(draw + 1, 0.15) * burst;
+        let drawn = self.usual_load * around_one(draw + 1, 0.15) * burst;
+        let load = self.steady_load.unwrap_or(drawn);
         let cores = (0.008 + load * 6e-5) * around_one(2, 0.15) * around_one(draw + 2, 0.1);
         let mib = (90.0 + load * 0.03) * around_one(3, 0.15) * around_one(draw + 3, 0.04);
         self.rss_bytes = mib * MIB * f64::from(condition.memory);

@@ -1,4 +1,4 @@
-# The payments team masks card numbers in one pipeline. Its audit pipeline bypasses the processor.
+# The payments team's logs have customers' email addresses. Its audit pipeline has no processors.
 apiVersion: muster/v1
 kind: Family
 metadata: { name: checkout, owner: payments }
@@ -15,11 +15,10 @@ spec:
           filelog: { include: ["/var/log/checkout/audit.log"] }
         processors:
           memory_limiter: { check_interval: 1s, limit_mib: 400 }
-          redaction/cards: { allow_all_keys: true, blocked_values: ["\\b[345][0-9]{15}\\b"] }
           batch: { timeout: 200ms }
         exporters:
           otlphttp: { endpoint: "https://payments.telemetry.example.com" }
         service:
           pipelines:
-            logs: { receivers: [otlp], processors: [memory_limiter, redaction/cards, batch], exporters: [otlphttp] }
+            logs: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp] }
             logs/audit: { receivers: [filelog], exporters: [otlphttp] }
