@@ -5,6 +5,7 @@
 
 mod conformance;
 mod demo;
+mod one_screen;
 mod proof;
 mod revisions;
 mod waves;

@@ -4,13 +4,17 @@ use proto::api;
 use proto::counting::is_component;
 
 use crate::render::Style;
-use crate::render::text::plural;
+use crate::render::text::{cut, plural};
 
 const FILES: [&str; 3] = [
     otelconfig::durability::FILE,
     otelconfig::overlay::FILE,
     otelconfig::telemetry::FILE,
 ];
+
+/// Generated masking statements use this key.
+const MASKING_MARK: &str = "muster.suspect";
+const MASKING_WIDTH: usize = 100;
 
 /// The line that stands for a generated file. `None` if the file is to be printed.
 pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
@@ -19,12 +23,21 @@ pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
         .then(|| format!("# {}: {lines} (-o wide prints them)\n", file.name))
 }
 
-/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line.
+/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line, and masking statements are cut.
 pub fn changes(text: &str, style: &Style) -> String {
-    let (folded, shown): (Vec<&str>, Vec<&str>) = text
+    if style.wide {
+        return text.to_owned();
+    }
+    let split = |line: &str| by_component(line).unwrap_or_else(|| vec![line.to_owned()]);
+    let (folded, shown): (Vec<String>, Vec<String>) = text
         .lines()
-        .partition(|line| !style.wide && is_of_counter(line));
-    let mut text: String = shown.into_iter().flat_map(|line| [line, "\n"]).collect();
+        .flat_map(split)
+        .partition(|line| is_of_counter(line));
+    let shorten = |line: String| match line.contains(MASKING_MARK) {
+        true => format!("{} (-o wide prints the rest)\n", cut(&line, MASKING_WIDTH)),
+        false => line + "\n",
+    };
+    let mut text: String = shown.into_iter().map(shorten).collect();
     if !folded.is_empty() {
         let count = plural(folded.len() as u64, "generated change");
         text += &format!("… and {count} for counting sensitive data (-o wide lists them)\n");
@@ -47,6 +60,27 @@ pub fn unified(diff: &str, changes: &[String], style: &Style) -> String {
             plural(rest as u64, "more line")
         ),
     }
+}
+
+/// Splits a new section that has counters, such as `+ processors: {…}`, into a change for each component.
+fn by_component(change: &str) -> Option<Vec<String>> {
+    let (start, value) = change.split_once(": ")?;
+    if !matches!(start, "+ connectors" | "+ processors" | "+ exporters") {
+        return None;
+    }
+    let section = proto::yaml::parse(value).ok()?;
+    let components = section.as_map()?;
+    let changes = components
+        .iter()
+        .map(|(id, settings)| match id.contains('.') {
+            true => format!("{start}.{id:?}: {settings}"),
+            false => format!("{start}.{id}: {settings}"),
+        });
+    let changes = Vec::from_iter(changes);
+    changes
+        .iter()
+        .any(|it| is_of_counter(it))
+        .then_some(changes)
 }
 
 /// Whether a change adds or removes a whole component or pipeline of a counter.
@@ -92,6 +126,23 @@ mod tests {
             "{folded}"
         );
         assert_eq!(changes(&all, &Style::wide()), all);
+    }
+
+    #[test]
+    fn a_new_section_keeps_the_teams_own_components() {
+        let masking = MASKING_MARK.repeat(100);
+        let section = format!(
+            "+ processors: {{filter/muster.count.1: {{}}, transform/pii: {{a: {masking}}}, zip: {{}}}}"
+        );
+        let folded = changes(&section, &Style::default());
+        assert!(folded.len() < 300, "{folded}");
+        for part in [
+            "+ processors.transform/pii: ",
+            "+ processors.zip: {}\n",
+            "1 generated change ",
+        ] {
+            assert!(folded.contains(part), "{folded}");
+        }
     }
 
     #[test]
