@@ -33,7 +33,11 @@ pub fn changes(text: &str, style: &Style) -> String {
         .lines()
         .flat_map(split)
         .partition(|line| is_of_counter(line));
-    let shorten = |line: String| match line.contains(MASKING_MARK) {
+    let is_masking = |line: &str| {
+        let path = line.trim_start_matches(['+', '~', ' ']);
+        path.starts_with("processors.transform/") && line.contains(MASKING_MARK)
+    };
+    let shorten = |line: String| match is_masking(&line) {
         true => format!("{} (-o wide prints the rest)\n", cut(&line, MASKING_WIDTH)),
         false => line + "\n",
     };
