@@ -171,7 +171,7 @@ async fn change_safely(sandbox: &Sandbox) -> anyhow::Result<()> {
 
 async fn add_a_source(sandbox: &Sandbox) -> anyhow::Result<()> {
     heading("3. Add a source. The checkout hosts get nginx logs, which the overlay masks too");
-    let add = format!("add nginx-logs -l role=checkout {START}");
+    let add = format!("add nginx-logs -l role=checkout --backend logs {START}");
     sandbox.run(&add, Code::Ok).await
 }
 
