@@ -97,6 +97,9 @@ test('one operator promotes a canary, and can take a first rollout back', async 
     await act(page, 'Start rollout')
     await expect(rolloutStatus(page)).toHaveText('completed')
     expect(await running(2n)).toBe(3)
+    const { agents: all } = await server.api(AgentService).listAgents({})
+    await page.goto(`/agents/${all[0]?.uid}`)
+    await expect(page.getByRole('alert').filter({ hasText: 'This collector exports nothing' })).toBeVisible()
   })
 
   await test.step('it goes forward again, and a manual approval needs another operator', async () => {

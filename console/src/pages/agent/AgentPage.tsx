@@ -19,6 +19,7 @@ import { AgentAddons } from './AgentAddons'
 import { AgentConfig } from './AgentConfig'
 import { AgentSummary } from './AgentSummary'
 import { AgentUsageTab } from './AgentUsageTab'
+import { ExportsNothing } from './ExportsNothing'
 import { Ownership } from './Ownership'
 import { Timeline } from './Timeline'
 
@@ -86,6 +87,7 @@ export default function AgentPage() {
                   the commands.
                 </Notice>
               )}
+              <ExportsNothing agent={agent} />
               {isLosingData(agent) && !detail.collectorErrors.some(({ warning }) => !warning) && (
                 <Notice tone="bad" title="This collector is losing data">
                   The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in
