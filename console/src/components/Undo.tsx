@@ -1,14 +1,14 @@
 import { useMutation } from '@tanstack/react-query'
-import { Link, useNavigate } from 'react-router'
+import { useNavigate } from 'react-router'
 import { useDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { errorMessage } from '../api/errors'
-import type { PreviewResponse } from '../gen/muster/v1/families_pb'
 import { UndoAction } from '../gen/muster/v1/rollouts_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 import { rolledBackWith } from '../model/delivery'
 import { plural } from '../model/format'
 import { overlayName } from '../model/overlay'
+import { forConsole } from '../model/remedies'
 import { rolloutTitle } from '../model/rollout'
 import { paths } from '../paths'
 import { ActionDialog } from '../ui/Action'
@@ -16,10 +16,7 @@ import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
 import { toast } from '../ui/toast'
 import { Backlogs } from './Backlogs'
-import { Effects } from './Effects'
-import { Findings } from './Findings'
-import { RestartRisks } from './RestartRisks'
-import { Returns } from './Returns'
+import { Consequences } from './Consequences'
 
 const DESCRIPTIONS: Partial<Record<UndoAction, string>> = {
   [UndoAction.ROLL_BACK]: 'Every agent gets the config it would have had without this rollout.',
@@ -37,7 +34,7 @@ export function Undo({ family, rollout }: { family: string; rollout?: string }) 
     onSuccess({ action }) {
       if (action === UndoAction.ALREADY_UNDONE) toast('The last change is already undone or being undone.')
     },
-    onError: (error) => toast(errorMessage(error), 'bad'),
+    onError: (error) => toast(forConsole(errorMessage(error)), 'bad'),
   })
   const { action = UndoAction.UNSPECIFIED, change, preview } = data ?? {}
   return (
@@ -51,6 +48,7 @@ export function Undo({ family, rollout }: { family: string; rollout?: string }) 
           variant="danger"
           title={`Undo ${rolloutTitle(change)}`}
           description={DESCRIPTIONS[action]}
+          explain={forConsole}
           onClose={reset}
           run={async ({ value, idempotencyKey }) => {
             const request = { id: change.id, preview: preview?.id, reason: value('reason'), idempotencyKey }
@@ -59,26 +57,12 @@ export function Undo({ family, rollout }: { family: string; rollout?: string }) 
             return `Undoing ${rolloutTitle(change)}.`
           }}
         >
+          {preview && <p>{plural(preview.changed, 'agent changes', 'agents change')}.</p>}
           {preview && <Consequences preview={preview} />}
           {action === UndoAction.ROLL_BACK && <Backlogs of={{ rollouts: rolledBackWith(change) }} />}
           <TextField label="Reason" name="reason" hint="Recorded in the audit log." autoFocus />
         </ActionDialog>
       )}
-    </>
-  )
-}
-
-function Consequences({ preview }: { preview: PreviewResponse }) {
-  return (
-    <>
-      <p>{plural(preview.changed, 'agent changes', 'agents change')}.</p>
-      <Returns preview={preview} />
-      <Findings findings={preview.findings} />
-      <Effects effects={preview.effects} />
-      <RestartRisks risks={preview.restartRisks} />
-      <Link to={paths.preview(preview.id)}>
-        {preview.needsReach ? 'Confirm the number of agents in the preview' : 'Open the full preview'}
-      </Link>
     </>
   )
 }

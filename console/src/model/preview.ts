@@ -62,3 +62,11 @@ export function mergeRoles(groups: DiffGroup[]): DiffGroup[] {
   }
   return merged.sort((a, b) => Number(a.unchanged) - Number(b.unchanged))
 }
+
+/** Whether the start needs no decision, and has no side effect, that only the full preview shows. */
+export const isRoutine = (preview: PreviewResponse) =>
+  !preview.needsReach &&
+  !preview.beforeCanary &&
+  [preview.requirements, preview.conflicts, preview.missingRegions, preview.takeoverCounts, preview.leftOut].every(
+    ({ length }) => length === 0,
+  )

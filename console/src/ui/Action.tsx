@@ -20,6 +20,10 @@ export interface Submission {
 
 export interface ActionProps {
   label: string
+  /** Of the dialog's button, if it is not `label`. */
+  submitLabel?: string
+  /** Rewords the message of an error. */
+  explain?: (message: string) => string
   title: string
   description?: ReactNode
   permission?: Permission
@@ -59,6 +63,8 @@ export function Action(props: ActionProps) {
 
 export function ActionDialog({
   label,
+  submitLabel = label,
+  explain = (message) => message,
   title,
   description,
   variant,
@@ -105,7 +111,7 @@ export function ActionDialog({
       >
         {description && <p className="muted">{description}</p>}
         {children}
-        {mutation.error && <Notice tone="bad">{errorMessage(mutation.error)}</Notice>}
+        {mutation.error && <Notice tone="bad">{explain(errorMessage(mutation.error))}</Notice>}
         <div className="row end">
           <Button onClick={onClose}>Cancel</Button>
           <Button
@@ -113,7 +119,7 @@ export function ActionDialog({
             variant={variant === 'danger' ? 'danger' : 'primary'}
             disabledReason={mutation.isPending ? 'Waiting for the server.' : undefined}
           >
-            {label}
+            {submitLabel}
           </Button>
         </div>
       </form>

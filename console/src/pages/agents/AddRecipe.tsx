@@ -1,15 +1,22 @@
-import { Fragment, useState } from 'react'
+import { Fragment, lazy, Suspense, useState } from 'react'
 import { useNavigate } from 'react-router'
+import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import type { Recipe, RecipeQuestion } from '../../gen/muster/v1/authoring_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { plural } from '../../model/format'
+import { isRoutine } from '../../model/preview'
+import { forConsole } from '../../model/remedies'
 import { paths, type AgentFilter } from '../../paths'
 import { Action, type Submission } from '../../ui/Action'
 import { Checkbox, Select, TextField } from '../../ui/fields'
 import { Loaded } from '../../ui/Loaded'
 import { exactSelector } from './exactSelector'
+import type { Addition } from './StartRecipe'
+
+// Diffs need the YAML library, which the list of agents does not.
+const StartRecipe = lazy(() => import('./StartRecipe'))
 
 const field = (key: string) => `answer.${key}`
 
@@ -17,6 +24,8 @@ const field = (key: string) => `answer.${key}`
 export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string[] }) {
   const navigate = useNavigate()
   const [recipe, setRecipe] = useState<Recipe>()
+  const [addition, setAddition] = useState<Addition>()
+  const mayStart = useDenial(Permission.MOVE_ROLLOUT) === undefined
 
   async function add({ value, idempotencyKey }: Submission) {
     if (!recipe) throw new Error('Choose a recipe.')
@@ -40,46 +49,66 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
       // After a lost response the expected revision is another, and a key is bound to its request.
       idempotencyKey: `${idempotencyKey}-${latestRevision}`,
     })
-    const { id } = await call(rpc.preview, { family, revision: results[0]?.revision, plan: value('plan') })
-    await navigate(paths.preview(id))
+    const plan = value('plan')
+    const preview = await call(rpc.preview, { family, revision: results[0]?.revision, plan })
+    if (mayStart && isRoutine(preview)) {
+      setAddition({ name, plan, preview, warnings })
+      return undefined
+    }
+    await navigate(paths.preview(preview.id))
     return warnings.length > 0 ? `Note: ${warnings.join('; ')}.` : undefined
   }
 
   return (
-    <Action
-      label="Add a recipe"
-      title={`Add a recipe to ${uids ? plural(uids.length, 'selected agent') : 'the listed agents'}`}
-      description="The preview comes next. Nothing is delivered until you start the rollout."
-      permission={Permission.EDIT}
-      run={add}
-    >
-      <RecipeFields recipe={recipe} onChoose={setRecipe} />
-    </Action>
+    <>
+      <Action
+        wide
+        label="Add a recipe"
+        submitLabel="Preview"
+        explain={forConsole}
+        title={`Add a recipe to ${uids ? plural(uids.length, 'selected agent') : 'the listed agents'}`}
+        description="Nothing is delivered until you start the rollout."
+        permission={Permission.EDIT}
+        run={add}
+      >
+        <RecipeFields recipe={recipe} onChoose={setRecipe} />
+      </Action>
+      <Suspense>{addition && <StartRecipe {...addition} onClose={() => setAddition(undefined)} />}</Suspense>
+    </>
   )
 }
 
-function RecipeFields({ recipe, onChoose }: { recipe?: Recipe; onChoose: (recipe?: Recipe) => void }) {
+function RecipeFields({ recipe, onChoose }: { recipe?: Recipe; onChoose: (recipe: Recipe) => void }) {
   const query = useApi(rpc.listRecipes, {}, { poll: POLL.never })
   return (
     <Loaded query={query}>
       {({ recipes }) => (
         <>
-          <Select
-            label="Recipe"
-            hint={recipe?.description}
-            options={[['', 'Choose one'], ...recipes.map(({ id, title }): [string, string] => [id, title])]}
-            value={recipe?.id ?? ''}
-            onChange={(event) => onChoose(recipes.find(({ id }) => id === event.target.value))}
-            required
-            autoFocus
-          />
+          <fieldset className="recipes">
+            <legend>Recipe</legend>
+            {recipes.map((it) => (
+              <Checkbox
+                key={it.id}
+                type="radio"
+                name="recipe"
+                value={it.id}
+                label={it.title}
+                checked={it.id === recipe?.id}
+                onChange={() => onChoose(it)}
+                required
+              />
+            ))}
+          </fieldset>
           {recipe && (
             <Fragment key={recipe.id}>
-              {recipe.questions.map((question) => (
-                <Question key={question.key} question={question} />
-              ))}
-              <TextField label="Name" name="name" defaultValue={recipe.name} required />
-              <PlanField />
+              <p>{recipe.description}</p>
+              <div className="grid-2 top">
+                {recipe.questions.map((question) => (
+                  <Question key={question.key} question={question} />
+                ))}
+                <TextField label="Name" name="name" defaultValue={recipe.name} required />
+                <PlanField />
+              </div>
               <MoreOptions />
             </Fragment>
           )}

@@ -6,7 +6,7 @@ import { OverlayLinks } from '../../components/links'
 import { RestartRisks } from '../../components/RestartRisks'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
-import { count, duration, plural, sum } from '../../model/format'
+import { count, plural, sum } from '../../model/format'
 import { version } from '../../model/overlay'
 import { DataTable } from '../../ui/DataTable'
 import { Notice } from '../../ui/Notice'
@@ -15,6 +15,7 @@ import { Stat } from '../../ui/Stat'
 import { YamlEditor } from '../../ui/YamlEditor'
 import { BeforeCanary } from './BeforeCanary'
 import { DiffGroups } from './DiffGroups'
+import { ExpectedDuration } from './ExpectedDuration'
 import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { PreviewAddons } from './PreviewAddons'
 import { RolePreviewCard } from './RolePreviewCard'
@@ -57,16 +58,6 @@ export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
       )}
       <Effects effects={preview.effects} />
     </div>
-  )
-}
-
-function ExpectedDuration({ ms }: { ms: bigint }) {
-  if (ms === 0n) return null
-  const minutes = Math.ceil(Number(ms) / 60_000)
-  return (
-    <p>
-      Expected duration: <strong>about {duration(minutes * 60_000)}</strong>
-    </p>
   )
 }
 
