@@ -73,7 +73,7 @@ test('usage, coverage, proof and notifications work, are accessible and keep mar
   })
 
   await test.step('coverage', async () => {
-    await goTo(page, 'Coverage')
+    await goTo(page, 'Agents', 'Coverage')
     await act(page, 'Declare a count', { Name: 'strays', 'Minimum number of agents': '1', Selector: 'role = stray' })
     await button(page, 'Upload hosts').click()
     await dialog.getByLabel('Name', { exact: true }).fill('cmdb')

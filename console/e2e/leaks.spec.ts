@@ -33,7 +33,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 2')).toBeVisible()
 
-  await goTo(page, 'Leaks')
+  await goTo(page, 'Protection')
   const row = (name: RegExp) => card(page, 'Families').getByRole('row', { name })
   await expect(row(/^logs/)).toContainText('email in logs')
   await expect(row(/^edge/)).toContainText('1 clean')
@@ -51,7 +51,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 0')).toBeVisible()
 
-  await goTo(page, 'Leaks')
+  await goTo(page, 'Protection')
   await expect(row(/^logs/)).toContainText('1 clean')
   await expect(page.getByRole('img', { name: /peaked at (?!0%).*, and is now 0%/ })).toBeVisible()
   await expect(button(page, 'Mask')).toHaveCount(0)

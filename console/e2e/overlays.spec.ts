@@ -89,7 +89,7 @@ test('one overlay takes two families from a violation to a certificate', async (
   await test.step('see the overlay in a family, and no gap left', async () => {
     await link(card(page, 'Adoption'), 'logs').click()
     await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails v1')
-    await goTo(page, 'Compliance')
+    await goTo(page, 'Protection', 'Compliance')
     await expect(card(page, 'Violations')).toContainText('No violations')
     await expect(page.getByRole('main')).toContainText('can show 100% while a certificate lists')
     await goTo(page, 'Overview')

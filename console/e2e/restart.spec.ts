@@ -22,11 +22,11 @@ test('a new install guides to the first agent, and the catalog survives a server
   await page.keyboard.press('Enter')
   await expect(heading(page, '1 agent')).toBeVisible()
 
-  await goTo(page, 'Cluster')
+  await goTo(page, 'Settings', 'Cluster')
   await expect(page.getByText('The cluster is healthy')).toBeVisible()
   await server.kill()
   await expect(page.getByText("The cluster's status is unknown")).toBeVisible()
-  await goTo(page, 'Pins')
+  await goTo(page, 'Rollouts', 'Pins')
   await expect(heading(page, 'This page could not be loaded')).toBeVisible()
   await expect(button(page, 'Reload')).toBeVisible()
 })

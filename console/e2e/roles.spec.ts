@@ -31,8 +31,9 @@ test('a viewer can read and preview, and is told why each change is disabled', a
   await goTo(page, 'Agents')
   await page.getByRole('checkbox', { name: 'Select this page' }).click()
   await expectForbidden('Label', 'Restart', 'Stop or start', 'Forget')
-  await goTo(page, 'Freezes')
+  await goTo(page, 'Rollouts', 'Freezes')
   await expectForbidden('Set freeze')
+  await goTo(page, 'Settings', 'Cluster')
   await expect(link(page, 'Tokens')).toBeHidden()
   await page.goto('/tokens')
   await expectForbidden('Create token')
@@ -54,7 +55,7 @@ test('an admin manages tokens, freezes and pins', async ({ page, server }) => {
   await expect(page.getByRole('row', { name: /^edge valid agent site=edge/ })).toBeVisible()
 
   const tomorrow = new Date(Date.now() + 86_400_000).toISOString().slice(0, 16)
-  await goTo(page, 'Freezes')
+  await goTo(page, 'Rollouts', 'Freezes')
   await act(page, 'Set freeze', { Name: 'sale', Reason: 'Peak traffic', 'Until (UTC)': tomorrow })
   await expect(page.getByRole('row', { name: /^sale active all/ })).toBeVisible()
   await act(page, 'End')
@@ -62,7 +63,7 @@ test('an admin manages tokens, freezes and pins', async ({ page, server }) => {
 
   await server.apply(`${plan('quick')}---\n${family()}`)
   await server.rollOut('logs', 'quick')
-  await goTo(page, 'Pins')
+  await goTo(page, 'Rollouts', 'Pins')
   await act(page, 'Set pin', {
     Name: 'debugging',
     Family: 'logs',

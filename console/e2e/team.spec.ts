@@ -4,7 +4,7 @@ import { AgentService } from '../src/gen/muster/v1/agents_pb'
 import { FamilyService } from '../src/gen/muster/v1/families_pb'
 import { RolloutService } from '../src/gen/muster/v1/rollouts_pb'
 import { expectAccessible, loadAxe, open } from './support/axe'
-import { act, button, card, goTo, heading, link, signIn, typeManifest } from './support/console'
+import { act, button, card, goTo, heading, link, menu, signIn, typeManifest, tabs } from './support/console'
 import { family, OVERLAY, plan, POLICY } from './support/manifests'
 import { OFTEN } from './support/server'
 import { expect, test } from './support/test'
@@ -56,13 +56,25 @@ test('an admin sets up a team, whose editor can start without an error', async (
   await loadAxe(page)
   await expectAccessible(page, "a team's overview")
 
-  const menu = await page.getByRole('navigation', { name: 'Main' }).getByRole('link').allInnerTexts()
-  expect(menu).not.toContain('Audit')
-  for (const name of menu) {
-    await goTo(page, name)
-    await expect(page).toHaveTitle(new RegExp(`^${name}`))
-    await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
-    await expect(main, name).not.toContainText(/Could not load|Not available/)
+  const entries = {
+    Overview: [],
+    Agents: ['Agents', 'Usage', 'Versions'],
+    Flows: [],
+    Protection: ['Leaks', 'Compliance'],
+    Rollouts: ['Rollouts', 'Plans', 'Freezes', 'Pins'],
+    Configs: ['Families', 'Overlays'],
+    Connect: [],
+    Manual: [],
+  }
+  await expect(menu(page).getByRole('link')).toHaveText(Object.keys(entries))
+  for (const [entry, names] of Object.entries(entries)) {
+    for (const tab of names.length > 0 ? names : [undefined]) {
+      await goTo(page, entry, tab)
+      await expect(page).toHaveTitle(new RegExp(`^${tab ?? entry}`))
+      await expect(tabs(page).getByRole('link')).toHaveText(names)
+      await expect(page.getByRole('status', { name: 'Loading' })).toHaveCount(0)
+      await expect(main, tab ?? entry).not.toContainText(/Could not load|Not available/)
+    }
   }
   await goTo(page, 'Connect')
   await expect(main).toContainText('2 agents connected')

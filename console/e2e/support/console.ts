@@ -6,7 +6,14 @@ export const heading = (page: Page, name: string) => page.getByRole('heading', {
 export const card = (page: Page, name: string) => page.getByRole('region', { name, exact: true })
 export const rolloutStatus = (page: Page) => page.getByRole('status', { name: 'Rollout status' })
 
-export const goTo = (page: Page, name: string) => link(page.getByRole('navigation', { name: 'Main' }), name).click()
+export const menu = (page: Page) => page.getByRole('navigation', { name: 'Main' })
+export const tabs = (page: Page) => page.getByRole('navigation', { name: 'Pages' })
+
+/** Opens a menu entry, and then one of its tabs. */
+export async function goTo(page: Page, entry: string, tab?: string) {
+  await link(menu(page), entry).click()
+  if (tab) await link(tabs(page), tab).click()
+}
 
 export async function signIn(page: Page, token: string) {
   await page.getByLabel('Operator token').fill(token)

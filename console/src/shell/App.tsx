@@ -7,6 +7,7 @@ import { POLL, useApi } from '../api/query'
 import { Loaded } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Toasts } from '../ui/toast'
+import { PageTabs } from './PageTabs'
 import { Sidebar } from './Sidebar'
 import { SignIn } from './SignIn'
 
@@ -38,6 +39,7 @@ export function App() {
               </Notice>
             </div>
           )}
+          <PageTabs caller={caller.data} />
           {/* The key keeps one object's form state from carrying over to the next. */}
           <Outlet key={pathname} />
         </main>

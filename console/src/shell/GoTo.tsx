@@ -37,9 +37,9 @@ export function GoTo({ onClose }: { onClose: () => void }) {
   const agents = useApi(rpc.listAgents, { text: settled, pageSize: 6 }, { ...ONCE, enabled: settled.length > 1 })
 
   const named: PaletteEntry[] = [
-    ...navigation(caller)
-      .flatMap(({ pages }) => pages)
-      .map(({ label, to }) => ({ label, to, note: 'Page' })),
+    ...navigation(caller).flatMap(({ label: alias, pages }) =>
+      pages.map(({ label, to }) => ({ label, alias, to, note: 'Page' })),
+    ),
     ...families.map(({ name }) => ({ label: name, to: paths.family(name), note: 'Family' })),
     ...overlays.map(({ name }) => ({ label: name, to: paths.overlay(name), note: 'Overlay' })),
     ...rollouts.flatMap(rolloutEntries),

@@ -1,6 +1,6 @@
 import { Menu, Monitor, Moon, Sun } from 'lucide-react'
 import { useState } from 'react'
-import { Link, NavLink } from 'react-router'
+import { Link, useLocation } from 'react-router'
 import { HEADER_PATTERN, session } from '../api/session'
 import logo from '../assets/logo.svg'
 import type { Caller } from '../gen/muster/v1/admin_pb'
@@ -9,7 +9,7 @@ import { enumLabel } from '../model/status'
 import { Action } from '../ui/Action'
 import { Button } from '../ui/Button'
 import { TextField } from '../ui/fields'
-import { navigation } from './navigation'
+import { entryOf, navigation } from './navigation'
 import { Shortcuts } from './Shortcuts'
 import { applyTheme, storedTheme, THEMES } from './theme'
 
@@ -18,6 +18,7 @@ const THEME_ICONS = { system: Monitor, light: Sun, dark: Moon }
 export function Sidebar({ caller }: { caller: Caller }) {
   // Only narrow screens collapse the menu.
   const [expanded, setExpanded] = useState(false)
+  const current = entryOf(useLocation().pathname)
   return (
     <header className="sidebar" data-expanded={expanded}>
       <div className="brand">
@@ -32,16 +33,11 @@ export function Sidebar({ caller }: { caller: Caller }) {
       <div className="sidebar-body">
         <Shortcuts />
         <nav aria-label="Main">
-          {navigation(caller).map(({ section, pages }) => (
-            <div key={section}>
-              <small>{section}</small>
-              {pages.map(({ label, to, Icon }) => (
-                <NavLink key={to} to={to} onClick={() => setExpanded(false)}>
-                  <Icon aria-hidden />
-                  {label}
-                </NavLink>
-              ))}
-            </div>
+          {navigation(caller).map(({ label, to, Icon }) => (
+            <Link key={label} to={to} aria-current={label === current || undefined} onClick={() => setExpanded(false)}>
+              <Icon aria-hidden />
+              {label}
+            </Link>
           ))}
         </nav>
         <div className="account">

@@ -1,23 +1,13 @@
 import {
-  Bell,
-  Blend,
+  BookOpen,
   Boxes,
-  CircleArrowUp,
-  Droplets,
-  Gauge,
-  History,
-  KeyRound,
   Layers,
   LayoutDashboard,
-  ListOrdered,
-  Network,
-  Pin,
   Plug,
-  Radar,
   Rocket,
   ScrollText,
+  Settings,
   ShieldCheck,
-  Snowflake,
   Waypoints,
   type LucideIcon,
 } from 'lucide-react'
@@ -25,50 +15,79 @@ import { denial } from '../api/caller'
 import type { Caller } from '../gen/muster/v1/admin_pb'
 import { Permission } from '../gen/muster/v1/types_pb'
 
-interface Entry {
+interface Tab {
   label: string
   to: string
-  Icon: LucideIcon
   /** A role that is limited to a team cannot read it. */
   wholeFleet?: boolean
   permission?: Permission
 }
 
-const SECTIONS: Record<string, Entry[]> = {
-  Fleet: [
-    { label: 'Overview', to: '/', Icon: LayoutDashboard },
-    { label: 'Agents', to: '/agents', Icon: Boxes },
-    { label: 'Flows', to: '/flows', Icon: Waypoints },
-    { label: 'Usage', to: '/usage', Icon: Gauge },
-    { label: 'Versions', to: '/versions', Icon: CircleArrowUp },
-    { label: 'Coverage', to: '/coverage', Icon: Radar, wholeFleet: true },
-    { label: 'Connect', to: '/connect', Icon: Plug },
-  ],
-  Configs: [
-    { label: 'Families', to: '/families', Icon: Layers },
-    { label: 'Overlays', to: '/overlays', Icon: Blend },
-    { label: 'Leaks', to: '/leaks', Icon: Droplets },
-    { label: 'Compliance', to: '/compliance', Icon: ShieldCheck },
-  ],
-  Changes: [
-    { label: 'Rollouts', to: '/rollouts', Icon: Rocket },
-    { label: 'Plans', to: '/plans', Icon: ListOrdered },
-    { label: 'Freezes', to: '/freezes', Icon: Snowflake },
-    { label: 'Pins', to: '/pins', Icon: Pin },
-    { label: 'History', to: '/history', Icon: History, wholeFleet: true },
-    { label: 'Audit', to: '/audit', Icon: ScrollText, wholeFleet: true },
-  ],
-  Admin: [
-    { label: 'Notifications', to: '/notifications', Icon: Bell, wholeFleet: true },
-    { label: 'Tokens', to: '/tokens', Icon: KeyRound, wholeFleet: true, permission: Permission.MANAGE_TOKENS },
-    { label: 'Cluster', to: '/cluster', Icon: Network, wholeFleet: true },
-  ],
+const MENU: { label: string; Icon: LucideIcon; pages: Tab[] }[] = [
+  { label: 'Overview', Icon: LayoutDashboard, pages: [{ label: 'Overview', to: '/' }] },
+  {
+    label: 'Agents',
+    Icon: Boxes,
+    pages: [
+      { label: 'Agents', to: '/agents' },
+      { label: 'Usage', to: '/usage' },
+      { label: 'Versions', to: '/versions' },
+      { label: 'Coverage', to: '/coverage', wholeFleet: true },
+      { label: 'History', to: '/history', wholeFleet: true },
+    ],
+  },
+  { label: 'Flows', Icon: Waypoints, pages: [{ label: 'Flows', to: '/flows' }] },
+  {
+    label: 'Protection',
+    Icon: ShieldCheck,
+    pages: [
+      { label: 'Leaks', to: '/leaks' },
+      { label: 'Compliance', to: '/compliance' },
+    ],
+  },
+  {
+    label: 'Rollouts',
+    Icon: Rocket,
+    pages: [
+      { label: 'Rollouts', to: '/rollouts' },
+      { label: 'Plans', to: '/plans' },
+      { label: 'Freezes', to: '/freezes' },
+      { label: 'Pins', to: '/pins' },
+    ],
+  },
+  {
+    label: 'Configs',
+    Icon: Layers,
+    pages: [
+      { label: 'Families', to: '/families' },
+      { label: 'Overlays', to: '/overlays' },
+    ],
+  },
+  { label: 'Audit', Icon: ScrollText, pages: [{ label: 'Audit', to: '/audit', wholeFleet: true }] },
+  { label: 'Connect', Icon: Plug, pages: [{ label: 'Connect', to: '/connect' }] },
+  {
+    label: 'Settings',
+    Icon: Settings,
+    pages: [
+      { label: 'Notifications', to: '/notifications', wholeFleet: true },
+      { label: 'Tokens', to: '/tokens', wholeFleet: true, permission: Permission.MANAGE_TOKENS },
+      { label: 'Cluster', to: '/cluster', wholeFleet: true },
+    ],
+  },
+  { label: 'Manual', Icon: BookOpen, pages: [{ label: 'Manual', to: '/manual' }] },
+]
+
+/** The menu, with the pages that the caller can read. An entry opens its first page, and the others are tabs. */
+export function navigation(caller: Caller | undefined) {
+  return MENU.flatMap((entry) => {
+    const pages = entry.pages.filter(({ wholeFleet, permission }) => !denial(caller, permission, wholeFleet))
+    return pages[0] ? [{ ...entry, pages, to: pages[0].to }] : []
+  })
 }
 
-/** The pages that the caller can read, by task. */
-export function navigation(caller: Caller | undefined) {
-  const canRead = ({ wholeFleet, permission }: Entry) => !denial(caller, permission, wholeFleet)
-  return Object.entries(SECTIONS)
-    .map(([section, pages]) => ({ section, pages: pages.filter(canRead) }))
-    .filter(({ pages }) => pages.length > 0)
+/** The label of the menu entry that an address belongs to. */
+export function entryOf(pathname: string): string | undefined {
+  const first = `/${pathname.split('/')[1] ?? ''}`
+  const page = first === '/previews' ? '/rollouts' : first
+  return MENU.find(({ pages }) => pages.some(({ to }) => to === page))?.label
 }
