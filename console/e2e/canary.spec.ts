@@ -97,8 +97,10 @@ test('one operator promotes a canary, and can take a first rollout back', async 
     await act(page, 'Start rollout')
     await expect(rolloutStatus(page)).toHaveText('completed')
     expect(await running(2n)).toBe(3)
-    const { agents: all } = await server.api(AgentService).listAgents({})
-    await page.goto(`/agents/${all[0]?.uid}`)
+    await page.goto('/')
+    await link(card(page, 'Is data flowing?'), '3 agents exporting nothing').click()
+    await expect(heading(page, '3 agents')).toBeVisible()
+    await page.getByRole('row').nth(1).getByRole('link').first().click()
     await expect(page.getByRole('alert').filter({ hasText: 'This collector exports nothing' })).toBeVisible()
   })
 

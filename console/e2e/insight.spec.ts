@@ -127,7 +127,7 @@ test('usage, coverage, proof and notifications work, are accessible and keep mar
     await expect(main.getByRole('row').nth(1)).toContainText(NOISY)
 
     await goTo(page, 'Overview')
-    await main.getByRole('link', { name: /^Outliers/ }).click()
+    await main.getByRole('link', { name: /usage outlier/ }).click()
     await expect(page.getByRole('row', { name: `${NOISY} ` }).first()).toContainText('the memory of')
     await check('outliers')
     await link(page, NOISY).first().click()

@@ -47,7 +47,12 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await expect(card(page, 'Certificate')).toContainText('Protected: 2 collectors')
   await expect(notice(page, 'warn')).toHaveCount(0)
   await goTo(page, 'Overview')
-  await expect(notice(page, 'ok')).toContainText('Protected: 2 collectors')
+  await expect(card(page, 'Is it protected?')).toContainText('Protected: 2 collectors')
+  await expect(page.locator('.answer[data-tone=ok]')).toHaveCount(4)
+  await page.route('**/GetLeaks', (route) => route.abort())
+  await expect(card(page, 'Is it protected?')).toHaveAttribute('data-tone', 'warn')
+  await expect(card(page, 'Is it protected?')).not.toContainText('Protected:')
+  await page.unrouteAll()
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 0')).toBeVisible()
 
@@ -83,10 +88,11 @@ test('a leak leads every page in red, and names its agent', async ({ page, serve
   await button(page, 'Preview v1').click()
   await rollOut(page, 'v1')
   await expect(card(page, 'Certificate').locator('.figure[data-tone=bad]')).toContainText('Exposed: ')
-  for (const name of ['Overview', 'Leaks']) {
-    await goTo(page, name)
-    await expect(notice(page, 'bad')).toContainText(/Exposed: [\d,]+ records? leaked on 1 collector/)
-  }
+  const exposed = /Exposed: [\d,]+ records? leaked on 1 collector/
+  await goTo(page, 'Overview')
+  await expect(card(page, 'Is it protected?')).toHaveAttribute('data-tone', 'bad')
+  await card(page, 'Is it protected?').getByRole('link', { name: exposed }).click()
+  await expect(notice(page, 'bad')).toContainText(exposed)
   await expect(card(page, 'Agents that are not clean').getByRole('row', { name: /leaking/ })).toBeInViewport()
   await expect(page.getByRole('main').locator('[data-tone=ok]')).toHaveCount(0)
   await loadAxe(page)

@@ -145,7 +145,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await page.goto('/')
     const attention = card(page, 'Needs attention')
     await expect(attention).toContainText('1 expected collector is missing')
-    await expect(main.getByRole('link', { name: /^Coverage gaps \d+ 1 of them missing/ })).toBeVisible()
+    await expect(link(card(page, 'What runs?'), '1 expected collector missing')).toBeVisible()
     await expect(attention.locator('strong')).toHaveText([/is halted/, '1 agent has failed', /is missing/])
     const legend = await card(page, 'Fleet map').locator('.legend b').allTextContents()
     expect(legend.reduce((total, value) => total + Number(value), 0)).toBe(4)

@@ -52,7 +52,7 @@ test('an admin sets up a team, whose editor can start without an error', async (
   await signIn(page, secret.trim())
 
   await expect(main).toContainText('team payments')
-  await expect(main.getByRole('link', { name: /^Connected 2/ })).toBeVisible()
+  await expect(main.getByRole('link', { name: /of 2 connected agents/ })).toBeVisible()
   await loadAxe(page)
   await expectAccessible(page, "a team's overview")
 

@@ -1,15 +1,15 @@
 import { Link } from 'react-router'
 import { rpc } from '../api/client'
 import { errorMessage } from '../api/errors'
-import { POLL, useApi } from '../api/query'
+import { useApi } from '../api/query'
 import { withTimes } from '../model/format'
 import { headline } from '../model/leaks'
 import { Notice } from '../ui/Notice'
 
-/** The last hour's verdict for each overlay with `spec.sensitive`, or for one. */
-export function LeakVerdicts({ overlay }: { overlay?: string }) {
-  const { data, error } = useApi(rpc.getLeaks, { limit: 1 }, { poll: overlay ? POLL.normal : POLL.slow })
-  const shown = data?.overlays.filter(({ name }) => !overlay || name === overlay)
+/** The last hour's verdict for an overlay, if it has `spec.sensitive`. */
+export function LeakVerdicts({ overlay }: { overlay: string }) {
+  const { data, error } = useApi(rpc.getLeaks, { limit: 1 })
+  const shown = data?.overlays.filter(({ name }) => name === overlay)
   // An earlier "Protected" must not stay on the screen when it cannot be confirmed.
   if (error && shown?.length) {
     return (

@@ -47,7 +47,7 @@ function agentItems(fleet: FleetSummary, unhealthyFailing: bigint): AttentionIte
   if (others > 0n) {
     const other = both > 0n ? 'other ' : ''
     items.push({
-      tone: 'warn',
+      tone: 'bad',
       title: `${plural(others, `${other}agent is`, `${other}agents are`)} unhealthy`,
       detail: 'Telemetry may not be flowing.',
       to: paths.agents({ state: 'unhealthy' }),
@@ -55,6 +55,30 @@ function agentItems(fleet: FleetSummary, unhealthyFailing: bigint): AttentionIte
   }
   return items
 }
+
+/** For a rollout that needs an operator. */
+export function rolloutItem(rollout: Rollout): AttentionItem {
+  const running = rollout.rolloutState === RolloutState.RUNNING
+  const waiting = rollout.waitingReasons
+    .filter(({ kind }) => kind === WaitingKind.OPERATOR)
+    .map(describeWaiting)
+    .join('. ')
+  const isStopped = [RolloutState.PAUSED, RolloutState.HALTED].includes(rollout.rolloutState)
+  return {
+    tone: rollout.rolloutState === RolloutState.HALTED ? 'bad' : 'warn',
+    title: `${rollout.family} ${revisionOf(rollout.family, rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
+    detail: (!isStopped && waiting) || describeCause(rollout),
+    to: paths.rollout(rollout.id),
+  }
+}
+
+export const conditionItems = (conditions: FleetSummary['conditions']) =>
+  conditions.flatMap(({ filter, agents }): AttentionItem[] => {
+    const detail = ADVICE.get(filter)
+    if (!detail || agents === 0n) return []
+    const tone = filter === 'losing data' || filter === 'exports nothing' ? 'bad' : 'warn'
+    return [{ tone, title: `${plural(agents, 'agent')}: ${filter}`, detail, to: paths.agents({ state: filter }) }]
+  })
 
 interface Observations {
   open: Rollout[]
@@ -85,20 +109,7 @@ export function attentionItems(
     .map((detail) => ({ tone: 'bad', title: 'The cluster is degraded', detail, to: '/cluster' }))
   for (const detail of clusterWarnings.slice(0, 1))
     items.push({ tone: 'warn', title: 'The cluster needs attention', detail, to: '/cluster' })
-  for (const rollout of open.filter(needsOperator)) {
-    const running = rollout.rolloutState === RolloutState.RUNNING
-    const waiting = rollout.waitingReasons
-      .filter(({ kind }) => kind === WaitingKind.OPERATOR)
-      .map(describeWaiting)
-      .join('. ')
-    const isStopped = [RolloutState.PAUSED, RolloutState.HALTED].includes(rollout.rolloutState)
-    items.push({
-      tone: rollout.rolloutState === RolloutState.HALTED ? 'bad' : 'warn',
-      title: `${rollout.family} ${revisionOf(rollout.family, rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
-      detail: (!isStopped && waiting) || describeCause(rollout),
-      to: paths.rollout(rollout.id),
-    })
-  }
+  items.push(...open.filter(needsOperator).map(rolloutItem))
   for (const { id, debt } of unreviewed) {
     items.push({
       tone: 'warn',
@@ -108,16 +119,7 @@ export function attentionItems(
     })
   }
   items.push(...agentItems(fleet, unhealthyFailing))
-  for (const { filter, agents } of fleet.conditions) {
-    const detail = ADVICE.get(filter)
-    if (detail && agents > 0n)
-      items.push({
-        tone: filter === 'losing data' || filter === 'exports nothing' ? 'bad' : 'warn',
-        title: `${plural(agents, 'agent')}: ${filter}`,
-        detail,
-        to: paths.agents({ state: filter }),
-      })
-  }
+  items.push(...conditionItems(fleet.conditions))
   if (missing > 0n) {
     items.push({
       tone: 'warn',

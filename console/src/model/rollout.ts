@@ -64,11 +64,14 @@ export const rolloutTitle = ({ family, from, to }: Rollout) =>
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 
+export const failed = (counts: Counts | undefined) =>
+  sum(buckets(counts, true).flatMap(({ tone, value }) => (tone === 'bad' ? [value] : [])))
+
 /** What a rollout's page leads with. Agents whose config does not change say nothing about the revision. */
 export function headline(counts: Counts | undefined): { figure: string; text: string } {
   const changed = (counts?.members ?? 0n) - (counts?.unchanged ?? 0n)
-  const failed = sum(buckets(counts, true).flatMap(({ tone, value }) => (tone === 'bad' ? [value] : [])))
-  if (failed > 0n) return { figure: `${count(failed)} of ${count(changed)}`, text: 'changed agents failed' }
+  if (failed(counts) > 0n)
+    return { figure: `${count(failed(counts))} of ${count(changed)}`, text: 'changed agents failed' }
   if (changed <= 0n) return { figure: 'No agent', text: 'needs a new config' }
   return { figure: percent(counts?.converged ?? 0n, changed), text: `of ${plural(changed, 'changed agent')} converged` }
 }

@@ -8,9 +8,12 @@ import { sum } from '../../model/format'
 import { Loaded, Skeleton } from '../../ui/Loaded'
 import { Empty, ToneIcon } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
+import { OPEN_ROLLOUTS } from './cards'
+
+const ITEMS_SHOWN = 30
 
 export function Attention({ fleet }: { fleet: FleetSummary }) {
-  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
+  const open = useApi(rpc.listRollouts, OPEN_ROLLOUTS)
   const unreviewed = useApi(rpc.listRollouts, { unreviewed: true, pageSize: 10 }, { poll: POLL.slow })
   const cluster = useApi(rpc.getCluster, {}, { poll: POLL.slow })
   const hasUnhealthy = fleet.connected > fleet.healthy
@@ -19,8 +22,8 @@ export function Attention({ fleet }: { fleet: FleetSummary }) {
     { state: 'failing', by: 'link' },
     { poll: fleetPoll(fleet.agents), enabled: hasUnhealthy },
   )
-  // The same requests as those of the totals above, so they are sent once.
-  const outliers = useApi(rpc.listOutliers, { pageSize: 1 }, { poll: POLL.never })
+  const outliers = useApi(rpc.listOutliers, { pageSize: 1 }, { poll: POLL.slow })
+  // The answers above poll the same request.
   const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.never })
   return (
     <Card title="Needs attention" flush>
@@ -40,7 +43,7 @@ export function Attention({ fleet }: { fleet: FleetSummary }) {
           if (items.length === 0) return <Empty title="Nothing is waiting for an operator" />
           return (
             <ul className="list">
-              {items.map(({ tone, title, detail, to }) => (
+              {items.slice(0, ITEMS_SHOWN).map(({ tone, title, detail, to }) => (
                 <li key={to + title}>
                   <Link to={to}>
                     <ToneIcon tone={tone} />

@@ -4,11 +4,10 @@ import { useTeams } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
 import { FleetMap } from '../../components/FleetMap'
-import { LeakVerdicts } from '../../components/LeakVerdicts'
 import { Unreadable } from '../../components/Unreadable'
 import type { FleetSummary } from '../../gen/muster/v1/agents_pb'
 import { locationKey } from '../../model/fleetMap'
-import { count, percent } from '../../model/format'
+import { count } from '../../model/format'
 import { term } from '../../model/selector'
 import { agentStatus, enumLabel } from '../../model/status'
 import { DriftKind } from '../../gen/muster/v1/types_pb'
@@ -17,10 +16,9 @@ import { Loaded } from '../../ui/Loaded'
 import { BarList } from '../../ui/Meter'
 import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
-import { Stat } from '../../ui/Stat'
+import { Answers } from './Answers'
 import { Attention } from './Attention'
 import { Errors, Rollouts } from './cards'
-import { ComplianceStat, CoverageStat, ExportedStat, OutlierStat } from './InsightStats'
 import { TeamOverview } from './TeamOverview'
 
 const VERSIONS_SHOWN = 6
@@ -39,46 +37,11 @@ function FleetOverview() {
 
   return (
     <Page title="Overview">
-      <LeakVerdicts />
+      <Answers />
       <Loaded query={summary}>
         {(fleet) => (
           <>
             <Unreadable partitions={fleet.unreadable} />
-            <div className="stats">
-              <Stat label="Agents" value={fleet.agents} note="in the inventory" to={paths.agents()} />
-              <Stat
-                label="Connected"
-                value={fleet.connected}
-                note={`${percent(fleet.connected, fleet.agents)} of agents`}
-                to={paths.agents({ state: 'connected' })}
-              />
-              <Stat
-                label="Healthy"
-                value={fleet.healthy}
-                tone="ok"
-                note={`${percent(fleet.healthy, fleet.connected)} of connected`}
-                to={paths.agents({ state: 'healthy' })}
-              />
-              <Stat
-                label="Unhealthy"
-                value={fleet.unhealthy}
-                tone="bad"
-                note="by their last report"
-                to={paths.agents({ state: 'unhealthy' })}
-              />
-              <Stat
-                label="Lost"
-                value={fleet.lost}
-                tone="warn"
-                note="stopped reporting"
-                to={paths.agents({ state: 'lost' })}
-              />
-              <Stat label="Shut down" value={fleet.left} note="left cleanly" to={paths.agents({ state: 'left' })} />
-              <ExportedStat />
-              <OutlierStat />
-              <CoverageStat />
-              <ComplianceStat />
-            </div>
             <div className="grid-2">
               <Attention fleet={fleet} />
               <Errors />

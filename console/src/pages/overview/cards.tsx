@@ -12,6 +12,10 @@ import { Card } from '../../ui/Page'
 
 const ERRORS_SHOWN = 5
 const ROLLOUTS_SHOWN = 4
+const OPEN_SHOWN = 20
+
+/** The largest page, so that a halted rollout is not hidden behind newer ones. */
+export const OPEN_ROLLOUTS = { openOnly: true, pageSize: 1000 }
 
 export function Errors() {
   const errors = useApi(rpc.listErrors, { limit: ERRORS_SHOWN }, { poll: POLL.slow })
@@ -58,7 +62,7 @@ export function Errors() {
 
 /** Open rollouts, or the latest ones when none is open. */
 export function Rollouts() {
-  const open = useApi(rpc.listRollouts, { openOnly: true, pageSize: 20 })
+  const open = useApi(rpc.listRollouts, OPEN_ROLLOUTS)
   const idle = open.data?.rollouts.length === 0
   const recent = useApi(rpc.listRollouts, { pageSize: ROLLOUTS_SHOWN }, { enabled: idle })
   return (
@@ -66,7 +70,7 @@ export function Rollouts() {
       <Loaded query={idle ? recent : open}>
         {({ rollouts }) => (
           <RolloutTable
-            rollouts={rollouts}
+            rollouts={rollouts.slice(0, OPEN_SHOWN)}
             empty={
               <Empty title="No rollouts yet">
                 Preview a <Link to="/families">family</Link> to start one.

@@ -1,0 +1,83 @@
+import { create, type MessageInitShape } from '@bufbuild/protobuf'
+import { expect, test } from 'vitest'
+import { FleetSummarySchema, GroupAgentsResponseSchema } from '../gen/muster/v1/agents_pb'
+import { LeaksSchema, Protection } from '../gen/muster/v1/leaks_pb'
+import { ComplianceSchema } from '../gen/muster/v1/overlays_pb'
+import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../gen/muster/v1/types_pb'
+import { FlowMapSchema, FlowNodeKind } from '../gen/muster/v1/usage_pb'
+import { isFlowing, isProtected, whatChanges, whatRuns, type Claim } from './answers'
+
+const lead = ([first]: Claim[]) => `${first?.tone} ${first?.to}`
+const unreadable = [{ name: 'p1' }]
+
+test('what runs is green unless an agent needs an operator or cannot be read', () => {
+  const well = { value: 'connected', agents: 3n, connected: 3n, healthy: 3n }
+  const runs = (links: MessageInitShape<typeof GroupAgentsResponseSchema>, filter = 'local config', missing = 0n) =>
+    lead(
+      whatRuns(
+        create(GroupAgentsResponseSchema, links),
+        create(FleetSummarySchema, { conditions: [{ filter, agents: 1n }] }),
+        missing,
+      ),
+    )
+  expect(runs({ groups: [well, { value: 'left', agents: 9n }] })).toBe('ok /agents?state=healthy')
+  expect(runs({ groups: [well, { value: 'lost', agents: 1n }] })).toBe('warn /agents?state=lost')
+  expect(runs({ groups: [{ ...well, healthy: 2n }] })).toBe('bad /agents?state=unhealthy')
+  expect(runs({ groups: [{ ...well, failed: 1n }] })).toBe('bad /agents?state=failing')
+  expect(runs({ groups: [{ ...well, drifted: 1n }] })).toBe('warn /agents?state=drifted')
+  expect(runs({ groups: [well] }, 'restart loop')).toBe('warn /agents?state=restart+loop')
+  expect(runs({ groups: [well] }, 'late', 1n)).toBe('warn /coverage?kind=missing')
+  expect(runs({ groups: [well], unreadable })).toBe('warn /agents')
+  expect(runs({})).toBe('info /connect')
+})
+
+test('data flows only if every sender is measured, and none loses it or exports nothing', () => {
+  const flows = (changes: object, idle = 0n, rest = {}) => {
+    const traffic = { agents: 2n, measured: 2n, rates: [{ perSecond: 5 }], ...changes }
+    const nodes = [FlowNodeKind.SOURCE, FlowNodeKind.ROLE, FlowNodeKind.DESTINATION].map((kind) => ({ kind, traffic }))
+    return lead(isFlowing(create(FlowMapSchema, { nodes, agents: 3n, measured: 2n, ...rest }), idle))
+  }
+  expect(flows({})).toBe('ok /flows')
+  expect(flows({}, 2n)).toBe('bad /agents?state=exports+nothing')
+  expect(flows({ losing: 1n })).toBe('bad /agents?state=losing+data')
+  expect(flows({ failed: 1 })).toBe('warn /flows')
+  expect(flows({ measured: 1n })).toBe('info /usage')
+  expect(flows({ rates: [{ perSecond: 0 }] })).toBe('info /flows')
+  expect(flows({}, 0n, { unreadable })).toBe('warn /agents')
+  expect(flows({}, 0n, { nodes: [] })).toBe('info /flows')
+})
+
+test('the worst verdict or violation says whether it is protected', () => {
+  const { PROTECTED, EXPOSED, UNKNOWN, COUNTED, EXEMPT } = Protection
+  const protects = (verdicts: Protection[], changes = {}, removed = false) => {
+    const overlays = verdicts.map((protection) => ({ removed, verdict: { protection } }))
+    const compliance = create(ComplianceSchema, { rules: ['mask'], agents: 2n, compliant: 2n, ...changes })
+    return lead(isProtected(create(LeaksSchema, { overlays }), compliance))
+  }
+  expect(protects([PROTECTED])).toBe('ok /leaks')
+  expect(protects([PROTECTED, EXPOSED])).toBe('bad /leaks')
+  expect(protects([PROTECTED, UNKNOWN])).toBe('warn /leaks')
+  for (const unproven of [[], [COUNTED], [EXEMPT]]) expect(protects(unproven)).toBe('info /leaks')
+  expect(protects([PROTECTED], {}, true)).toBe('info /leaks')
+  expect(protects([EXPOSED], {}, true)).toBe('bad /leaks')
+  expect(protects([PROTECTED], { compliant: 1n, violating: 1n })).toBe('bad /compliance')
+  expect(protects([PROTECTED], { compliant: 1n, unknown: 1n })).toBe('warn /compliance')
+  expect(protects([PROTECTED], { unreadable })).toBe('warn /agents')
+})
+
+test('the rollout that needs an operator leads what is changing', () => {
+  const { RUNNING, PAUSED, HALTED, ROLLING_BACK } = RolloutState
+  const changes = (states: RolloutState[], crashed = 0n) =>
+    lead(
+      whatChanges(
+        states.map((rolloutState, id) => create(RolloutSchema, { id: String(id), rolloutState, total: { crashed } })),
+      ),
+    )
+  expect(changes([])).toBe('ok /rollouts')
+  expect(changes([RUNNING])).toBe('ok /rollouts/0')
+  expect(changes([RUNNING], 1n)).toBe('warn /rollouts/0')
+  expect(changes([RUNNING, ROLLING_BACK])).toBe('info /rollouts/1')
+  expect(changes([RUNNING, PAUSED])).toBe('warn /rollouts/1')
+  expect(changes([RUNNING, PAUSED, HALTED])).toBe('bad /rollouts/2')
+})
