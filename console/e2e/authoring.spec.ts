@@ -67,7 +67,7 @@ test("the editor warns of a selector's unknown key, and ignores an overlay's rol
   await server.apply([plan('quick'), family(), OVERLAY].join('---\n'))
   await server.rollOut('logs', 'quick')
   await page.goto('/overlays/mask')
-  await button(page, 'Preview v1').click()
+  await button(page, 'Preview r1').click()
   await expect(card(page, 'Leak tests')).toContainText(/\d+ not run/)
 
   await page.goto('/families/logs/edit')

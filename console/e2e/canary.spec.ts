@@ -111,6 +111,6 @@ test('one operator promotes a canary, and can take a first rollout back', async 
     await choosePlan('reviewed')
     await expect(page.getByText('needs a second operator')).toBeVisible()
     await act(page, 'Start rollout')
-    await expect(button(page, 'Pass sre')).toHaveAccessibleDescription(/another operator must pass/)
+    await expect(button(page, 'Promote for sre')).toHaveAccessibleDescription(/another operator must promote/)
   })
 })

@@ -9,8 +9,8 @@ test.use({ requireTokens: true })
 
 const notice = (page: Page, tone: string) => page.getByRole('main').locator(`.notice[data-tone=${tone}]`)
 
-async function rollOut(page: Page, version: string) {
-  await expect(heading(page, `Preview of ${version}`)).toBeVisible()
+async function rollOut(page: Page, revision: string) {
+  await expect(heading(page, `Preview of ${revision}`)).toBeVisible()
   const first = page.url()
   await page.getByLabel('Plan', { exact: true }).selectOption('quick')
   await expect(page).not.toHaveURL(first)
@@ -29,7 +29,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await signIn(page, await server.operatorToken('editor'))
   await expect(page.getByRole('main')).toContainText('Nothing is counted yet')
   await act(page, 'Find sensitive data')
-  await rollOut(page, 'v1')
+  await rollOut(page, 'r1')
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 2')).toBeVisible()
 
@@ -43,7 +43,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await act(page, 'Mask')
   await expect(page.getByText('+ sensitive.action: mask')).toBeInViewport()
   await expect(page.getByRole('main')).not.toContainText('muster.count')
-  await rollOut(page, 'v2')
+  await rollOut(page, 'r2')
   await expect(card(page, 'Certificate')).toContainText('Protected: 2 collectors')
   await expect(notice(page, 'warn')).toHaveCount(0)
   await goTo(page, 'Overview')
@@ -85,8 +85,8 @@ test('a leak leads every page in red, and names its agent', async ({ page, serve
   await server.apply(await readFile(new URL('../../deploy/overlays/personal-data.yaml', import.meta.url), 'utf8'))
   await page.goto('/overlays/personal-data')
   await signIn(page, await server.operatorToken('editor'))
-  await button(page, 'Preview v1').click()
-  await rollOut(page, 'v1')
+  await button(page, 'Preview r1').click()
+  await rollOut(page, 'r1')
   await expect(card(page, 'Certificate').locator('.figure[data-tone=bad]')).toContainText('Exposed: ')
   const exposed = /Exposed: [\d,]+ records? leaked on 1 collector/
   await goTo(page, 'Overview')

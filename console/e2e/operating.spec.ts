@@ -131,7 +131,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await apply(family({ exporter: 'debug/broken' }))
     await rollouts.startRollout({ family: 'logs', plan: 'quick' })
     await goTo(page, 'Overview')
-    await palette('halt', /^Halt logs r2 → r3/)
+    await palette('withdraw', /^Withdraw logs r2 → r3/)
     await expect(dialog).toHaveAccessibleName('Withdraw logs r2 → r3')
     await button(dialog, 'Cancel').click()
     await expect(dialog).toBeHidden()

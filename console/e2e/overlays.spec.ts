@@ -40,8 +40,8 @@ test('one overlay takes two families from a violation to a certificate', async (
     await typeManifest(page, (await readFile(SHIPPED, 'utf8')).replace('\nspec:\n', '\nspec:\n  approvals: 1\n'))
     await expect(button(page, 'Save')).toBeEnabled()
     await act(page, 'Save', { Note: 'Audit finding' })
-    await button(page, 'Preview v1').click()
-    await expect(heading(page, 'Preview of v1')).toBeVisible()
+    await button(page, 'Preview r1').click()
+    await expect(heading(page, 'Preview of r1')).toBeVisible()
     const first = page.url()
     await page.getByLabel('Plan', { exact: true }).selectOption('reviewed')
     await expect(page).not.toHaveURL(first)
@@ -57,10 +57,10 @@ test('one overlay takes two families from a violation to a certificate', async (
     await page.waitForURL('/')
     await signIn(page, await server.operatorToken('approver'))
     await card(page, 'Needs attention')
-      .getByRole('link', { name: /overlay\/mask-emails v1 is awaiting approval/ })
+      .getByRole('link', { name: /overlay\/mask-emails r1 is awaiting approval/ })
       .click()
     await link(page, 'Show the overlay').click()
-    await expect(heading(page, 'Version v1')).toBeVisible()
+    await expect(heading(page, 'Revision r1')).toBeVisible()
     await act(page, 'Approve', { Reason: 'Checked the pattern' })
   })
 
@@ -72,11 +72,11 @@ test('one overlay takes two families from a violation to a certificate', async (
       await expect(page.getByText('Part of the overlay rollout')).toBeVisible()
       await expect(button(page, 'Halt')).toBeEnabled()
       await expect(page.getByRole('button', { name: /^(Pause|Resume|Undo)$/ })).toHaveCount(0)
-      await act(page, 'Pass security', { Reason: 'No addresses arrive' })
+      await act(page, 'Promote for security', { Reason: 'No addresses arrive' })
       await page.goBack()
     }
     await expect(rolloutStatus(page)).toHaveText('completed')
-    await expect(card(page, 'Adoption')).toContainText('2 of 2')
+    await expect(card(page, 'Delivered to')).toContainText('2 of 2')
   })
 
   await test.step('download the certificate', async () => {
@@ -87,8 +87,8 @@ test('one overlay takes two families from a violation to a certificate', async (
   })
 
   await test.step('see the overlay in a family, and no gap left', async () => {
-    await link(card(page, 'Adoption'), 'logs').click()
-    await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails v1')
+    await link(card(page, 'Delivered to'), 'logs').click()
+    await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails r1')
     await goTo(page, 'Protection', 'Compliance')
     await expect(card(page, 'Violations')).toContainText('No violations')
     await expect(page.getByRole('main')).toContainText('can show 100% while a certificate lists')

@@ -56,7 +56,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
       .getByRole('link', { name: /pii r1 is awaiting approval/ })
       .click()
     await act(page, 'Approve', { Reason: 'Checked the pattern' })
-    await act(page, 'Pass security', { Reason: 'No card numbers on the canary' })
+    await act(page, 'Promote for security', { Reason: 'No card numbers on the canary' })
     await expect(rolloutStatus(page)).toHaveText('completed')
     await expect(page.getByRole('img', { name: /^6 of 6 agents converged/ })).toBeVisible()
   })

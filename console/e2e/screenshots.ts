@@ -76,7 +76,7 @@ test('screenshots', async ({ page }) => {
 
     await page.emulateMedia({ colorScheme: 'dark' })
     await page.goto(`${origin}/rollouts/${id}`)
-    await expect(page.getByRole('button', { name: 'Pass sre-on-call' })).toBeVisible()
+    await expect(page.getByRole('button', { name: 'Promote for sre-on-call' })).toBeVisible()
     await expect(card(page, 'Timeline')).toContainText('wave 3')
     await expect(page.getByRole('main')).not.toContainText(/Waiting for|Watching/)
     await expect(card(page, 'Progress')).not.toContainText(/applying|pending pickup|soaking/)

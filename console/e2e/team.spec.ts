@@ -169,7 +169,7 @@ test("a team's editor is offered nothing that the server refuses", async ({ page
   await test.step('actions', async () => {
     const refused = {
       '/overlays': ['New overlay'],
-      '/overlays/mask': ['Edit', 'Delete', 'Preview v1'],
+      '/overlays/mask': ['Edit', 'Delete', 'Preview r1'],
       '/compliance': ['New policy', 'Edit', 'Delete'],
       '/plans': ['New plan', 'Edit', 'Delete'],
       '/agents?lacks=processor:redaction': ['Fix with an overlay'],

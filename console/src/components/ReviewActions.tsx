@@ -2,8 +2,8 @@ import { useAuthorDenial } from '../api/caller'
 import { call, rpc } from '../api/client'
 import { session } from '../api/session'
 import { Permission } from '../gen/muster/v1/types_pb'
-import { shortHash } from '../model/format'
-import { overlayName, revisionOf } from '../model/overlay'
+import { revision, shortHash } from '../model/format'
+import { overlayName } from '../model/overlay'
 import { Action } from '../ui/Action'
 import type { Variant } from '../ui/Button'
 import { TextField } from '../ui/fields'
@@ -21,7 +21,7 @@ export function Approve({
   ...request
 }: Subject & { plan: string; revisionHash: string; author?: string; variant?: Variant; disabledReason?: string }) {
   const ownWork = useAuthorDenial(author)
-  const name = `${request.family} ${revisionOf(request.family, request.revision)}`
+  const name = `${request.family} ${revision(request.revision)}`
   return (
     <Action
       label="Approve"
@@ -49,7 +49,7 @@ export function Approve({
 }
 
 export function Reject({ disabledReason, ...request }: Subject & { disabledReason?: string }) {
-  const name = `${request.family} ${revisionOf(request.family, request.revision)}`
+  const name = `${request.family} ${revision(request.revision)}`
   return (
     <Action
       label="Reject"

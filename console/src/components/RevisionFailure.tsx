@@ -1,8 +1,7 @@
 import type { ReactNode } from 'react'
 import { Link } from 'react-router'
 import type { RevisionSummary } from '../gen/muster/v1/families_pb'
-import { plural, printable } from '../model/format'
-import { revisionOf } from '../model/overlay'
+import { plural, printable, revision as revisionLabel } from '../model/format'
 import { failureLabel } from '../model/revisions'
 import { paths } from '../paths'
 import { Message } from '../ui/Message'
@@ -24,7 +23,7 @@ export function FailureNotice({ family, revision: { number, failure }, tone = 'b
   const { agents, cause, error, rollout } = failure
   const failed = agents > 0n ? ` after it failed on ${plural(agents, 'agent')}` : ''
   return (
-    <Notice tone={tone} title={`${revisionOf(family, number)} was ${failureLabel(failure)}${failed}`} action={action}>
+    <Notice tone={tone} title={`${revisionLabel(number)} was ${failureLabel(failure)}${failed}`} action={action}>
       {error && <code className="block">{printable(error)}</code>}
       <Message text={cause && `${cause.replace(/\.$/, '')}. `} />
       {readable && <Link to={paths.rollout(rollout)}>See the rollout</Link>}

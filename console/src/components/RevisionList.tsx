@@ -2,7 +2,6 @@ import { useState } from 'react'
 import { Link } from 'react-router'
 import type { RevisionSummary } from '../gen/muster/v1/families_pb'
 import { revision } from '../model/format'
-import { revisionOf, version } from '../model/overlay'
 import { revisionBadge } from '../model/revisions'
 import { Badge } from '../ui/Badge'
 import { Button } from '../ui/Button'
@@ -12,8 +11,6 @@ import { Time } from '../ui/Time'
 const REVISIONS_STEP = 10
 
 interface Props {
-  title: string
-  family: string
   revisions: RevisionSummary[]
   current: bigint
   href: (number: bigint) => string
@@ -21,22 +18,22 @@ interface Props {
 
 function describe({ note, original, overlays }: RevisionSummary): string {
   if (original === 0n) return note
-  const names = overlays.map((overlay) => `${overlay.name} ${version(overlay.version)}`)
+  const names = overlays.map((overlay) => `${overlay.name} ${revision(overlay.version)}`)
   return `${revision(original)} with ${names.join(', ') || 'no overlay'}`
 }
 
-/** The revisions of a family, or the versions of an overlay. */
-export function RevisionList({ title, family, revisions, current, href }: Props) {
+/** The revisions of a family or an overlay. */
+export function RevisionList({ revisions, current, href }: Props) {
   const [shown, setShown] = useState(REVISIONS_STEP)
   return (
-    <Card title={title} flush>
+    <Card title="Revisions" flush>
       <ul className="list">
         {revisions.slice(0, shown).map((summary) => (
           <li key={summary.number}>
             <Link to={href(summary.number)} aria-current={summary.number === current ? 'true' : undefined}>
               <span className="grow">
                 <span className="row between">
-                  <strong>{revisionOf(family, summary.number)}</strong>
+                  <strong>{revision(summary.number)}</strong>
                   <Badge {...revisionBadge(summary)} />
                 </span>
                 <span className="clamp">{describe(summary)}</span>

@@ -3,18 +3,10 @@ import { revision } from '../model/format'
 import { Card } from '../ui/Page'
 import { ConfigChanges } from './ConfigChanges'
 
-export function SettingChanges({
-  from,
-  changes,
-  label = revision,
-}: {
-  from: bigint
-  changes: ConfigChange[]
-  label?: typeof revision
-}) {
+export function SettingChanges({ from, changes }: { from: bigint; changes: ConfigChange[] }) {
   if (changes.length === 0) return null
   return (
-    <Card title="Settings" aside={from > 0n && `Compared with ${label(from)}`} flush>
+    <Card title="Settings" aside={from > 0n && `Compared with ${revision(from)}`} flush>
       <ConfigChanges label="Changed settings" changes={changes} />
     </Card>
   )

@@ -1,8 +1,8 @@
 import { Link } from 'react-router'
 import { useReadsFleet } from '../api/caller'
 import type { OverlayRef } from '../gen/muster/v1/overlay_types_pb'
-import { count } from '../model/format'
-import { overlayName, revisionOf, version } from '../model/overlay'
+import { count, revision as revisionLabel } from '../model/format'
+import { overlayName } from '../model/overlay'
 import { paths, type AgentFilter } from '../paths'
 import { useReadsFamily } from './useReadsFamily'
 
@@ -40,7 +40,7 @@ export function RevisionLink({ family, number }: { family: string; number: bigin
   if (number === 0n) return <span className="muted">none</span>
   return (
     <FamilyLink name={family} revision={number}>
-      {revisionOf(family, number)}
+      {revisionLabel(number)}
     </FamilyLink>
   )
 }
@@ -68,7 +68,7 @@ export function OverlayLinks({ overlays }: { overlays: OverlayRef[] }) {
     <span className="inline-list">
       {overlays.map((overlay) => (
         <Link key={overlay.name} to={paths.overlay(overlay.name, overlay.version)}>
-          {overlay.name} {version(overlay.version)}
+          {overlay.name} {revisionLabel(overlay.version)}
         </Link>
       ))}
     </span>

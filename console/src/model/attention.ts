@@ -2,8 +2,7 @@ import type { FleetSummary } from '../gen/muster/v1/agents_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
 import { paths } from '../paths'
-import { plural, sum } from './format'
-import { revisionOf } from './overlay'
+import { plural, revision, sum } from './format'
 import { describeCause, describeWaiting } from './reasons'
 import { needsOperator } from './rollout'
 import { agentStatus, rolloutStatus, type Tone } from './status'
@@ -66,7 +65,7 @@ export function rolloutItem(rollout: Rollout): AttentionItem {
   const isStopped = [RolloutState.PAUSED, RolloutState.HALTED].includes(rollout.rolloutState)
   return {
     tone: rollout.rolloutState === RolloutState.HALTED ? 'bad' : 'warn',
-    title: `${rollout.family} ${revisionOf(rollout.family, rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
+    title: `${rollout.family} ${revision(rollout.to)} is ${running ? 'waiting for an operator' : rolloutStatus(rollout.rolloutState).label}`,
     detail: (!isStopped && waiting) || describeCause(rollout),
     to: paths.rollout(rollout.id),
   }

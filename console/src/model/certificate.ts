@@ -1,7 +1,7 @@
 import type { Caveat, CertificateAgent, CertificateSummary } from '../gen/muster/v1/proof_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
-import { count, plural } from './format'
-import { overlayName, revisionOf } from './overlay'
+import { count, plural, revision as revisionLabel } from './format'
+import { overlayName } from './overlay'
 import { bucketLabel, buckets, bucketTone } from './rollout'
 import type { Status } from './status'
 
@@ -9,7 +9,7 @@ import type { Status } from './status'
 const VERIFIED = ['converged', 'unchanged', 'applied']
 
 export function verdict({ family, revision, members, exceptions }: CertificateSummary): string {
-  const what = revisionOf(family, revision)
+  const what = revisionLabel(revision)
   if (members === 0n) return `No agent needed ${what}`
   const share = exceptions > 0n ? `${count(members - exceptions)} of ` : members > 1n ? 'All ' : ''
   return `${share}${plural(members, 'agent')} ran ${what}${exceptions > 0n ? `, with ${plural(exceptions, 'exception')}` : ''}`

@@ -58,7 +58,7 @@ export const describeMatches = (counts: LeakCounts | undefined) =>
 /** An overlay's manifest with another `spec.sensitive.action`. */
 export function withAction(yaml: string, action: 'count' | 'mask'): string {
   const document = parseDocument(yaml)
-  if (!document.hasIn(['spec', 'sensitive'])) throw new Error('The latest version of this overlay has no patterns.')
+  if (!document.hasIn(['spec', 'sensitive'])) throw new Error('The latest revision of this overlay has no patterns.')
   document.setIn(['spec', 'sensitive', 'action'], action)
   return document.toString({ lineWidth: 0 })
 }

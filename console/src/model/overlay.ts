@@ -1,5 +1,4 @@
 import type { RevisionSummary } from '../gen/muster/v1/families_pb'
-import { revision } from './format'
 
 const PREFIX = 'overlay/'
 
@@ -8,11 +7,6 @@ export const overlayKey = (name: string) => PREFIX + name
 
 /** The name of the overlay that `family` stands for, or `undefined` for an ordinary family. */
 export const overlayName = (family: string) => (family.startsWith(PREFIX) ? family.slice(PREFIX.length) : undefined)
-
-export const version = (number: bigint) => (number > 0n ? `v${number}` : 'none')
-
-/** `r3` for a family, and `v3` for an overlay. */
-export const revisionOf = (family: string, number: bigint) => (overlayName(family) ? version : revision)(number)
 
 /** The file that Muster generates in each role of a revision that has overlays. */
 export const GENERATED_FILE = '~muster-overlays.yaml'

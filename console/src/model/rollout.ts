@@ -1,7 +1,6 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
 import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
-import { count, percent, plural, sum } from './format'
-import { revisionOf } from './overlay'
+import { count, percent, plural, revision, sum } from './format'
 import { rolloutStatus, type Tone } from './status'
 
 type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
@@ -60,7 +59,7 @@ export const bucketTone = (bucket: string): Tone | undefined =>
   Object.values(BUCKETS).find(([name]) => name === bucket)?.[1]
 
 export const rolloutTitle = ({ family, from, to }: Rollout) =>
-  `${family} ${from > 0n ? `${revisionOf(family, from)} → ` : ''}${revisionOf(family, to)}`
+  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 
@@ -115,13 +114,19 @@ const VERB_LABELS: Record<Verb, string> = {
 }
 
 /** Rolling back a return brings the change back, so a second click on Undo must not do that. */
-export const verbLabel = ({ back }: Rollout, verb: Verb) =>
-  back && verb === 'rollback' ? 'Roll back' : VERB_LABELS[verb]
+export function verbLabel({ back, rolloutState }: Rollout, verb: Verb): string {
+  if (rolloutState === AWAITING_APPROVAL) return 'Withdraw'
+  return back && verb === 'rollback' ? 'Roll back' : VERB_LABELS[verb]
+}
 
-/** The verbs that the rollout may ever take. An overlay's rollout controls the ones that it started, except for a halt. */
+/** The verbs that have a button. An overlay's rollout controls the ones that it started, except for a halt. */
 export function verbsOf(rollout: Rollout): Verb[] {
   if (!isOpen(rollout)) return []
-  return rollout.parent || rollout.rolloutState === AWAITING_APPROVAL ? ['halt'] : (Object.keys(VERB_LABELS) as Verb[])
+  const state = rollout.rolloutState
+  if (rollout.parent || state === AWAITING_APPROVAL) return ['halt']
+  // Both stop the offers, so Halt is there only when Pause cannot act.
+  const halts = ALLOWED_IN.halt.includes(state) && !ALLOWED_IN.pause.includes(state)
+  return (Object.keys(VERB_LABELS) as Verb[]).filter((verb) => verb !== 'halt' || halts)
 }
 
 /** Why the rollout's state rules out a verb, or `undefined` if it does not. */

@@ -1,7 +1,6 @@
 import type { AuditEntry } from '../gen/muster/v1/admin_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
-import { capitalize } from './format'
-import { revisionOf } from './overlay'
+import { capitalize, revision } from './format'
 import { rolloutStatus, type Tone } from './status'
 
 export interface TimelineEvent {
@@ -65,7 +64,7 @@ export function timeline(rollout: Rollout, entries: AuditEntry[]): TimelineEvent
   // The audit log files an approval under its revision.
   const approvals = rollout.approvals.map(({ atMs, by, reason }): TimelineEvent => ({
     atMs,
-    title: `${revisionOf(rollout.family, rollout.to)} approved`,
+    title: `${revision(rollout.to)} approved`,
     tone: 'ok',
     by,
     detail: reason,

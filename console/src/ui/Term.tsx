@@ -2,7 +2,7 @@ const TERMS = new Map([
   ['Family', 'A set of collector configs that you review and roll out together.'],
   ['Role', 'One config of a family, with the selector of the agents that get it.'],
   ['Roles', 'Each role is one config, with the selector of the agents that get it.'],
-  ['Revision', 'One saved version of a family. Saving delivers nothing.'],
+  ['Revision', 'One saved state of a family or an overlay. Saving delivers nothing.'],
   ['Stable', 'The last revision whose rollout completed. New agents get it.'],
   ['Target', 'The revision that is being rolled out, or else the stable one.'],
   ['Latest', 'The revision that was saved last. It may not run anywhere.'],

@@ -5,9 +5,8 @@ import { call, rpc } from '../../api/client'
 import { namedQuery, useApi } from '../../api/query'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { loadRevisions } from '../../components/useRevisions'
-import { parseRevision } from '../../model/format'
+import { parseRevision, revision as revisionLabel } from '../../model/format'
 import { hasRevisions, objectKey, type Kind } from '../../model/objects'
-import { revisionOf } from '../../model/overlay'
 import { recentFailures, startingRevision } from '../../model/revisions'
 import { overlayAdding, PLAN_TEMPLATE, POLICY_TEMPLATE } from '../../model/templates'
 import { paths } from '../../paths'
@@ -92,7 +91,7 @@ function StoredEditor(subject: Subject) {
 /** Says which revision the text came from, and what failed since the stable one. */
 function Origin({ family, history: { revisions, stable, latest, from } }: { family: string; history: History }) {
   const canary = useUrlState().get('canary')
-  const name = (number: bigint) => revisionOf(family, number)
+  const name = (number: bigint) => revisionLabel(number)
   const startFrom = (revision: bigint) => (
     <LinkButton to={paths.editFamily(family, { revision, canary })}>Start from {name(revision)}</LinkButton>
   )

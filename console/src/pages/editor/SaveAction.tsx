@@ -2,7 +2,7 @@ import { useNavigate } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { readManifest } from '../../model/manifest'
 import { expectations, objectKey } from '../../model/objects'
-import { revisionOf } from '../../model/overlay'
+import { revision } from '../../model/format'
 import { paths } from '../../paths'
 import { Action, type Submission } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
@@ -35,7 +35,7 @@ export function SaveAction({ text, expected, draft, disabledReason, list }: Prop
     const saved = results.find((result) => result.revision > 0n)
     const family = saved && objectKey(saved.kind.toLowerCase(), saved.name)
     await navigate(family ? paths.family(family, { canary }) : list, { state: SAVED })
-    return family ? `Saved ${family} ${revisionOf(family, saved.revision)}. Preview it to start a rollout.` : 'Saved.'
+    return family ? `Saved ${family} ${revision(saved.revision)}. Preview it to start a rollout.` : 'Saved.'
   }
 
   return (

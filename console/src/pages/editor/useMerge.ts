@@ -1,7 +1,7 @@
 import { useState } from 'react'
 import type { GetManifestResponse } from '../../gen/muster/v1/families_pb'
 import { mergeTexts } from '../../model/merge'
-import { revisionOf } from '../../model/overlay'
+import { revision } from '../../model/format'
 
 /** The object that is being edited. */
 export interface Stored {
@@ -23,7 +23,7 @@ export function useMerge(initialText: string, stored: Stored | undefined) {
   // An overlay's rollout adds a revision with the same text, which leaves nothing to merge.
   const base = latest && latest.yaml === start.base?.yaml ? latest : start.base
   const nameOf = ({ latestRevision }: GetManifestResponse) =>
-    latestRevision > 0n ? revisionOf(stored?.key ?? '', latestRevision) : 'the stored version'
+    latestRevision > 0n ? revision(latestRevision) : 'the stored version'
 
   return {
     text,

@@ -37,8 +37,6 @@ export function FamilySidebar({
   return (
     <div className="stack">
       <RevisionList
-        title="Revisions"
-        family={family.name}
         revisions={revisions}
         current={current}
         href={(number) => url.href({ revision: String(number), from: '' })}

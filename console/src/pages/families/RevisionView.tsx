@@ -10,7 +10,7 @@ import type { ConfigFile } from '../../gen/muster/v1/agents_pb'
 import type { Addon, Family, Revision, RoleCollector } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
-import { GENERATED_FILE, version } from '../../model/overlay'
+import { GENERATED_FILE } from '../../model/overlay'
 import { pipelineGraph, withoutCounting } from '../../model/pipeline'
 import { revisionBadge } from '../../model/revisions'
 import { COLLECTOR_FILE } from '../../model/versions'
@@ -25,7 +25,7 @@ import { VariablesCard } from './VariablesCard'
 export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
   const name = revisionLabel(revision.number)
   const approvals = revision.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
-  const origins = revision.overlays.map((overlay) => `${overlay.name} ${version(overlay.version)}`).join(', ')
+  const origins = revision.overlays.map((overlay) => `${overlay.name} ${revisionLabel(overlay.version)}`).join(', ')
   const withOrigin = (file: ConfigFile) =>
     file.name === GENERATED_FILE ? { ...file, note: `read-only, generated from the overlays ${origins}` } : file
   return (

@@ -10,7 +10,7 @@ import { TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { asManifests } from '../editor/validate'
 
-/** Stores the version after `latest`, and opens the preview of its rollout. */
+/** Stores the revision after `latest`, and opens the preview of its rollout. */
 function useSaveAndPreview() {
   const navigate = useNavigate()
   return async (name: string, latest: bigint, yaml: string, idempotencyKey: string, refreshPatterns = false) => {
@@ -60,7 +60,7 @@ export function StartMasking({ name, patterns }: { name: string; patterns: strin
       label="Mask"
       variant="primary"
       title={`Mask ${patterns.join(', ')}`}
-      description={`This saves a version of ${name} that replaces each match with ****. You then preview its rollout.`}
+      description={`This saves a revision of ${name} that replaces each match with ****. You then preview its rollout.`}
       permission={Permission.EDIT}
       wholeFleet
       run={async ({ idempotencyKey }) => {
@@ -79,7 +79,7 @@ export function Outdated({ name, reason }: { name: string; reason: string }) {
     <Action
       label="Refresh patterns"
       title={`Refresh ${name}`}
-      description="This generates the config of the latest version again. You then preview its rollout."
+      description="This generates the config of the latest revision again. You then preview its rollout."
       permission={Permission.EDIT}
       wholeFleet
       run={async ({ idempotencyKey }) => {

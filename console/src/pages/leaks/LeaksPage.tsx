@@ -165,14 +165,14 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
         />
       </Card>
       {sources.length > 0 && (
-        <Card title="Sources" flush>
-          <LongTable label={`Sources of ${name}`} rows={sources} rowId={sourceId} columns={SOURCE_COLUMNS} />
+        <Card title="Matching fields" flush>
+          <LongTable label={`Matching fields of ${name}`} rows={sources} rowId={sourceId} columns={SOURCE_COLUMNS} />
         </Card>
       )}
       {!leadsWithAgents && named}
       <small className="muted">
-        One detector masks and counts, so what it misses is in no figure. A record is counted at each collector that it
-        passes. Collectors that never connected are in no figure. {capitalize(leaks.limits)}.
+        Values that the patterns miss are neither masked nor counted. A record is counted at each collector that it
+        passes. Collectors that never connected are not included. {capitalize(leaks.limits)}.
       </small>
     </>
   )

@@ -2,9 +2,8 @@ import type { ReactNode } from 'react'
 import { Link } from 'react-router'
 import { FamilyLink } from '../../components/links'
 import type { AgentGap, LeakVerdict, OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
-import { capitalize, count, duration, plural, timestamp, withTimes } from '../../model/format'
+import { capitalize, count, duration, plural, revision, timestamp, withTimes } from '../../model/format'
 import { describeAgents, headline, matchedShare } from '../../model/leaks'
-import { version } from '../../model/overlay'
 import { protectionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import type { Column } from '../../ui/DataTable'
@@ -20,7 +19,7 @@ export function Verdict({ leaks, action }: { leaks: OverlayLeaks; action: ReactN
   const { label, tone } = headline(leaks)
   return (
     <Notice tone={tone} title={label} action={action}>
-      <Link to={paths.overlay(name)}>{name}</Link> {version(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
+      <Link to={paths.overlay(name)}>{name}</Link> {revision(leaks.version)} {masks ? 'masks' : 'counts'}{' '}
       {patterns.join(', ')}. {leaks.removed && <b>It has been removed, and no longer does. </b>}
       {verdict?.incomplete && <b>Incomplete: {withTimes(verdict.incomplete)}.</b>}
     </Notice>
@@ -90,7 +89,7 @@ export function Scope({ leaks: { verdict, period, total, absent } }: { leaks: Ov
             (pendingMs > 0n ? `; counts for the last ${duration(pendingMs)} are still to come` : ''),
           Records: total.matched > 0n && `${matchedShare(total)}; ${count(period.leaked)} should have been masked`,
           Masked: total.masked > 0n && `${plural(total.masked, 'record')}, by the native engine`,
-          'Other versions': period.otherVersions.map(version).join(', '),
+          'Other revisions': period.otherVersions.map(revision).join(', '),
         }}
       />
     </Card>

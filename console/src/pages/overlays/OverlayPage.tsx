@@ -8,8 +8,8 @@ import { RevisionList } from '../../components/RevisionList'
 import { usePreview } from '../../components/usePreview'
 import type { Adoption, Overlay } from '../../gen/muster/v1/overlays_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { count, parseRevision } from '../../model/format'
-import { overlayKey, version } from '../../model/overlay'
+import { count, parseRevision, revision as revisionLabel } from '../../model/format'
+import { overlayKey } from '../../model/overlay'
 import { rolloutTitle } from '../../model/rollout'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -47,7 +47,7 @@ export default function OverlayPage() {
       status={
         overlay && (
           <>
-            <Badge tone={overlay.stable > 0n ? 'ok' : 'muted'} label={`stable: ${version(overlay.stable)}`} />
+            <Badge tone={overlay.stable > 0n ? 'ok' : 'muted'} label={`stable: ${revisionLabel(overlay.stable)}`} />
             {overlay.owner && <Badge tone="muted" label={`team: ${overlay.owner}`} />}
             {overlay.source && <Badge tone="muted" label={`Git: ${overlay.source}`} />}
           </>
@@ -66,7 +66,7 @@ export default function OverlayPage() {
             <div className="stack">
               {overlay?.deleting && !overlay.rollout && (
                 <Notice tone="warn" title="The deletion is not rolled out">
-                  Families keep the overlay until you preview and roll out {version(overlay.latest)}.
+                  Families keep the overlay until you preview and roll out {revisionLabel(overlay.latest)}.
                 </Notice>
               )}
               {rollout && readsFleet && <LastRollout id={rollout} />}
@@ -79,8 +79,6 @@ export default function OverlayPage() {
             </div>
             <div className="stack">
               <RevisionList
-                title="Versions"
-                family={overlayKey(name)}
                 revisions={detail.versions}
                 current={number}
                 href={(other) => url.href({ version: String(other) })}
@@ -99,7 +97,7 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
   const preview = usePreview()
   const url = useUrlState()
   const back = shown < stable
-  const removed = deleting || (isRemoval && shown === latest) ? 'The latest version removes the overlay.' : undefined
+  const removed = deleting || (isRemoval && shown === latest) ? 'The latest revision removes the overlay.' : undefined
   const open = rollout ? `Rollout ${rollout} is open.` : undefined
   return (
     <>
@@ -107,7 +105,7 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
         label="Delete"
         variant="danger"
         title={`Delete the overlay ${name}`}
-        description="Stores a version that selects no family. Families keep the overlay until you roll that version out."
+        description="Stores a revision that selects no family. Families keep the overlay until you roll that revision out."
         permission={Permission.EDIT}
         wholeFleet
         disabledReason={source ? `The source ${source} owns this overlay.` : (removed ?? open)}
@@ -127,7 +125,7 @@ function Actions({ overlay, shown, isRemoval }: { overlay: Overlay; shown: bigin
         disabledReason={useDenial(undefined, true) ?? preview.busyReason}
         onClick={() => preview.open({ family: overlayKey(name), revision: shown, back })}
       >
-        {back ? 'Preview rollback to' : 'Preview'} {version(shown)}
+        {back ? 'Preview rollback to' : 'Preview'} {revisionLabel(shown)}
       </Button>
     </>
   )
@@ -157,15 +155,15 @@ function LastRollout({ id }: { id: string }) {
 function Adoptions({ families }: { families: Adoption[] }) {
   const adopted = families.filter((family) => family.version > 0n).length
   return (
-    <Card title="Adoption" aside={`${count(adopted)} of ${count(families.length)}`} flush>
+    <Card title="Delivered to" aside={`${count(adopted)} of ${count(families.length)}`} flush>
       <LongTable
-        label="Adoption"
+        label="Delivered to"
         rows={families.toSorted((a, b) => Number(a.version - b.version))}
         rowId={({ family }) => family}
         empty={<Empty title="It selects no family with a stable revision" />}
         columns={[
           { header: 'Family', layout: 'wrap', cell: ({ family }) => <FamilyLink name={family} /> },
-          { header: 'Version', cell: (family) => version(family.version) },
+          { header: 'Revision', cell: (family) => revisionLabel(family.version) },
         ]}
       />
     </Card>

@@ -5,8 +5,7 @@ import { rpc } from '../../api/client'
 import { useApi } from '../../api/query'
 import { RolloutLink } from '../../components/links'
 import type { Overlay } from '../../gen/muster/v1/overlays_pb'
-import { count } from '../../model/format'
-import { version } from '../../model/overlay'
+import { count, revision } from '../../model/format'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { LinkButton } from '../../ui/Button'
@@ -20,12 +19,12 @@ import { RenderAction } from './RenderAction'
 const COLUMNS: Column<Overlay>[] = [
   { header: 'Overlay', cell: ({ name }) => <Link to={paths.overlay(name)}>{name}</Link> },
   { header: 'Team', cell: ({ owner }) => owner },
-  { header: 'Stable', cell: ({ stable }) => version(stable) },
+  { header: 'Stable', cell: ({ stable }) => revision(stable) },
   {
     header: 'Latest',
     cell: ({ latest, deleting }) => (
       <>
-        {version(latest)} {deleting && <Badge tone="warn" label="removal" />}
+        {revision(latest)} {deleting && <Badge tone="warn" label="removal" />}
       </>
     ),
   },

@@ -5,8 +5,8 @@ import { AuditLink } from '../../components/links'
 import { FailureNotice } from '../../components/RevisionFailure'
 import type { RevisionSummary } from '../../gen/muster/v1/families_pb'
 import type { OverlayDetail } from '../../gen/muster/v1/overlays_pb'
-import { shortHash, timestamp } from '../../model/format'
-import { overlayKey, version } from '../../model/overlay'
+import { revision, shortHash, timestamp } from '../../model/format'
+import { overlayKey } from '../../model/overlay'
 import { revisionBadge } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -36,7 +36,7 @@ export function VersionView({ name, summary, detail: { overlay, manifest, genera
       <FailureNotice family={overlayKey(name)} revision={summary} />
       <Findings findings={summary.findings} />
       <Card
-        title={`Version ${version(summary.number)}`}
+        title={`Revision ${revision(summary.number)}`}
         flush
         aside={
           <>
@@ -60,7 +60,7 @@ export function VersionView({ name, summary, detail: { overlay, manifest, genera
         {manifest ? (
           <YamlEditor label="Overlay manifest" initialText={manifest} />
         ) : (
-          <Empty title="This version removes the overlay from every family" />
+          <Empty title="This revision removes the overlay from every family" />
         )}
         {generated && (
           <details className="card-body" onToggle={(event) => setShowsGenerated(event.currentTarget.open)}>

@@ -8,8 +8,7 @@ import { FailureNotice } from '../../components/RevisionFailure'
 import { usePreview } from '../../components/usePreview'
 import type { PreviewResponse, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission, RequirementKind } from '../../gen/muster/v1/types_pb'
-import { plural } from '../../model/format'
-import { revisionOf } from '../../model/overlay'
+import { plural, revision as revisionLabel } from '../../model/format'
 import { blockedFamilies, requires, startBlocker } from '../../model/preview'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -113,7 +112,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
         title={
           request.baseline
             ? `Return ${preview.family} to the baseline`
-            : `Roll out ${preview.family} ${revisionOf(preview.family, preview.revision)}`
+            : `Roll out ${preview.family} ${revisionLabel(preview.revision)}`
         }
         description={`Changes the config of ${plural(preview.changed, 'agent')} with the plan ${planName(request)}.${needsApproval ? ' The rollout waits for its approvals.' : ''}`}
         permission={Permission.MOVE_ROLLOUT}

@@ -7,7 +7,6 @@ import { RestartRisks } from '../../components/RestartRisks'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { count, plural, sum } from '../../model/format'
-import { version } from '../../model/overlay'
 import { DataTable } from '../../ui/DataTable'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
@@ -44,12 +43,12 @@ export function PreviewDetails({ preview, children }: { preview: PreviewResponse
   )
 }
 
-/** Only what a rollout changes. An overlay that has no version to compare with shows its manifest. */
+/** Only what a rollout changes. An overlay that has no revision to compare with shows its manifest. */
 export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
   const { overlay, comparedRevision, settingChanges } = preview
   return (
     <div className="stack changes">
-      <SettingChanges from={comparedRevision} changes={settingChanges} label={overlay && version} />
+      <SettingChanges from={comparedRevision} changes={settingChanges} />
       {!overlay && <DiffGroups preview={preview} />}
       {overlay?.manifest && settingChanges.length === 0 && (
         <Card title="Manifest" flush>

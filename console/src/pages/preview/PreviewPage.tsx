@@ -8,8 +8,7 @@ import { FailureNotice } from '../../components/RevisionFailure'
 import { useRevisions } from '../../components/useRevisions'
 import { FindingKind, type PreviewResponse, type RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { RequirementKind } from '../../gen/muster/v1/types_pb'
-import { count, plural, shortHash, timestamp } from '../../model/format'
-import { revisionOf } from '../../model/overlay'
+import { count, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { isBlocking, requirementText } from '../../model/preview'
 import { safeguardsOf } from '../../model/safeguards'
 import { tryParse } from '../../model/yaml'
@@ -29,7 +28,7 @@ export default function PreviewPage() {
     <Page
       title={
         data
-          ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${data.request?.baseline ? 'the baseline of ' : ''}${revisionOf(data.family, data.revision)}`
+          ? `Preview of ${data.request?.back ? 'rollback to ' : ''}${data.request?.baseline ? 'the baseline of ' : ''}${revisionLabel(data.revision)}`
           : 'Preview'
       }
       parent={
@@ -66,8 +65,8 @@ function Preview({ preview, summary }: { preview: PreviewResponse; summary?: Rev
             {requirement.kind === RequirementKind.OPEN_ROLLOUT ? (
               <>
                 This {overlay ? 'overlay' : 'family'} has an{' '}
-                <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>. Finish it, roll it
-                back, or choose above how to replace it.
+                <Link to={paths.family(preview.family, { tab: 'rollouts' })}>open rollout</Link>. Finish it, undo it, or
+                choose above how to replace it.
               </>
             ) : (
               requirementText(requirement, preview.family)

@@ -150,14 +150,14 @@ interface AnswerProps {
 
 export function Answer({ answered, named, rollout, ...request }: AnswerProps) {
   const { fail, check } = request
-  const label = fail ? 'Fail' : 'Pass'
+  const label = fail ? 'Fail' : 'Promote'
   const isOwn = useIsCaller(rollout.actor) && !fail
-  const denial = isOwn ? 'You started this rollout, so another operator must pass this check.' : undefined
+  const denial = isOwn ? 'You started this rollout, so another operator must promote this wave.' : undefined
   return (
     <Action
-      label={named ? `${label} ${check}` : label}
+      label={named ? `${fail ? label : 'Promote for'} ${check}` : label}
       variant={fail ? 'danger' : 'primary'}
-      title={`${label} the manual check ${check}`}
+      title={fail ? `Fail the manual check ${check}` : `Promote this wave for ${check}`}
       description={
         fail
           ? 'The gate fails, and the rollout holds or rolls back as its plan says.'
@@ -167,7 +167,7 @@ export function Answer({ answered, named, rollout, ...request }: AnswerProps) {
       disabledReason={answered ? 'This is the current answer.' : denial}
       run={async ({ value, idempotencyKey }) => {
         await call(rpc.answerCheck, { ...request, id: rollout.id, reason: value('reason'), idempotencyKey })
-        return `${label}ed the check ${check}.`
+        return `The check ${check} has ${fail ? 'failed' : 'passed'}.`
       }}
     >
       <TextField label="Reason" name="reason" required={fail} autoFocus />

@@ -37,7 +37,7 @@ export function RolloutActions({ rollout }: { rollout: Rollout }) {
 /** `label` tells a second button for the same verb from the one in the page's header. */
 export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: Verb; label?: string }) {
   const { method, description } = VERBS[verb]
-  const name = rollout.rolloutState === RolloutState.AWAITING_APPROVAL ? 'Withdraw' : verbLabel(rollout, verb)
+  const name = verbLabel(rollout, verb)
   if (!verbsOf(rollout).includes(verb)) return null
   return (
     <Action

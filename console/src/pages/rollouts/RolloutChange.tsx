@@ -10,8 +10,7 @@ import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import type { FamilyPreview } from '../../gen/muster/v1/overlay_types_pb'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { plural, timestamp } from '../../model/format'
-import { revisionOf } from '../../model/overlay'
+import { plural, revision as revisionLabel, timestamp } from '../../model/format'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
 import { Empty, Notice } from '../../ui/Notice'
@@ -32,8 +31,8 @@ export function RolloutChange({ rollout, forApproval }: { rollout: Rollout; forA
           return (
             <>
               <p className="muted">
-                An approval covers {revisionOf(rollout.family, rollout.to)} with the plan {rollout.plan}. This is its
-                preview, for the fleet as it was at {timestamp(preview.createdMs)}.
+                An approval covers {revisionLabel(rollout.to)} with the plan {rollout.plan}. This is its preview, for
+                the fleet as it was at {timestamp(preview.createdMs)}.
               </p>
               <Findings findings={preview.findings} />
               <PreviewDetails preview={preview} />
@@ -87,7 +86,7 @@ function RevisionChange({ rollout: { family, from, to, overlay } }: { rollout: R
     return (
       <Notice tone="muted">
         No preview of this rollout is stored.{' '}
-        <Link to={paths.family(family, { revision: to })}>Read {revisionOf(family, to)}</Link> for what it delivers.
+        <Link to={paths.family(family, { revision: to })}>Read {revisionLabel(to)}</Link> for what it delivers.
       </Notice>
     )
   }
@@ -103,7 +102,7 @@ function RevisionChange({ rollout: { family, from, to, overlay } }: { rollout: R
               <Card
                 key={role}
                 title={`Config changes, role ${role}`}
-                aside={`Compared with ${revisionOf(family, from)}`}
+                aside={`Compared with ${revisionLabel(from)}`}
                 flush
               >
                 <ConfigChanges label={`Changes to role ${role}`} changes={configChanges} />

@@ -48,9 +48,7 @@ export default function RolloutPage() {
             {rollout.parent && (
               <Notice tone="info">
                 Part of the overlay rollout <RolloutLink id={rollout.parent} />.{' '}
-                {movesParent
-                  ? 'Pause, resume or roll it back there.'
-                  : 'Your role cannot pause, resume or roll it back.'}
+                {movesParent ? 'Pause, resume or undo it there.' : 'Your role cannot pause, resume or undo it.'}
               </Notice>
             )}
             {!rollout.overlay && <RolloutNotices rollout={rollout} />}
@@ -146,7 +144,7 @@ function Details({ rollout }: { rollout: Rollout }) {
         facts={{
           ID: <code>{id}</code>,
           [rollout.overlay ? 'Overlay' : 'Family']: <FamilyLink name={family} />,
-          [rollout.overlay ? 'Version' : 'Revision']: (
+          Revision: (
             <>
               {rollout.back && 'Back to '}
               <RevisionLink family={family} number={to} />
