@@ -14,6 +14,7 @@ async function rollOut(page: Page, revision: string) {
   const first = page.url()
   await page.getByLabel('Plan', { exact: true }).selectOption('quick')
   await expect(page).not.toHaveURL(first)
+  await expect(notice(page, 'muted').filter({ hasText: 'engine costs' })).toBeVisible()
   await act(page, 'Start rollout')
   await expect(rolloutStatus(page)).toHaveText('completed', { timeout: 60_000 })
 }
@@ -55,6 +56,12 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await page.unrouteAll()
   await goTo(page, 'Agents')
   await expect(link(page, 'Emails not masked 0')).toBeVisible()
+  await page.getByRole('row').nth(1).getByRole('link').first().click()
+  await link(page, 'Config').click()
+  await expect(card(page, 'Delivered').getByRole('textbox')).toHaveCount(1)
+  await expect(card(page, 'Effective')).toContainText('lines folded')
+  await button(page, 'Show them').click()
+  await expect(card(page, 'Effective')).not.toContainText('lines folded')
 
   await goTo(page, 'Protection')
   await expect(row(/^logs/)).toContainText('1 clean')

@@ -1,6 +1,8 @@
 import { useMemo } from 'react'
 import { ChangeKind, type ConfigChange } from '../gen/muster/v1/types_pb'
 import type { DiffLine } from '../model/diff'
+import { plural } from '../model/format'
+import { isCounting } from '../model/generated'
 import { blockLines } from '../model/yaml'
 import { DiffView } from '../ui/DiffView'
 
@@ -28,6 +30,19 @@ function toLines({ kind, path, before, after }: ConfigChange): DiffLine[] {
 }
 
 export function ConfigChanges({ label, changes }: { label: string; changes: ConfigChange[] }) {
-  const lines = useMemo(() => changes.flatMap(toLines), [changes])
-  return <DiffView label={label} lines={lines} />
+  const lines = useMemo(() => changes.filter(({ path }) => !isCounting(path)).flatMap(toLines), [changes])
+  const counting = useMemo(() => changes.filter(({ path }) => isCounting(path)).flatMap(toLines), [changes])
+  return (
+    <>
+      {(lines.length > 0 || counting.length === 0) && <DiffView label={label} lines={lines} />}
+      {counting.length > 0 && (
+        <details>
+          <summary className="file-name">
+            Processors that count sensitive data: {plural(counting.length, 'changed line')}
+          </summary>
+          <DiffView label={`${label}, counting`} lines={counting} />
+        </details>
+      )}
+    </>
+  )
 }

@@ -1,23 +1,16 @@
 import { useState } from 'react'
 import type { ConfigFile } from '../gen/muster/v1/agents_pb'
+import { isGenerated } from '../model/generated'
 import { YamlEditor } from '../ui/YamlEditor'
 
-/** Files that are `folded` open on a click. */
-export function ConfigFiles({
-  label,
-  files,
-  folded,
-}: {
-  label: string
-  files: ConfigFile[]
-  folded?: (file: ConfigFile) => boolean
-}) {
+/** Generated files open on a click. */
+export function ConfigFiles({ label, files }: { label: string; files: ConfigFile[] }) {
   const [opened, setOpened] = useState<string[]>([])
   return files.map((file) => {
     const { name, body, note } = file
     const title = [name, note].filter(Boolean).join(': ')
     const text = <YamlEditor label={`${label} ${name}`.trim()} initialText={body} />
-    return folded?.(file) ? (
+    return isGenerated(file) ? (
       <details key={name} onToggle={() => setOpened((names) => [...names, name])}>
         <summary className="file-name">{title}</summary>
         {opened.includes(name) && text}

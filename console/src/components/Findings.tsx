@@ -1,5 +1,6 @@
 import type { Finding } from '../gen/muster/v1/families_pb'
 import { Severity } from '../gen/muster/v1/types_pb'
+import { warningTone } from '../model/findings'
 import { plural } from '../model/format'
 import { Message } from '../ui/Message'
 import { Notice } from '../ui/Notice'
@@ -37,7 +38,7 @@ function mergeRoles(findings: Finding[]): Finding[] {
 
 function Notices({ findings }: { findings: Finding[] }) {
   return findings.map(({ level, role, path, message }, index) => (
-    <Notice key={index} tone={level === Severity.ERROR ? 'bad' : 'warn'}>
+    <Notice key={index} tone={level === Severity.ERROR ? 'bad' : warningTone(message)}>
       {role && `${role.includes(', ') ? 'Roles' : 'Role'} ${role}: `}
       {path && <code>{path}: </code>}
       <Message text={message} />

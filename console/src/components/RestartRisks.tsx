@@ -11,7 +11,7 @@ export function RestartRisks({ risks, taken = false }: { risks: RestartRisk[]; t
     ? 'Restarts may have skipped or repeated an unknown number of records'
     : 'Restarting these collectors can skip or repeat records'
   return (
-    <Notice tone="warn" title={title}>
+    <Notice tone={taken ? 'muted' : 'warn'} title={title}>
       <RiskList risks={risks.slice(0, SHOWN)} />
       {risks.length > SHOWN && (
         <details>

@@ -145,7 +145,7 @@ export const familyStatus = statusOf<FamilyStatus>(
 
 export const testStatus = statusOf<TestOutcome>(TestOutcome, {
   ok: [TestOutcome.PASSED],
-  warn: [TestOutcome.INCONCLUSIVE, TestOutcome.NOT_TESTED],
+  warn: [TestOutcome.INCONCLUSIVE],
   bad: [TestOutcome.FAILED],
 })
 

@@ -50,7 +50,7 @@ function PlanCard({ plan }: { plan: Plan }) {
       flush
       aside={
         <>
-          {plan.urgent && <Badge tone="warn" label="urgent" />}
+          {plan.urgent && <Badge tone="info" label="urgent" />}
           {plan.interleave && <Badge tone="muted" label="interleaved" />}
           {source && <Badge tone="muted" label={`Git: ${source}`} />}
           {builtIn ? (

@@ -1,8 +1,9 @@
-import { useMemo } from 'react'
+import { useMemo, useState } from 'react'
 import { ConfigFiles } from '../../components/ConfigFiles'
 import type { AgentDetail, ConfigFile } from '../../gen/muster/v1/agents_pb'
 import { diffTexts } from '../../model/diff'
 import { inEffect } from '../../model/effective'
+import { foldKeys, overlayProcessors } from '../../model/generated'
 import { normalize } from '../../model/yaml'
 import { DiffView } from '../../ui/DiffView'
 import { Empty } from '../../ui/Notice'
@@ -36,13 +37,32 @@ export function AgentConfig({ detail: { delivered, effective } }: { detail: Agen
           </Card>
           <Card title="Effective" aside="What the agent reports" flush>
             {effective.length > 0 ? (
-              <ConfigFiles label="Effective config" files={effective} />
+              <Effective delivered={delivered} effective={effective} />
             ) : (
               <Empty title="The agent reports no config" />
             )}
           </Card>
         </div>
       )}
+    </>
+  )
+}
+
+function Effective({ delivered, effective }: Pick<AgentDetail, 'delivered' | 'effective'>) {
+  const [isWhole, setWhole] = useState(false)
+  const generated = useMemo(() => overlayProcessors(delivered), [delivered])
+  const files = isWhole ? effective : effective.map((file) => ({ ...file, body: foldKeys(file.body, generated) }))
+  return (
+    <>
+      {generated.length > 0 && (
+        <p className="file-name row between">
+          The overlays' processors are {isWhole ? 'shown' : 'folded'}.
+          <button type="button" className="link" onClick={() => setWhole(!isWhole)}>
+            {isWhole ? 'Fold them' : 'Show them'}
+          </button>
+        </p>
+      )}
+      <ConfigFiles label="Effective config" files={files} />
     </>
   )
 }

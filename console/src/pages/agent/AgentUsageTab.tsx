@@ -115,7 +115,7 @@ function Charts({ usage: { history } }: { usage: AgentUsage }) {
             { ...FAILED, tone: 'bad' },
           ]}
         />
-        <UsageChart title="Fullest queue" history={history} series={[{ ...QUEUE, tone: 'warn' }]} />
+        <UsageChart title="Fullest queue" history={history} series={[{ ...QUEUE, tone: 'info' }]} />
         {withBytes.length > 0 && <UsageChart title="Bytes" history={withBytes} series={[{ ...BYTES, tone: 'info' }]} />}
       </div>
       <small>

@@ -23,7 +23,7 @@ export function ValidationList({ problems, notChecked, shownLine = (line) => lin
       )}
       {problems.slice(0, PROBLEMS_SHOWN).map(({ severity, message, line }, index) => (
         <li key={index} className="item">
-          <ToneIcon tone={severity === 'error' ? 'bad' : 'warn'} />
+          <ToneIcon tone={severity === 'error' ? 'bad' : warningTone(message)} />
           <span className="grow prewrap">
             <span className="sr-only">{severity}: </span>
             {line !== undefined && (

@@ -97,7 +97,6 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
           {collector && <Collector collector={collector} />}
           <Pipelines config={config} />
           <ConfigFiles
-            folded={isGenerated}
             label={`Config of role ${role}`}
             files={config
               .filter((file) => !collector || file.name !== COLLECTOR_FILE)
@@ -108,8 +107,6 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
     </>
   )
 }
-
-const isGenerated = ({ name }: ConfigFile) => /^[~!]muster-/.test(name) && !name.endsWith('.config.yaml')
 
 function withSelector(file: ConfigFile, addons: Addon[]): ConfigFile {
   const addon = addons.find(({ name }) => file.name.startsWith(`~muster-addon.${name}.`))

@@ -72,7 +72,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
           </Notice>
         ))}
       {rollout.skippedRegions.length > 0 && (
-        <Notice tone="warn" title={`Proceeds without ${rollout.skippedRegions.join(', ')}`}>
+        <Notice tone="info" title={`Proceeds without ${rollout.skippedRegions.join(', ')}`}>
           Agents there are updated when their region returns. No gate waits for them.
         </Notice>
       )}
