@@ -1,10 +1,11 @@
 import { useQuery } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import Markdown, { type Components } from 'react-markdown'
-import { Link, useLocation, useParams } from 'react-router'
+import { Link, Navigate, useLocation, useParams } from 'react-router'
 import rehypeSlug from 'rehype-slug'
 import remarkGfm from 'remark-gfm'
 import { namedQuery } from '../api/query'
+import { MOVED } from '../model/manual'
 import { NotFound } from '../shell/RouteError'
 import { Loaded } from '../ui/Loaded'
 
@@ -15,6 +16,9 @@ const loaderOf = (page: string) => PAGES[`../../../docs/${page}.md`]
 
 export default function ManualPage() {
   const page = useParams()['*'] || 'README'
+  const { hash } = useLocation()
+  const moved = MOVED.get(page)
+  if (moved) return <Navigate to={`/manual/${moved}${hash}`} replace />
   const load = loaderOf(page)
   return load ? <Article key={page} page={page} load={load} /> : <NotFound />
 }
