@@ -9,7 +9,7 @@ import { card } from './support/console'
 import { start } from './support/process'
 
 const BYTES_MAX = 250_000
-const FAMILY = 'pii-redaction'
+const FAMILY = 'kubernetes'
 
 // The manual check holds the third wave open for the pictures.
 const PLAN = `apiVersion: muster/v1
@@ -48,7 +48,7 @@ async function save(page: Page, name: string) {
   await writeFile(new URL(`../../docs/images/${name}.png`, import.meta.url), png)
 }
 
-test.use({ viewport: { width: 1440, height: 960 } })
+test.use({ viewport: { width: 1280, height: 860 } })
 
 test('screenshots', async ({ page }) => {
   const demo = start('muster', ['demo', '--agents=120'], { USER: 'demo' })
@@ -63,8 +63,8 @@ test('screenshots', async ({ page }) => {
     await expect(card(page, 'Rates')).toContainText('/s')
     await save(page, 'flows')
 
-    await page.goto(origin)
-    await card(page, 'Recent rollouts')
+    await page.goto(`${origin}/rollouts`)
+    await page
       .getByRole('link', { name: /^overlay/ })
       .first()
       .click()
@@ -85,7 +85,9 @@ test('screenshots', async ({ page }) => {
     await page.emulateMedia({ colorScheme: 'light' })
     await page.goto(origin)
     await expect(card(page, 'Fleet map')).toContainText('healthy')
-    await expect(page.getByRole('main')).not.toContainText('loading')
+    for (const question of ['Is data flowing?', 'Is it protected?'])
+      await expect(card(page, question)).toHaveAttribute('data-tone', 'ok')
+    await expect(card(page, 'What is changing?')).toContainText(FAMILY)
     await save(page, 'overview')
   } finally {
     await demo.stop('SIGINT')
