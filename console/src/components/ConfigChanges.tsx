@@ -38,7 +38,7 @@ export function ConfigChanges({ label, changes }: { label: string; changes: Conf
       {counting.length > 0 && (
         <details>
           <summary className="file-name">
-            Processors that count sensitive data: {plural(counting.length, 'changed line')}
+            Components that count sensitive data: {plural(counting.length, 'changed line')}
           </summary>
           <DiffView label={`${label}, counting`} lines={counting} />
         </details>

@@ -83,7 +83,7 @@ export function isFlowing(map: FlowMap, idle: bigint): Claim[] {
 
 export function isProtected(leaks: Leaks, compliance: Compliance): Claim[] {
   const overlays = leaks.overlays.filter((it) => !it.removed || it.verdict?.protection === Protection.EXPOSED)
-  const verdicts = overlays.flatMap((overlay) => {
+  const verdicts = overlays.flatMap((overlay): (Claim | false)[] => {
     const { label, tone } = headline(overlay)
     const incomplete = overlay.verdict?.incomplete
     return [

@@ -8,7 +8,7 @@ import type { Status } from './status'
 /** The statuses of members that are not exceptions. */
 const VERIFIED = ['converged', 'unchanged', 'applied']
 
-export function verdict({ family, revision, members, exceptions }: CertificateSummary): string {
+export function verdict({ revision, members, exceptions }: CertificateSummary): string {
   const what = revisionLabel(revision)
   if (members === 0n) return `No agent needed ${what}`
   const share = exceptions > 0n ? `${count(members - exceptions)} of ` : members > 1n ? 'All ' : ''

@@ -6,9 +6,9 @@ import { field, isRecord, tryParse } from './yaml'
 /** An add-on's `.config.yaml` is what its author wrote. */
 export const isGenerated = ({ name }: ConfigFile) => /^[~!]muster-/.test(name) && !name.endsWith('.config.yaml')
 
-/** Whether a changed path is in a processor that counts sensitive data. Changes to pipelines never are. */
+/** Whether a changed path is in a component that counts sensitive data. Changes to pipelines never are. */
 export const isCounting = (path: string) =>
-  /^processors\W+(transform|filter|sensitive_data)\/muster\.count\./.test(path)
+  /^(processors|connectors|exporters)\W+(transform|filter|sensitive_data|forward|nop)\/muster\.count\./.test(path)
 
 /** The IDs of the processors that overlays add. */
 export function overlayProcessors(delivered: ConfigFile[]): string[] {

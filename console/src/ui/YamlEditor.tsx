@@ -69,7 +69,7 @@ export function YamlEditor({ label, initialText, onChange, problems, extensions,
               highlightActiveLine(),
               keymap.of([...defaultKeymap, ...historyKeymap]),
             ]
-          : [],
+          : EditorView.lineWrapping,
         lineNumbers(),
         language,
         // The browser's own search sees only the lines that are on the screen.

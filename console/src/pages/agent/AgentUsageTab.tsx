@@ -107,7 +107,7 @@ function Charts({ usage: { history } }: { usage: AgentUsage }) {
         <UsageChart title="CPU" history={history} series={[{ ...CPU, tone: 'info' }]} />
         <UsageChart title="Memory" history={history} series={[{ ...MEMORY, tone: 'info' }]} />
         <UsageChart
-          title="Items"
+          title="Records"
           history={history}
           series={[
             { ...ACCEPTED, tone: 'info' },
@@ -119,9 +119,8 @@ function Charts({ usage: { history } }: { usage: AgentUsage }) {
         {withBytes.length > 0 && <UsageChart title="Bytes" history={withBytes} series={[{ ...BYTES, tone: 'info' }]} />}
       </div>
       <small>
-        Times are UTC. Older intervals are merged, and a break in a line is a restart or missing exports. Items are
-        spans, metric points and log records. 1000m is one core.{' '}
-        {withBytes.length === 0 && <Message text={BYTES_HINT} />}
+        Times are UTC. Older intervals are merged, and a break in a line is a restart or missing exports. Records are
+        spans, metric points and logs. 1000m is one core. {withBytes.length === 0 && <Message text={BYTES_HINT} />}
       </small>
     </>
   )

@@ -39,7 +39,7 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
             From the {effective.length > 0 ? 'effective' : 'delivered'} config
             {summary && (
               <Link to={paths.agentUsage(summary.uid)}>
-                {summary.current ? 'Rates in items per second' : `No rates: ${noUsageLabel(summary.reason)}`}
+                {summary.current ? 'Rates in records per second' : `No rates: ${noUsageLabel(summary.reason)}`}
               </Link>
             )}
           </>

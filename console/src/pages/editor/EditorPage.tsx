@@ -91,21 +91,20 @@ function StoredEditor(subject: Subject) {
 /** Says which revision the text came from, and what failed since the stable one. */
 function Origin({ family, history: { revisions, stable, latest, from } }: { family: string; history: History }) {
   const canary = useUrlState().get('canary')
-  const name = (number: bigint) => revisionLabel(number)
   const startFrom = (revision: bigint) => (
-    <LinkButton to={paths.editFamily(family, { revision, canary })}>Start from {name(revision)}</LinkButton>
+    <LinkButton to={paths.editFamily(family, { revision, canary })}>Start from {revisionLabel(revision)}</LinkButton>
   )
   const isStable = from === stable || from === revisions.find(({ number }) => number === stable)?.original
   return (
     <>
       {stable > 0n && !isStable && (
         <Notice tone="info" action={startFrom(stable)}>
-          You are editing {name(from)}. The stable revision is {name(stable)}.
+          You are editing {revisionLabel(from)}. The stable revision is {revisionLabel(stable)}.
         </Notice>
       )}
       {isStable && from !== latest && (
         <Notice tone="info" action={startFrom(latest)}>
-          You are editing the stable revision {name(from)}, without the changes of {name(latest)}.
+          You are editing the stable revision {revisionLabel(from)}, without the changes of {revisionLabel(latest)}.
         </Notice>
       )}
       {recentFailures(revisions, stable).map((revision) => (

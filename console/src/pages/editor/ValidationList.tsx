@@ -1,3 +1,4 @@
+import { warningTone } from '../../model/findings'
 import { capitalize, count } from '../../model/format'
 import { Message } from '../../ui/Message'
 import { ToneIcon } from '../../ui/Notice'

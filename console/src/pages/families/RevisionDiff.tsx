@@ -26,11 +26,20 @@ interface Props {
 
 export function RevisionDiff({ family, stable, to, revisions }: Props) {
   const url = useUrlState()
-  const mode = useTab('mode', MODES)
   // A newer revision is compared with what runs, since the one before it may never have been delivered.
   const earlier = stable > 0n && stable < to ? stable : revisions.find(({ number }) => number < to)?.number
   const from = parseRevision(url.get('from')) || (earlier ?? to)
   const query = useApi(rpc.diffRevisions, { family, from, to }, { poll: POLL.never })
+  const overlaysOf = (wanted: bigint) => revisions.find(({ number }) => number === wanted)?.overlays ?? []
+  const [before, after] = [from, to].map(
+    (number) =>
+      overlaysOf(number)
+        .map(({ name, version }) => `${name} ${revision(version)}`)
+        .join(', ') || 'none',
+  )
+  // The text of a changed overlay is mostly generated, and only the keys can fold that.
+  const modes = before === after ? MODES : { keys: MODES.keys, text: MODES.text }
+  const mode = useTab('mode', modes)
   const options = revisions.map(({ number }): [string, string] => [String(number), revision(number)])
 
   if (revisions.length < 2) return <Empty title="Nothing to compare">This family has only one revision.</Empty>
@@ -51,8 +60,13 @@ export function RevisionDiff({ family, stable, to, revisions }: Props) {
             onChange={(event) => url.set({ from: String(from), revision: event.target.value })}
           />
         </div>
-        <Tabs compact label="Diff format" param="mode" options={MODES} />
+        <Tabs compact label="Diff format" param="mode" options={modes} />
       </div>
+      {before !== after && (
+        <p>
+          Overlays: {before} → {after}
+        </p>
+      )}
       <Loaded query={query}>{(diff) => <Differences diff={diff} asText={mode === 'text'} />}</Loaded>
     </>
   )

@@ -1,7 +1,7 @@
 import { scaleLinear, scaleUtc } from 'd3-scale'
 import { area, line } from 'd3-shape'
 import type { LeakInterval, LeakRollout } from '../../gen/muster/v1/leaks_pb'
-import { timestamp } from '../../model/format'
+import { revision, timestamp } from '../../model/format'
 import type { Tone } from '../../model/status'
 import { useWidth } from '../../ui/hooks'
 
@@ -17,7 +17,6 @@ const LABEL_SPACING = 36
 
 /** Midnight shows the date, and any other time the clock. */
 const clock = (ms: number) => (ms % DAY_MS === 0 ? timestamp(ms).slice(0, 10) : timestamp(ms).slice(11, 19))
-const target = ({ family, revision }: LeakRollout) => `${family.startsWith('overlay/') ? 'v' : 'r'}${revision}`
 
 interface Point {
   ms: number
@@ -75,11 +74,11 @@ export function LeakChart({
           const [left, next] = [x(Number(rollout.startedMs)), rollouts[at + 1]]
           return (
             <g key={rollout.id} className="rollout-mark" transform={`translate(${left} 0)`}>
-              <title>{`${rollout.family} ${target(rollout)} started at ${timestamp(rollout.startedMs)}`}</title>
+              <title>{`${rollout.family} ${revision(rollout.revision)} started at ${timestamp(rollout.startedMs)}`}</title>
               <line y1={MARGIN.top - 4} y2={y(0)} />
               {(!next || x(Number(next.startedMs)) - left > LABEL_SPACING) && (
                 <text y={10} textAnchor="middle">
-                  {target(rollout)}
+                  {revision(rollout.revision)}
                 </text>
               )}
             </g>

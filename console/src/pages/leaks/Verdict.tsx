@@ -87,7 +87,9 @@ export function Scope({ leaks: { verdict, period, total, absent } }: { leaks: Ov
           Watched:
             `${Math.floor(period.watched * 10_000) / 100}% of agent time, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}` +
             (pendingMs > 0n ? `; counts for the last ${duration(pendingMs)} are still to come` : ''),
-          Records: total.matched > 0n && `${matchedShare(total)}; ${count(period.leaked)} should have been masked`,
+          Records:
+            total.matched > 0n &&
+            matchedShare(total) + (period.leaked > 0n ? `; ${count(period.leaked)} leaked despite masking` : ''),
           Masked: total.masked > 0n && `${plural(total.masked, 'record')}, by the native engine`,
           'Other revisions': period.otherVersions.map(revision).join(', '),
         }}

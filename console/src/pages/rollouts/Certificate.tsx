@@ -125,7 +125,7 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
       <Facts
         facts={{
           Recorded: timestamp(summary.observedMs),
-          Covered: stated && `${verdict(summary)}. Collectors that never connected are in no figure`,
+          Covered: stated && `${verdict(summary)}. Collectors that never connected are not included`,
           Allowed:
             stated &&
             (caveats('allowed')
