@@ -59,9 +59,16 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await page.getByRole('row').nth(1).getByRole('link').first().click()
   await link(page, 'Config').click()
   await expect(card(page, 'Delivered').getByRole('textbox')).toHaveCount(1)
-  await expect(card(page, 'Effective')).toContainText('lines folded')
+  // The viewer renders only the lines in sight.
+  async function findInEffective(text: string) {
+    const config = page.getByRole('textbox', { name: /^Effective config/ }).first()
+    await config.press('ControlOrMeta+f')
+    await page.keyboard.type(`${text}\n`)
+    await expect(config).toContainText(text)
+  }
+  await findInEffective('lines folded')
   await button(page, 'Show them').click()
-  await expect(card(page, 'Effective')).not.toContainText('lines folded')
+  await findInEffective('log_statements')
 
   await goTo(page, 'Protection')
   await expect(row(/^logs/)).toContainText('1 clean')

@@ -147,9 +147,9 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await expect(attention).toContainText('1 expected collector is missing')
     await expect(link(card(page, 'What runs?'), '1 expected collector missing')).toBeVisible()
     await expect(attention.locator('strong')).toHaveText([/is halted/, '1 agent has failed', /is missing/])
+    await expect(card(page, 'Fleet map')).toContainText('In this group, 1 failed')
     const legend = await card(page, 'Fleet map').locator('.legend b').allTextContents()
     expect(legend.reduce((total, value) => total + Number(value), 0)).toBe(4)
-    await expect(card(page, 'Fleet map')).toContainText('In this group, 1 failed')
   })
 
   await test.step("the audit log starts with operators' actions, names hosts and exports a verifiable file", async () => {

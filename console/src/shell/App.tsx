@@ -31,18 +31,20 @@ export function App() {
       </a>
       <div className="shell">
         <Sidebar caller={caller.data} />
-        <main id="main" tabIndex={-1} aria-busy={navigating}>
-          {caller.error && (
-            <div className="offline">
-              <Notice tone="warn" title="Reconnecting">
-                {errorMessage(caller.error)} This page shows the last data received.
-              </Notice>
-            </div>
-          )}
+        <div className="content">
           <PageTabs caller={caller.data} />
-          {/* The key keeps one object's form state from carrying over to the next. */}
-          <Outlet key={pathname} />
-        </main>
+          <main id="main" tabIndex={-1} aria-busy={navigating}>
+            {caller.error && (
+              <div className="offline">
+                <Notice tone="warn" title="Reconnecting">
+                  {errorMessage(caller.error)} This page shows the last data received.
+                </Notice>
+              </div>
+            )}
+            {/* The key keeps one object's form state from carrying over to the next. */}
+            <Outlet key={pathname} />
+          </main>
+        </div>
       </div>
       <Toasts />
       <ScrollRestoration />
