@@ -97,6 +97,11 @@ test('one operator promotes a canary, and can take a first rollout back', async 
     await act(page, 'Start rollout')
     await expect(rolloutStatus(page)).toHaveText('completed')
     expect(await running(2n)).toBe(3)
+    await page.goto('/')
+    await link(card(page, 'Is data flowing?'), '3 agents exporting nothing').click()
+    await expect(heading(page, '3 agents')).toBeVisible()
+    await page.getByRole('row').nth(1).getByRole('link').first().click()
+    await expect(page.getByRole('alert').filter({ hasText: 'This collector exports nothing' })).toBeVisible()
   })
 
   await test.step('it goes forward again, and a manual approval needs another operator', async () => {
@@ -106,6 +111,6 @@ test('one operator promotes a canary, and can take a first rollout back', async 
     await choosePlan('reviewed')
     await expect(page.getByText('needs a second operator')).toBeVisible()
     await act(page, 'Start rollout')
-    await expect(button(page, 'Pass sre')).toHaveAccessibleDescription(/another operator must pass/)
+    await expect(button(page, 'Promote for sre')).toHaveAccessibleDescription(/another operator must promote/)
   })
 })

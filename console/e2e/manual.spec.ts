@@ -5,10 +5,19 @@ import { expect, test } from './support/test'
 test('a page links to its guide, and the guide to others', async ({ page }) => {
   await page.goto('/flows')
   await page.goto((await link(page, 'Help').getAttribute('href')) ?? '')
-  await expect(heading(page, 'Gateways')).toBeVisible()
+  await expect(heading(page, 'See where data goes')).toBeVisible()
   await loadAxe(page)
   await expectAccessible(page, 'manual')
   await link(page, 'Contents').click()
-  await link(page, 'Concepts').click()
+  await page
+    .getByRole('link', { name: /^concepts$/i })
+    .first()
+    .click()
   await expect(heading(page, 'Concepts')).toBeVisible()
+})
+
+test("an earlier release's address leads to the page that replaced it", async ({ page }) => {
+  await page.goto('/manual/guides/gates')
+  await expect(page).toHaveURL('/manual/reference/gates')
+  await expect(page.getByRole('heading', { level: 1 })).toContainText(/gates/i)
 })

@@ -131,7 +131,7 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await apply(family({ exporter: 'debug/broken' }))
     await rollouts.startRollout({ family: 'logs', plan: 'quick' })
     await goTo(page, 'Overview')
-    await palette('halt', /^Halt logs r2 → r3/)
+    await palette('withdraw', /^Withdraw logs r2 → r3/)
     await expect(dialog).toHaveAccessibleName('Withdraw logs r2 → r3')
     await button(dialog, 'Cancel').click()
     await expect(dialog).toBeHidden()
@@ -145,11 +145,11 @@ test('a change is approved, certified, audited and halted, by mouse and by keybo
     await page.goto('/')
     const attention = card(page, 'Needs attention')
     await expect(attention).toContainText('1 expected collector is missing')
-    await expect(main.getByRole('link', { name: /^Coverage gaps \d+ 1 of them missing/ })).toBeVisible()
+    await expect(link(card(page, 'What runs?'), '1 expected collector missing')).toBeVisible()
     await expect(attention.locator('strong')).toHaveText([/is halted/, '1 agent has failed', /is missing/])
+    await expect(card(page, 'Fleet map')).toContainText('In this group, 1 failed')
     const legend = await card(page, 'Fleet map').locator('.legend b').allTextContents()
     expect(legend.reduce((total, value) => total + Number(value), 0)).toBe(4)
-    await expect(card(page, 'Fleet map')).toContainText('In this group, 1 failed')
   })
 
   await test.step("the audit log starts with operators' actions, names hosts and exports a verifiable file", async () => {

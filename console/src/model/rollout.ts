@@ -1,7 +1,6 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
 import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
-import { count, percent, plural, sum } from './format'
-import { revisionOf } from './overlay'
+import { count, percent, plural, revision, sum } from './format'
 import { rolloutStatus, type Tone } from './status'
 
 type CountField = Exclude<keyof Counts, '$typeName' | '$unknown' | 'members'>
@@ -60,15 +59,18 @@ export const bucketTone = (bucket: string): Tone | undefined =>
   Object.values(BUCKETS).find(([name]) => name === bucket)?.[1]
 
 export const rolloutTitle = ({ family, from, to }: Rollout) =>
-  `${family} ${from > 0n ? `${revisionOf(family, from)} → ` : ''}${revisionOf(family, to)}`
+  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
+
+export const failed = (counts: Counts | undefined) =>
+  sum(buckets(counts, true).flatMap(({ tone, value }) => (tone === 'bad' ? [value] : [])))
 
 /** What a rollout's page leads with. Agents whose config does not change say nothing about the revision. */
 export function headline(counts: Counts | undefined): { figure: string; text: string } {
   const changed = (counts?.members ?? 0n) - (counts?.unchanged ?? 0n)
-  const failed = sum(buckets(counts, true).flatMap(({ tone, value }) => (tone === 'bad' ? [value] : [])))
-  if (failed > 0n) return { figure: `${count(failed)} of ${count(changed)}`, text: 'changed agents failed' }
+  if (failed(counts) > 0n)
+    return { figure: `${count(failed(counts))} of ${count(changed)}`, text: 'changed agents failed' }
   if (changed <= 0n) return { figure: 'No agent', text: 'needs a new config' }
   return { figure: percent(counts?.converged ?? 0n, changed), text: `of ${plural(changed, 'changed agent')} converged` }
 }
@@ -112,13 +114,19 @@ const VERB_LABELS: Record<Verb, string> = {
 }
 
 /** Rolling back a return brings the change back, so a second click on Undo must not do that. */
-export const verbLabel = ({ back }: Rollout, verb: Verb) =>
-  back && verb === 'rollback' ? 'Roll back' : VERB_LABELS[verb]
+export function verbLabel({ back, rolloutState }: Rollout, verb: Verb): string {
+  if (rolloutState === AWAITING_APPROVAL) return 'Withdraw'
+  return back && verb === 'rollback' ? 'Roll back' : VERB_LABELS[verb]
+}
 
-/** The verbs that the rollout may ever take. An overlay's rollout controls the ones that it started, except for a halt. */
+/** The verbs that have a button. An overlay's rollout controls the ones that it started, except for a halt. */
 export function verbsOf(rollout: Rollout): Verb[] {
   if (!isOpen(rollout)) return []
-  return rollout.parent || rollout.rolloutState === AWAITING_APPROVAL ? ['halt'] : (Object.keys(VERB_LABELS) as Verb[])
+  const state = rollout.rolloutState
+  if (rollout.parent || state === AWAITING_APPROVAL) return ['halt']
+  // Both stop the offers, so Halt is there only when Pause cannot act.
+  const halts = ALLOWED_IN.halt.includes(state) && !ALLOWED_IN.pause.includes(state)
+  return (Object.keys(VERB_LABELS) as Verb[]).filter((verb) => verb !== 'halt' || halts)
 }
 
 /** Why the rollout's state rules out a verb, or `undefined` if it does not. */

@@ -7,6 +7,7 @@ import { POLL, useApi } from '../api/query'
 import { Loaded } from '../ui/Loaded'
 import { Notice } from '../ui/Notice'
 import { Toasts } from '../ui/toast'
+import { PageTabs } from './PageTabs'
 import { Sidebar } from './Sidebar'
 import { SignIn } from './SignIn'
 
@@ -30,17 +31,20 @@ export function App() {
       </a>
       <div className="shell">
         <Sidebar caller={caller.data} />
-        <main id="main" tabIndex={-1} aria-busy={navigating}>
-          {caller.error && (
-            <div className="offline">
-              <Notice tone="warn" title="Reconnecting">
-                {errorMessage(caller.error)} This page shows the last data received.
-              </Notice>
-            </div>
-          )}
-          {/* The key keeps one object's form state from carrying over to the next. */}
-          <Outlet key={pathname} />
-        </main>
+        <div className="content">
+          <PageTabs caller={caller.data} />
+          <main id="main" tabIndex={-1} aria-busy={navigating}>
+            {caller.error && (
+              <div className="offline">
+                <Notice tone="warn" title="Reconnecting">
+                  {errorMessage(caller.error)} This page shows the last data received.
+                </Notice>
+              </div>
+            )}
+            {/* The key keeps one object's form state from carrying over to the next. */}
+            <Outlet key={pathname} />
+          </main>
+        </div>
       </div>
       <Toasts />
       <ScrollRestoration />

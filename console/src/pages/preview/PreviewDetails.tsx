@@ -6,8 +6,7 @@ import { OverlayLinks } from '../../components/links'
 import { RestartRisks } from '../../components/RestartRisks'
 import { SettingChanges } from '../../components/SettingChanges'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
-import { count, duration, plural, sum } from '../../model/format'
-import { version } from '../../model/overlay'
+import { count, plural, sum } from '../../model/format'
 import { DataTable } from '../../ui/DataTable'
 import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
@@ -15,6 +14,7 @@ import { Stat } from '../../ui/Stat'
 import { YamlEditor } from '../../ui/YamlEditor'
 import { BeforeCanary } from './BeforeCanary'
 import { DiffGroups } from './DiffGroups'
+import { ExpectedDuration } from './ExpectedDuration'
 import { OverlayPreviewCards } from './OverlayPreviewCards'
 import { PreviewAddons } from './PreviewAddons'
 import { RolePreviewCard } from './RolePreviewCard'
@@ -43,12 +43,12 @@ export function PreviewDetails({ preview, children }: { preview: PreviewResponse
   )
 }
 
-/** Only what a rollout changes. An overlay that has no version to compare with shows its manifest. */
+/** Only what a rollout changes. An overlay that has no revision to compare with shows its manifest. */
 export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
   const { overlay, comparedRevision, settingChanges } = preview
   return (
     <div className="stack changes">
-      <SettingChanges from={comparedRevision} changes={settingChanges} label={overlay && version} />
+      <SettingChanges from={comparedRevision} changes={settingChanges} />
       {!overlay && <DiffGroups preview={preview} />}
       {overlay?.manifest && settingChanges.length === 0 && (
         <Card title="Manifest" flush>
@@ -57,16 +57,6 @@ export function PreviewChanges({ preview }: { preview: PreviewResponse }) {
       )}
       <Effects effects={preview.effects} />
     </div>
-  )
-}
-
-function ExpectedDuration({ ms }: { ms: bigint }) {
-  if (ms === 0n) return null
-  const minutes = Math.ceil(Number(ms) / 60_000)
-  return (
-    <p>
-      Expected duration: <strong>about {duration(minutes * 60_000)}</strong>
-    </p>
   )
 }
 
