@@ -1,6 +1,8 @@
 # The collector that `make collector` builds: Muster's processor, and the usual components for Kubernetes and hosts.
 # After a change, run `scripts/collector deploy/images/otelcol.yaml --lock`.
 dist:
+  # Prometheus's other kinds of service discovery would link the SDKs of a dozen clouds.
+  build_tags: remove_all_sd,enable_kubernetes_sd,enable_dns_sd
   name: otelcol-muster
   description: OpenTelemetry Collector with Muster's sensitive data processor
   module: muster.example/otelcol-muster
