@@ -91,7 +91,7 @@ pub enum Error {
 ///
 /// [`Error`], also for a text with more than one document, a repeated key, or beyond the limits.
 pub fn parse(text: &str) -> Result<Value, Error> {
-    single(documents(text, STORED)?)
+    blocks::parse_short(text).map_or_else(|| single(documents(text, STORED)?), Ok)
 }
 
 fn single(mut documents: Vec<Value>) -> Result<Value, Error> {

@@ -128,7 +128,7 @@ fn visible(text: &str) -> (&str, &str) {
 
 fn walk(node: &Value, place: &Place) -> Value {
     match node {
-        Value::Map(map) if place.is_rule_component() && is_clean(node, map, place) => node.clone(),
+        Value::Map(map) if place.is_component() => walk_component(node, map, place),
         Value::Map(map) => walk_map(map, place),
         Value::List(list) => walk_list(list, &place.item()),
         Value::String(text) => Value::String(match place.rule_key() {
@@ -142,14 +142,21 @@ fn walk(node: &Value, place: &Place) -> Value {
     }
 }
 
-/// Whether a component has no secrets. Cached, because masking puts the same large ones in every config.
-fn is_clean(node: &Value, settings: &Map, place: &Place) -> bool {
+/// Remembers which components have no secrets, because masking and add-ons put the same ones in many configs.
+fn walk_component(node: &Value, settings: &Map, place: &Place) -> Value {
     static CLEAN: Memo<bool> = Memo::new(4_096);
     let key = Digest::of(
         "muster.component.v1",
         &[format!("{place:?}").as_bytes(), &node.canonical_bytes()],
     );
-    CLEAN.get_or(key, 1, || walk_map(settings, place) == *node)
+    let mut walked = None;
+    let is_clean = CLEAN.get_or(key, 1, || {
+        *walked.insert(walk_map(settings, place)) == *node
+    });
+    walked.unwrap_or_else(|| match is_clean {
+        true => node.clone(),
+        false => walk_map(settings, place),
+    })
 }
 
 fn walk_list(list: &[Value], place: &Place) -> Value {

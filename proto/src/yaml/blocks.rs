@@ -76,6 +76,12 @@ pub(super) fn parse(text: &str, limits: Limits) -> Option<Value> {
     Some(Value::Map(sections))
 }
 
+/// A stored text that is too short for blocks. Each combination of add-ons has the same few files.
+pub(super) fn parse_short(text: &str) -> Option<Value> {
+    (text.len() < TEXT_BYTES_MIN && !may_reach_into_blocks(text))
+        .then(|| parse_rest(text, STORED))?
+}
+
 /// A short one is cached too: one report or preview reads a config several times, and families have the same generated pipelines.
 fn parse_rest(rest: &str, limits: Limits) -> Option<Value> {
     const BYTES_MAX: usize = 16 << 10;

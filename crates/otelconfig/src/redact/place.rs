@@ -79,9 +79,9 @@ impl Place {
         is_rule.then_some(&self.parent)
     }
 
-    /// At the root of a processor's or connector's settings.
-    pub(super) fn is_rule_component(&self) -> bool {
-        self.rules == Rules::Component && self.depth == 2
+    /// At the root of a component's settings, or of a pipeline or another part of `service`.
+    pub(super) fn is_component(&self) -> bool {
+        self.depth == if self.section == PIPELINES[0] { 3 } else { 2 }
     }
 
     pub(super) fn class(&self) -> Class {
