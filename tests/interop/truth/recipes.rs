@@ -73,7 +73,7 @@ fn nginx_logs_arrive_masked_from_two_of_three_hosts_and_one_undo_loses_nothing()
     hosts
         .site
         .cli
-        .ok(&["rollout", "undo", "hosts", "--plan=all", "--yes", "--wait"]);
+        .ok(&["rollout", "undo", "hosts", "--plan=canary", "--yes", "--wait"]);
     assert_eq!(hosts.hashes(), before);
     assert_eq!(hosts.pods[2].supervisor.collector(), Some(third));
     hosts.settle(|_| true);

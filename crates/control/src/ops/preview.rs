@@ -92,9 +92,12 @@ pub(super) async fn compute(
     let (shared, back) = (cx.clone(), request.back);
     let mut preview = unblock(move || preview::make(&shared, &request, plan, purpose)).await??;
     let (documents, shown) = (cx.control.read().clone(), &mut preview.shown);
+    // Agents that return to their earlier family never run this revision.
+    let returning: u64 = shown.returns.iter().map(|it| it.agents).sum();
+    let all_return = returning > 0 && returning == shown.members;
     if let Some(planned) = &mut preview.overlay {
         overlays::preview::add_tests(cx, &documents, planned, shown).await;
-    } else if !is_draft(&preview.revision) {
+    } else if !is_draft(&preview.revision) && !all_return {
         shown.tests = leak_tests::run(cx, &documents, &preview.revision).await;
         let findings = leak_tests::findings(&documents, &shown.tests);
         preview

@@ -23,7 +23,9 @@ impl Inputs<'_> {
     /// Adds the changed settings, the members' collector versions, and warnings about both and about the plan.
     pub(super) fn check_revision(&self, plan: &PlanSpec, shown: &mut PreviewResponse) {
         let (cx, family, new) = (self.cx, &self.request.family, &self.new_settings);
-        settings::describe(&self.documents, &self.revision, shown);
+        if !self.only_returns() {
+            settings::describe(&self.documents, &self.revision, shown);
+        }
         let uids = |partition: &Vec<Candidate>| {
             let members = partition.iter().filter(|c| c.role.is_some());
             members.map(|c| c.uid).collect()

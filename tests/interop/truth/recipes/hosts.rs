@@ -91,7 +91,7 @@ impl Hosts {
     pub fn roll_out(&self, name: &str) {
         ended(
             &self.site.cli,
-            &["rollout", "start", name, "--plan=all", "--yes", "--wait"],
+            &["rollout", "start", name, "--plan=canary", "--yes", "--wait"],
         )
         .completed();
     }
