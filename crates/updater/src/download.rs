@@ -16,17 +16,13 @@ use crate::wire;
 const BYTES_MAX: u64 = 1 << 30;
 const TIME_MAX: Duration = Duration::from_secs(3600);
 const REDIRECTS_MAX: usize = 5;
+const RETRY_PAUSES_S: [u64; 3] = [1, 4, 10];
 
 /// Sends no request to a URL that the host does not trust.
 pub async fn request(mut url: Url, trust: &Trust) -> Result<Response> {
     for _ in 0..=REDIRECTS_MAX {
         trust.check_url(&url)?;
-        let client = wire::client(&url).timeout(TIME_MAX).build()?;
-        let sent = client
-            .get(url.clone())
-            .send()
-            .await
-            .map_err(reqwest::Error::without_url);
+        let sent = get(&url).await.map_err(reqwest::Error::without_url);
         let response = sent.with_context(|| format!("cannot download {}", shown(&url)))?;
         let status = response.status();
         if status == StatusCode::OK {
@@ -38,6 +34,20 @@ pub async fn request(mut url: Url, trust: &Trust) -> Result<Response> {
         }
     }
     bail!("the download has more than {REDIRECTS_MAX} redirects")
+}
+
+/// Tries again if the server is down or busy, because Muster does not offer a failed package again.
+async fn get(url: &Url) -> reqwest::Result<Response> {
+    let client = wire::client(url).timeout(TIME_MAX).build()?;
+    let is_busy = |it: StatusCode| it.is_server_error() || it == StatusCode::TOO_MANY_REQUESTS;
+    for pause in RETRY_PAUSES_S {
+        match client.get(url.clone()).send().await {
+            Ok(response) if !is_busy(response.status()) => return Ok(response),
+            Err(error) if error.is_timeout() => return Err(error),
+            _ => tokio::time::sleep(Duration::from_secs(pause)).await,
+        }
+    }
+    client.get(url.clone()).send().await
 }
 
 /// Calls `progress` with every tenth percent, if the size is known.

@@ -39,14 +39,8 @@ pub fn host(settings: &Settings) -> Result<()> {
     Ok(())
 }
 
-/// Whether `binary` is that version, and accepts the config that runs now.
-pub async fn collector(binary: &Path, version: &str, settings: &Settings) -> Result<()> {
-    let command = |word: &str| {
-        let mut command = Command::new(binary);
-        command.arg(word).envs(settings.variables.clone());
-        command
-    };
-    let printed = output(command("--version"))
+pub async fn version(binary: &Path, version: &str, settings: &Settings) -> Result<()> {
+    let printed = output(command(binary, "--version", settings))
         .await
         .context("it does not run on this host")?;
     let found = printed.split_whitespace().rev().find_map(Version::parse);
@@ -55,12 +49,17 @@ pub async fn collector(binary: &Path, version: &str, settings: &Settings) -> Res
         Version::parse(version).as_ref() == Some(&found),
         "the package has version {found}"
     );
+    Ok(())
+}
 
-    let mut validate = command("validate");
+/// Whether `binary` is the `wanted` version, and accepts the config that runs now.
+pub async fn collector(binary: &Path, wanted: &str, settings: &Settings) -> Result<()> {
+    version(binary, wanted, settings).await?;
+    let mut validate = command(binary, "validate", settings);
     validate
         .arg("--config")
         .arg(settings.storage.join("effective.yaml"));
-    if output(command("featuregate"))
+    if output(command(binary, "featuregate", settings))
         .await
         .is_ok_and(|it| it.contains(NO_PIPELINES))
     {
@@ -71,6 +70,12 @@ pub async fn collector(binary: &Path, version: &str, settings: &Settings) -> Res
         .await
         .context("it refuses the current config")?;
     Ok(())
+}
+
+fn command(binary: &Path, word: &str, settings: &Settings) -> Command {
+    let mut command = Command::new(binary);
+    command.arg(word).envs(settings.variables.clone());
+    command
 }
 
 async fn output(mut command: Command) -> Result<String> {

@@ -11,6 +11,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result, ensure};
 
 const LIST: &str = "installed";
+/// Stands for the host's own collector, in place of a package's hash.
+pub const ORIGINAL: &[u8] = &[];
 
 pub struct Store {
     directory: PathBuf,
@@ -83,6 +85,9 @@ impl Store {
 
     /// It has the name of the host's own collector, so the process keeps its name.
     pub fn binary(&self, sha256: &[u8]) -> PathBuf {
+        if sha256 == ORIGINAL {
+            return self.original.clone();
+        }
         self.folder(sha256)
             .join(self.original.file_name().unwrap_or_default())
     }

@@ -33,7 +33,7 @@ const HANDSHAKE: Duration = Duration::from_secs(2);
 const SETTLE: Duration = Duration::from_secs(10);
 const START: Duration = Duration::from_secs(60);
 /// A Supervisor that has not reported yet is bootstrapping a collector, except for moments.
-const CHILDLESS_MAX: Duration = Duration::from_secs(4);
+const CHILDLESS_MAX: Duration = Duration::from_secs(3);
 
 type Health = Option<ComponentHealth>;
 
@@ -113,6 +113,10 @@ impl Supervisor {
             Ok(status) => anyhow!("the Supervisor ended with {status}"),
             Err(error) => error.into(),
         }
+    }
+
+    pub fn has_reported(&self) -> bool {
+        self.health.borrow().is_some()
     }
 
     /// Only a collector's reports have a status. The Supervisor's own have none.

@@ -5,6 +5,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use proto::opamp::PackageStatusEnum::{self, Downloading, InstallFailed, Installed, Installing};
@@ -13,10 +14,15 @@ use reqwest::Url;
 
 use crate::relay::Relay;
 use crate::settings::Settings;
-use crate::store::Store;
+use crate::store::{ORIGINAL, Store};
 use crate::supervisor::Supervisor;
 use crate::trust::Trust;
 use crate::{archive, download, preflight};
+
+/// A Supervisor sometimes loses the output of `featuregate`, and then bootstraps with components that a good build may lack.
+const BOOTSTRAPS_MAX: usize = 3;
+/// Such a start fails at once. One that took longer has timed out, and is not repeated.
+const BOOTSTRAP: Duration = Duration::from_secs(15);
 
 pub struct Updater {
     pub command: Vec<OsString>,
@@ -75,18 +81,35 @@ impl Updater {
             .get("")
             .context("the offer has no collector")?;
         let file = package.file.as_ref().context("the offer has no file")?;
-        let sha256 = &file.content_hash;
+        let mut sha256 = file.content_hash.as_slice();
         ensure!(sha256.len() == 32, "the offer has no SHA-256");
         let url = Url::parse(&file.download_url).context("the offer has no valid URL")?;
         self.trust.check_url(&url)?;
         self.trust.check_signature(sha256, &file.signature)?;
         preflight::host(&self.settings)?;
-        if !self.store.installed().contains(sha256) {
-            self.fetch(offer, url, sha256).await?;
+        if !self.store.installed().contains(&file.content_hash)
+            && let Err(error) = self.fetch(offer, url, sha256).await
+        {
+            if !self.returns_to_original(&package.version).await {
+                return Err(error);
+            }
+            eprintln!("returning to the host's own collector, because {error:#}");
+            sha256 = ORIGINAL;
         }
         self.report(offer, Installing, 0, "");
         preflight::collector(&self.store.binary(sha256), &package.version, &self.settings).await?;
-        Ok(sha256.clone())
+        Ok(sha256.to_vec())
+    }
+
+    /// Whether the host's own collector has this version and the running one has not. Such a rollback needs no mirror.
+    async fn returns_to_original(&self, version: &str) -> bool {
+        let [original, running] = [self.store.binary(ORIGINAL), self.store.current()];
+        preflight::version(&original, version, &self.settings)
+            .await
+            .is_ok()
+            && preflight::version(&running, version, &self.settings)
+                .await
+                .is_err()
     }
 
     async fn fetch(&self, offer: &PackagesAvailable, url: Url, sha256: &[u8]) -> Result<()> {
@@ -107,9 +130,8 @@ impl Updater {
         if tried.is_err() {
             supervisor.stop().await;
             self.store.prune();
-            *supervisor = self.start(&good).await?;
             // Muster must know which version runs again before it chooses what to roll back.
-            if let Err(error) = supervisor.settle(false).await {
+            if let Err(error) = self.restart(supervisor, &good, false).await {
                 eprintln!("the previous collector fails too: {error:#}");
             }
         }
@@ -120,15 +142,32 @@ impl Updater {
     async fn try_out(&self, supervisor: &mut Supervisor, sha256: &[u8]) -> Result<()> {
         // A stopped or unhealthy collector may need the config that follows the package.
         let needs_health = supervisor.has_healthy_collector();
-        supervisor.stop().await;
-        *supervisor = self.start(&self.store.binary(sha256)).await?;
-        supervisor
-            .settle(needs_health)
+        self.restart(supervisor, &self.store.binary(sha256), needs_health)
             .await
             .context("it did not stay up")?;
         self.store
             .commit(sha256)
             .context("cannot record the install")
+    }
+
+    /// Waits until the collector has settled.
+    async fn restart(
+        &self,
+        supervisor: &mut Supervisor,
+        collector: &Path,
+        needs_health: bool,
+    ) -> Result<()> {
+        let mut settled = Ok(());
+        for _ in 0..BOOTSTRAPS_MAX {
+            supervisor.stop().await;
+            let began = Instant::now();
+            *supervisor = self.start(collector).await?;
+            settled = supervisor.settle(needs_health).await;
+            if supervisor.has_reported() || began.elapsed() > BOOTSTRAP {
+                break;
+            }
+        }
+        settled
     }
 
     fn report(

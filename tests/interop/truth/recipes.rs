@@ -70,10 +70,14 @@ fn nginx_logs_arrive_masked_from_two_of_three_hosts_and_one_undo_loses_nothing()
         "a retry starts nothing"
     );
 
-    hosts
-        .site
-        .cli
-        .ok(&["rollout", "undo", "hosts", "--plan=canary", "--yes", "--wait"]);
+    hosts.site.cli.ok(&[
+        "rollout",
+        "undo",
+        "hosts",
+        "--plan=canary",
+        "--yes",
+        "--wait",
+    ]);
     assert_eq!(hosts.hashes(), before);
     assert_eq!(hosts.pods[2].supervisor.collector(), Some(third));
     hosts.settle(|_| true);

@@ -95,6 +95,26 @@ fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and
 }
 
 #[test]
+fn the_first_upgrade_is_undone_while_the_mirror_is_down() {
+    let mut hosts = Hosts::start("wss", &[]);
+    hosts.begin(&hosts.newest("/trusted/new", ""));
+    hosts.ends("completed");
+    hosts.mirror.fail();
+    hosts
+        .cli
+        .ok(&["rollout", "undo", FAMILY, "--plan=canary", "--yes"]);
+    hosts.ends("completed");
+    assert_eq!(
+        hosts.mirror.requested()[2..],
+        ["/trusted/old"; 8],
+        "each host tries four times"
+    );
+    kill_and_restart(&mut hosts, |it| it.kill_updater(), COLLECTOR);
+    hosts.all_run(COLLECTOR);
+    hosts.lose_nothing();
+}
+
+#[test]
 fn each_bad_package_stops_at_the_canary_and_a_corrected_one_completes() {
     let mut hosts = Hosts::start("wss", &[]);
     let mirror = hosts.mirror.clone();

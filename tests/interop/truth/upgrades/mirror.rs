@@ -51,7 +51,12 @@ impl Mirror {
                 "HTTP/1.1 302 Found\r\nLocation: {target}\r\nContent-Length: 0\r\n\r\n"
             );
         }
-        let body = self.files.lock().unwrap()[path].clone();
+        let Some(body) = self.files.lock().unwrap().get(path).cloned() else {
+            return write!(
+                stream,
+                "HTTP/1.1 503 Unavailable\r\nContent-Length: 0\r\n\r\n"
+            );
+        };
         let (first, rest) = body.split_at(body.len() * 55 / 100);
         write!(
             stream,
@@ -74,6 +79,11 @@ impl Mirror {
         let target = path.trim_start_matches("/trusted/moved");
         self.files.lock().unwrap().insert(target.to_owned(), body);
         json!({"version": version, "packages": [package]})
+    }
+
+    /// Every download gets a 503 from now on.
+    pub fn fail(&self) {
+        self.files.lock().unwrap().clear();
     }
 
     pub fn requested(&self) -> Vec<String> {
