@@ -16,9 +16,13 @@ pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
     Ok(bytes)
 }
 
-/// Decodes UTF-8 or UTF-16, and strips the byte order mark.
 pub fn read_text(path: &Path) -> Result<String, Failure> {
-    let text = proto::text::decode(read(path)?).map_err(|error| failed("read", path, &error))?;
+    decode(read(path)?).map_err(|error| failed("read", path, &error))
+}
+
+/// Decodes UTF-8 or UTF-16, and strips the byte order mark.
+pub fn decode(bytes: Vec<u8>) -> Result<String, proto::text::EncodingError> {
+    let text = proto::text::decode(bytes)?;
     Ok(text.trim_start_matches('\u{feff}').to_owned())
 }
 

@@ -2,6 +2,7 @@
 
 mod checksums;
 mod packages;
+mod source;
 
 use std::path::{Path, PathBuf};
 

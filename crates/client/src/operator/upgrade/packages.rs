@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use clap::Args;
 use formats::yaml_file::YamlFile;
@@ -11,21 +10,20 @@ use otelconfig::value::{Map, Path, Value};
 use proto::api;
 
 use super::checksums::{self, Platform, Release};
+use super::source::{self, unusable};
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Agents, Client};
 use crate::operator::files::{Replacement, read_text};
 use crate::output::{Output, notice, warn_unreadable};
 use crate::render::text::{clean, plural};
 
-const CHECKSUMS_BYTES_MAX: usize = 1 << 20;
-const DOWNLOAD_TIME_MAX: Duration = Duration::from_secs(60);
 /// Of operating systems, and of each one's architectures. Agents can report anything.
 const VALUES_MAX: u32 = 16;
 
 #[derive(Args)]
 #[command(after_help = "\
 Examples:
-  muster upgrade packages -f hosts.yaml --checksums https://downloads.example.com/v0.165.0/checksums.txt --write
+  muster upgrade packages -f hosts.yaml --checksums https://downloads.example.com/v0.165.0/otelcol_0.165.0_linux_amd64.tar.gz.sha256 --write
   muster upgrade packages -f hosts.yaml --role agent --checksums checksums.txt --base-url https://downloads.example.com/v0.165.0")]
 pub struct PackagesArgs {
     /// Manifest of the family
@@ -34,7 +32,7 @@ pub struct PackagesArgs {
     /// The role to change, if the file has several
     #[arg(long, value_name = "[FAMILY/]ROLE")]
     role: Option<String>,
-    /// The release's checksum file, as a path or an https URL
+    /// The release's checksum file or any one of its .tar.gz.sha256 files, as a path or an https URL
     #[arg(long, value_name = "FILE|URL")]
     checksums: String,
     /// Where agents download the archives [default: beside the checksum file's URL]
@@ -58,18 +56,15 @@ fn platform(text: &str) -> Result<Platform, &'static str> {
     Ok(checksums::platform(os, arch))
 }
 
-fn unusable(what: impl std::fmt::Display, why: &str) -> Failure {
-    Failure::new(Code::Failed, format!("cannot use {what}: {}", clean(why)))
-}
-
 pub async fn run(args: PackagesArgs, client: &Client, out: Output) -> Result<(), Failure> {
     let in_file = |why: String| unusable(args.file.display(), &why);
     let file = YamlFile::parse(&read_text(&args.file)?).map_err(in_file)?;
     let (document, path, role) = find_role(&file, args.role.as_deref()).map_err(in_file)?;
-    let (release, base_url) = release(&args).await?;
+    let base_url = base_url(&args)?;
     let mut wanted = platforms(client, text_at(role, &["selector"])).await?;
     wanted.extend(args.platform.iter().cloned());
     wanted.extend(listed(role).iter().map(platform_of));
+    let release = source::release(&args.checksums, args.distribution.as_deref(), &wanted).await?;
     let (packages, warnings) = packages(listed(role), &wanted, &release, base_url);
     for warning in warnings {
         notice(format_args!("warning: {}", clean(&warning)));
@@ -151,47 +146,15 @@ fn find_role<'a>(
     }
 }
 
-/// Also returns the URL of the archives' directory.
-async fn release(args: &PackagesArgs) -> Result<(Release, &str), Failure> {
-    let source = args.checksums.as_str();
-    let is_url = source.contains("://");
-    let beside = source.rsplit_once('/').filter(|_| is_url).map(|it| it.0);
-    let Some(base_url) = args.base_url.as_deref().or(beside) else {
-        return Err(
-            Failure::usage("a local checksum file does not say where its archives are")
-                .hint("pass --base-url"),
-        );
-    };
-    let text = match is_url {
-        true => download(source)
-            .await
-            .map_err(|why| unusable(source, &format!("{why:#}")))?,
-        false => read_text(std::path::Path::new(source))?,
-    };
-    let release = checksums::read(&text, args.distribution.as_deref());
-    Ok((
-        release.map_err(|why| unusable(source, &why))?,
-        base_url.trim_end_matches('/'),
-    ))
-}
-
-async fn download(url: &str) -> anyhow::Result<String> {
-    anyhow::ensure!(
-        url.starts_with("https://"),
-        "its hashes decide what hosts run, so use https or a local file"
-    );
-    let _already = rustls::crypto::ring::default_provider().install_default();
-    let client = reqwest::Client::builder()
-        .https_only(true)
-        .timeout(DOWNLOAD_TIME_MAX)
-        .build()?;
-    let mut response = client.get(url).send().await?.error_for_status()?;
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await? {
-        body.extend_from_slice(&chunk);
-        anyhow::ensure!(body.len() <= CHECKSUMS_BYTES_MAX, "it is larger than 1 MiB");
-    }
-    Ok(String::from_utf8(body)?)
+/// The URL of the archives' directory.
+fn base_url(args: &PackagesArgs) -> Result<&str, Failure> {
+    let beside = args.checksums.rsplit_once('/').map(|it| it.0);
+    let beside = beside.filter(|_| source::is_url(&args.checksums));
+    let url = args.base_url.as_deref().or(beside).ok_or_else(|| {
+        Failure::usage("a local checksum file does not say where its archives are")
+            .hint("pass --base-url")
+    })?;
+    Ok(url.trim_end_matches('/'))
 }
 
 /// The platforms of the agents that match, connected or not.
@@ -245,7 +208,7 @@ fn packages(
     for platform in wanted {
         let (os, arch) = platform;
         let Some(archive) = release.archives.get(platform) else {
-            warnings.push(format!("the checksum file has no archive for {os}/{arch}"));
+            warnings.push(format!("the release has no checksum for {os}/{arch}"));
             continue;
         };
         let before = old.iter().find(|it| platform_of(it) == *platform);
@@ -305,7 +268,7 @@ mod tests {
             warnings,
             [
                 "the package for linux/arm64 needs a new signature",
-                "the checksum file has no archive for linux/s390x"
+                "the release has no checksum for linux/s390x"
             ]
         );
     }
