@@ -94,8 +94,7 @@ async fn a_failover_during_the_install_offers_no_package_twice_and_none_without_
     cluster.stop();
 }
 
-/// A server with one agent, and an open rollout of a package.
-async fn offering(script: Script) -> (Scene, String) {
+async fn with_agent(script: Script) -> Scene {
     let scene = Scene::at(0, &["--package-hosts", HOST]).await;
     scene.fleet.spawn("agent", script);
     eventually(SOON, "a healthy agent", async || {
@@ -103,6 +102,12 @@ async fn offering(script: Script) -> (Scene, String) {
         holds(agents.iter().any(|it| it.healthy), agents)
     })
     .await;
+    scene
+}
+
+/// A server with one agent, and an open rollout of a package.
+async fn offering(script: Script) -> (Scene, String) {
+    let scene = with_agent(script).await;
     scene.apply(&format!(
         "{}---\n{}",
         upgrade(HOST, "one"),
@@ -180,4 +185,43 @@ async fn a_package_must_be_on_an_allowed_host() {
             );
         }
     }
+}
+
+/// Runs a rollout of the family to its end, and returns its preview on one line.
+fn previewed(scene: &Scene, verb: &str) -> String {
+    let output = scene
+        .cli
+        .run(&["rollout", verb, "edge", "--plan=all", "--yes", "--wait"]);
+    assert_eq!(output.code, 0, "{output:#?}");
+    Vec::from_iter(output.stderr.split_whitespace()).join(" ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_preview_announces_the_download_of_a_rebuild_but_not_of_a_moved_package() {
+    let (scene, id) = offering(installs_after(1)).await;
+    scene.state(&id, "completed").await;
+    let moved = upgrade(&format!("{HOST}/moved"), "one");
+    let rebuilt = moved.replace(&"a".repeat(64), &"b".repeat(64));
+    for (manifest, downloads, offers) in [(moved, false, 1), (rebuilt, true, 2)] {
+        scene.apply(&manifest);
+        let said = previewed(&scene, "start");
+        let effect = "1 agent would download and run collector 0.170.0";
+        assert_eq!(said.contains(effect), downloads, "{said}");
+        assert_eq!(scene.fleet.stats().package_offers, offers);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undoing_a_first_upgrade_warns_that_the_collector_stays() {
+    let scene = with_agent(installs_after(1)).await;
+    scene.stable("one").await;
+    scene.apply(&plan("all", &["size: 100%"], "hold"));
+    scene.apply(&upgrade(HOST, "two"));
+    let warning = "will keep collector 0.170.0";
+    assert!(!previewed(&scene, "start").contains(warning));
+
+    let said = previewed(&scene, "undo");
+    assert!(said.contains(warning), "{said}");
+    assert!(said.contains("muster upgrade packages"), "{said}");
+    assert_eq!(scene.api.list("").await[0].version, "0.170.0");
 }

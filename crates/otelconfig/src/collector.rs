@@ -40,6 +40,15 @@ pub struct Package {
     pub signature: String,
 }
 
+/// The package that an agent has installed. A collector that another tool installed has none.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Installed {
+    /// `None` if the hash that the agent reports is not a SHA-256.
+    pub sha256: Option<[u8; 32]>,
+    /// Of its last offer, if it reports that offer as installed.
+    pub offered_sha256: Option<[u8; 32]>,
+}
+
 /// What it takes for an agent to run its role's version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Need {
@@ -77,8 +86,19 @@ impl Collector {
         packages.find(|it| [it.os.as_str(), it.arch.as_str()] == wanted)
     }
 
-    pub fn need(&self, agent: &(impl Facts + ?Sized), accepts_packages: bool) -> Need {
+    /// A package replaces another package of the same version, but not a collector that another tool installed.
+    pub fn need(
+        &self,
+        agent: &(impl Facts + ?Sized),
+        accepts_packages: bool,
+        installed: Option<Installed>,
+    ) -> Need {
+        let is_rebuild = |package: &Package| {
+            installed
+                .is_some_and(|it| ![it.sha256, it.offered_sha256].contains(&Some(package.sha256)))
+        };
         match self.package_for(agent) {
+            Some(package) if accepts_packages && is_rebuild(package) => Need::Package,
             _ if runs(&self.version, agent) => Need::Nothing,
             _ if !accepts_packages => Need::NotAccepted,
             Some(_) => Need::Package,
@@ -148,7 +168,7 @@ mod tests {
                 (ARCH_KEY, arch),
             ];
             let agent = BTreeMap::from(facts.map(|(k, v)| (k.to_owned(), v.to_owned())));
-            assert_eq!(collector().need(&agent, accepts), need, "{version}");
+            assert_eq!(collector().need(&agent, accepts, None), need, "{version}");
         }
     }
 
@@ -166,6 +186,29 @@ mod tests {
             let mut changed = collector();
             change(&mut changed);
             assert_ne!(changed.marker(), collector().marker());
+        }
+    }
+
+    #[test]
+    fn a_rebuild_replaces_only_another_package() {
+        let facts = [
+            ("service.version", "0.160.0"),
+            (OS_KEY, "linux"),
+            (ARCH_KEY, "amd64"),
+        ];
+        let agent = BTreeMap::from(facts.map(|(k, v)| (k.to_owned(), v.to_owned())));
+        let has = |own: u8, offered: u8| Installed {
+            sha256: Some([own; 32]),
+            offered_sha256: Some([offered; 32]),
+        };
+        for (installed, accepts, need) in [
+            (None, true, Need::Nothing),
+            (Some(has(7, 8)), true, Need::Nothing),
+            (Some(has(8, 7)), true, Need::Nothing),
+            (Some(has(8, 8)), false, Need::Nothing),
+            (Some(has(8, 8)), true, Need::Package),
+        ] {
+            assert_eq!(collector().need(&agent, accepts, installed), need);
         }
     }
 }

@@ -408,6 +408,7 @@ mod tests {
             new_addons: Set::NONE,
             need: None,
             has_earlier_package: false,
+            installed_version: None,
             first_seen_ms: 0,
             lost_after_ms: None,
         }

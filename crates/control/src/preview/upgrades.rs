@@ -6,6 +6,7 @@ use otelconfig::collector::Need;
 use otelconfig::redact::redact_text;
 use partition::client::Located;
 use partition::client::agents::GetRow;
+use primitives::selector::Version;
 use primitives::wording::plural;
 use proto::api::{Effect, EffectKind, FindingKind, PreviewResponse};
 
@@ -18,6 +19,11 @@ const WARNINGS_MAX: usize = 10;
 impl Inputs<'_> {
     pub(super) fn describe_upgrades(&self, shown: &mut PreviewResponse) {
         for (index, role) in self.roles.iter().enumerate() {
+            for message in self.kept_versions(index) {
+                shown
+                    .findings
+                    .push(warning(FindingKind::Agents, &role.name, message));
+            }
             let Some(version) = role.collector.as_ref().map(|it| &it.version) else {
                 continue;
             };
@@ -58,20 +64,35 @@ impl Inputs<'_> {
                 ));
             }
             if let Some(agents) = by_need.get(&Need::Package).map(|it| it.len() as u64) {
-                let effect = Effect {
-                    kind: EffectKind::CollectorVersion.into(),
-                    role: role.name.clone(),
-                    subject: version.to_string(),
-                    agents,
-                    message: format!(
-                        "{} would download and run collector {version}",
-                        plural(agents, "agent")
-                    ),
-                    ..Effect::default()
-                };
-                shown.effects.insert(0, effect);
+                shown
+                    .effects
+                    .insert(0, download(&role.name, version, agents));
             }
         }
+    }
+
+    /// Warnings for the members that have installed a package and move to a role without a version, which uninstalls nothing.
+    fn kept_versions(&self, role: usize) -> Vec<String> {
+        let mut by_version: BTreeMap<&str, Vec<Located>> = BTreeMap::new();
+        for (at, member) in located(&self.candidates, role) {
+            if let Some(version) = member.installed_version.as_deref()
+                && member.need.is_none()
+                && !member.pinned
+            {
+                by_version
+                    .entry(version)
+                    .or_default()
+                    .push((at, member.uid));
+            }
+        }
+        let versions = by_version.iter().take(WARNINGS_MAX);
+        Vec::from_iter(versions.map(|(version, agents)| {
+            format!(
+                "{} will keep collector {version}, because this revision names no version. To return to an earlier \
+                 collector, add its packages with `muster upgrade packages` and roll that out",
+                self.named(agents)
+            )
+        }))
     }
 
     /// Such as `12 agents (web-1, web-2, web-3, …)`.
@@ -84,5 +105,19 @@ impl Inputs<'_> {
         names.extend((agents.len() > EXAMPLES).then(|| "…".to_owned()));
         let count = plural(agents.len() as u64, "agent");
         format!("{count} ({})", names.join(", "))
+    }
+}
+
+fn download(role: &str, version: &Version, agents: u64) -> Effect {
+    Effect {
+        kind: EffectKind::CollectorVersion.into(),
+        role: role.to_owned(),
+        subject: version.to_string(),
+        agents,
+        message: format!(
+            "{} would download and run collector {version}",
+            plural(agents, "agent")
+        ),
+        ..Effect::default()
     }
 }

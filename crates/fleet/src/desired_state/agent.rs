@@ -4,7 +4,7 @@ use super::{
     Assignment, Condition, Epoch, OldFact, Owner, RevisionNumber, Snapshot, SnapshotRole,
     SnapshotRollout,
 };
-use otelconfig::collector::Need;
+use otelconfig::collector::{Installed, Need};
 use otelconfig::components::Available;
 use otelconfig::family::stop_delivery;
 use primitives::digest::Digest;
@@ -43,6 +43,7 @@ pub struct Subject<'a, F> {
     /// The components in its collector build, if it reports them.
     pub components: Option<&'a Available>,
     pub accepts_packages: bool,
+    pub installed: Option<Installed>,
     /// Its assignment in a rollout, as chosen by [`super::Snapshot::effective_assignment`].
     pub assignment: Option<Assignment<'a>>,
 }
@@ -126,7 +127,8 @@ impl<'a, F: Facts> Subject<'a, F> {
         family: &str,
         role: &SnapshotRole,
     ) -> Option<Condition> {
-        let is_replaced = || role.need(self.facts, self.accepts_packages) == Some(Need::Package);
+        let is_replaced =
+            || role.need(self.facts, self.accepts_packages, self.installed) == Some(Need::Package);
         if self.runs(role) || self.was_stopped() || is_replaced() {
             return None;
         }

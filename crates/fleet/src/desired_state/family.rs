@@ -8,7 +8,7 @@ use super::{
     SnapshotRollout,
 };
 use otelconfig::addon::{Addon, Set};
-use otelconfig::collector::{Collector, Need};
+use otelconfig::collector::{Collector, Installed, Need};
 use otelconfig::components::{Available, Used, unmet};
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Selector};
@@ -155,8 +155,17 @@ impl SnapshotRole {
     }
 
     /// `None` if the role names no collector version.
-    pub fn need(&self, agent: &impl Facts, accepts_packages: bool) -> Option<Need> {
-        Some(self.collector.as_ref()?.need(agent, accepts_packages))
+    pub fn need(
+        &self,
+        agent: &impl Facts,
+        accepts_packages: bool,
+        installed: Option<Installed>,
+    ) -> Option<Need> {
+        Some(
+            self.collector
+                .as_ref()?
+                .need(agent, accepts_packages, installed),
+        )
     }
 
     /// `None` if the role uses no variable.

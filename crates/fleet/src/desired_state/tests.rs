@@ -112,6 +112,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         components: None,
         assignment: None,
         accepts_packages: false,
+        installed: None,
     }
 }
 

@@ -8,7 +8,7 @@ use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
 use fleet::waves;
 use otelconfig::addon::Set;
-use otelconfig::collector::Need;
+use otelconfig::collector::{self, Need};
 use otelconfig::host::Overlap;
 use primitives::digest::Digest;
 use proto::opamp::AgentCapabilities;
@@ -89,6 +89,9 @@ pub struct Candidate {
     /// Its current delivery has a package for its platform, which a rollback can offer.
     #[serde(default)]
     pub has_earlier_package: bool,
+    /// The version that its current delivery names, if it runs that version from a package.
+    #[serde(default)]
+    pub installed_version: Option<String>,
     #[serde(default)]
     pub first_seen_ms: u64,
     /// Set if it is lost without a clean stop. An agent that registered after this time may be its replacement.
@@ -210,7 +213,7 @@ impl Selection<'_> {
             candidate.addons = Set::selecting(&all.addons, row);
             candidate.new_addons = all.new_for(row, stable);
         }
-        candidate.need = role.need(row, row.accepts_packages());
+        candidate.need = role.need(row, row.accepts_packages(), row.installed);
         candidate.refuses = refuses(row, role, target, candidate.need.as_ref());
         candidate.sound &= !candidate.refuses;
         candidate.taken_from = taken_from.map(|(family, role)| (family.into(), role.into()));
@@ -366,6 +369,9 @@ impl Candidate {
             returns_to: None,
             need: None,
             has_earlier_package: collector.is_some_and(|it| it.package_for(row).is_some()),
+            installed_version: collector
+                .filter(|it| row.installed.is_some() && collector::runs(&it.version, row))
+                .map(|it| it.version.to_string()),
             first_seen_ms: row.first_seen_ms,
             lost_after_ms: is_lost.then(|| row.last_seen_ms.max(surge_ms)),
         })

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::offer::Reported;
+use otelconfig::collector::Installed;
 use primitives::digest::Digest;
 use proto::store::Link;
 
@@ -34,6 +35,7 @@ struct SharedProfile {
     granted: Option<Owner>,
     previous_owner: Option<Owner>,
     build: Option<Box<[u8]>>,
+    installed: Option<Installed>,
 }
 
 impl Profile {
@@ -103,6 +105,7 @@ impl SharedProfile {
             restart_pending,
             websocket,
             build,
+            installed,
             shape: _,
             token: _,
             inheritable: _,
@@ -131,6 +134,7 @@ impl SharedProfile {
             granted: granted.clone(),
             previous_owner: previous_owner.clone(),
             build: build.as_ref().map(|build| build.hash().into()),
+            installed: *installed,
         }
     }
 }

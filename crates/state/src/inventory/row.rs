@@ -9,6 +9,7 @@ use fleet::offer::{Failure, Offer, Reported, State, failure_of};
 use fleet::restored::LastFullReport;
 use fleet::rollout::loops_until;
 use otelconfig::bridge::{self, Managed};
+use otelconfig::collector::Installed;
 use otelconfig::host::Overlap;
 use otelconfig::sensitive::exits::Exits;
 use primitives::digest::Digest;
@@ -27,7 +28,7 @@ use super::record::{
     reported, resolved, reverted, state,
 };
 use super::row_wire::WireRow;
-use super::upgrade::{Upgrade, accepts_packages};
+use super::upgrade::{Upgrade, accepts_packages, installed};
 use super::values::Values;
 
 /// The first of these attributes that an agent has is its name.
@@ -168,6 +169,8 @@ pub struct SharedFields {
     pub websocket: bool,
     /// Its component list; none: it names none.
     pub build: Option<Arc<Build>>,
+    /// Like `build`, it is not sent to other nodes.
+    pub installed: Option<Installed>,
     /// Addresses of the bodies of its effective config, in hex and in order; agents that run the same share it.
     pub effective: Arc<str>,
     /// What its host's local files shared with its first config.
@@ -576,6 +579,7 @@ fn shared_fields(
         effective: interner.get(&effective_key(agent)),
         overlap: delivery.map_or(Overlap::Unknown, overlap),
         first_exits: first_exits(agent),
+        installed: installed(agent),
     }
 }
 

@@ -39,7 +39,7 @@ macro_rules! wire_row {
                     $($own: wire.$own,)*
                     matched: Default::default(),
                     counted: Default::default(),
-                    shared: Arc::new(SharedFields { $($shared: wire.$shared,)* build: None }),
+                    shared: Arc::new(SharedFields { $($shared: wire.$shared,)* build: None, installed: None }),
                 }))
             }
         }

@@ -1,6 +1,6 @@
 //! What a record says about its collector's version and package.
 
-use otelconfig::collector;
+use otelconfig::collector::{self, Installed};
 use primitives::selector::{Facts, Version};
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
@@ -34,6 +34,16 @@ pub fn accepts_packages(capabilities: u64) -> bool {
     let both = AgentCapabilities::AcceptsPackages as u64
         | AgentCapabilities::ReportsPackageStatuses as u64;
     capabilities & both == both
+}
+
+pub fn installed(agent: &store::Agent) -> Option<Installed> {
+    let status = agent.package.as_deref()?;
+    let sha256 = |bytes: &[u8]| <[u8; 32]>::try_from(bytes).ok();
+    let is_done = status.state() == PackageState::Installed;
+    (!status.installed_sha256.is_empty()).then(|| Installed {
+        sha256: sha256(&status.installed_sha256),
+        offered_sha256: sha256(&status.offered_sha256).filter(|_| is_done),
+    })
 }
 
 /// Whether the delivery's package has been offered and its config has not.

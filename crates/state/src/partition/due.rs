@@ -154,6 +154,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         accepts_packages: row.accepts_packages(),
+        installed: row.installed,
         facts: row,
         owner: ownership.owner,
         delivery: row.delivery.as_ref().map(|d| d.hash),

@@ -13,7 +13,7 @@ use proto::store::{self, Link};
 use super::Evaluator;
 use crate::drift::{self, Last, Seen};
 use crate::inventory::build::available;
-use crate::inventory::upgrade::accepts_packages;
+use crate::inventory::upgrade::{accepts_packages, installed};
 use crate::inventory::{
     RecordFacts, is_healthy, keep_old_facts, old_facts, old_key, owner, ownership, previous_owner,
     reported, reverted, store_key,
@@ -123,6 +123,7 @@ impl Evaluator<'_> {
             stopped: self.agent.stopped,
             components: listed.as_ref().or(stored),
             accepts_packages: accepts_packages(self.agent.capabilities),
+            installed: installed(&self.agent),
             facts: &facts,
             owner: ownership.owner,
             delivery: delivery.and_then(|d| Digest::from_slice(&d.hash)),

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 
 use fleet::offer::State;
-use otelconfig::collector::{self, Collector, Package};
+use otelconfig::collector::{self, Collector, Need, Package};
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Version};
 use proto::opamp::{self, AgentToServer};
@@ -19,7 +19,7 @@ use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 use super::Evaluator;
 use crate::control::digest;
 use crate::inventory::RecordFacts;
-use crate::inventory::upgrade::{accepts_packages, awaits_package, status_of_offer};
+use crate::inventory::upgrade::{accepts_packages, awaits_package, installed, status_of_offer};
 use crate::partition::merge::{cut, transition};
 
 /// An interrupted install is offered again once, so that a package which restarts its Supervisor cannot loop.
@@ -39,15 +39,8 @@ impl Evaluator<'_> {
         let collector = self.collector_of(family, delivery)?;
         let facts = RecordFacts(&self.agent);
         let package = collector.package_for(&facts)?;
-        // A collector of the right version that another tool installed has no hash, and is left alone.
-        let is_same_build = self.agent.package.as_deref().is_none_or(|status| {
-            status.installed_sha256.is_empty()
-                || status.installed_sha256 == package.sha256
-                || status.state() == PackageState::Installed
-                    && status.offered_sha256 == package.sha256
-        });
-        let has_it = is_same_build && collector::runs(&collector.version, &facts);
-        (!has_it).then(|| package.clone())
+        let need = collector.need(&facts, true, installed(&self.agent));
+        (need == Need::Package).then(|| package.clone())
     }
 
     /// Whether this delivery's config has yet to be offered ahead of its missing package. `last` is the offer before.
