@@ -37,6 +37,22 @@ json!({"name": app, "selector": format!("app = {app}"), "config": config.replace
     scene.apply(&family.to_string());
 }
 
+fn roll_out_overlay(scene: &Scene) {
+    scene.apply(
+        "{apiVersion: muster/v1, kind: Overlay, metadata: {name: all}, \
+         spec: {config: 'processors: {batch/all: {}}', insert: [{processor: batch/all}]}}",
+    );
+    scene.cli.ok(&[
+        "rollout",
+        "start",
+        "overlay/all",
+        "--plan",
+        "quick",
+        "--yes",
+        "--wait",
+    ]);
+}
+
 fn uid(scene: &Scene, agent: usize) -> String {
     scene.fleet.agent(agent).uid().to_string()
 }
@@ -134,8 +150,8 @@ async fn a_label_that_chooses_other_addons_waits_for_an_operator() {
         conditions,
         ["owner changing: claimed by edge/agent with add-on db"]
     );
-    let preview = scene.cli.ok(&["preview", "edge"]);
-    assert!(preview.contains("choose other add-ons"), "{preview}");
+    let preview = scene.cli.json(&["preview", "edge"]);
+    assert_eq!(preview["changed"], 0, "{preview}");
 
     scene.cli.ok(&["agents", "label", &restored, "app=web"]);
     scene.cli.ok(&["agents", "owner", &moved, "--accept"]);
@@ -148,19 +164,7 @@ async fn a_label_that_chooses_other_addons_waits_for_an_operator() {
 #[tokio::test(flavor = "multi_thread")]
 async fn addons_follow_labels_under_auto_and_keep_their_overlays() {
     let scene = scene(&["web", "db"], "auto").await;
-    scene.apply(
-        "{apiVersion: muster/v1, kind: Overlay, metadata: {name: all}, \
-         spec: {config: 'processors: {batch/all: {}}', insert: [{processor: batch/all}]}}",
-    );
-    scene.cli.ok(&[
-        "rollout",
-        "start",
-        "overlay/all",
-        "--plan",
-        "quick",
-        "--yes",
-        "--wait",
-    ]);
+    roll_out_overlay(&scene);
     scene.cli.ok(&["compliance"]);
     scene
         .cli
@@ -172,4 +176,30 @@ async fn addons_follow_labels_under_auto_and_keep_their_overlays() {
         3,
         "defined once and in both pipelines: {config}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rollouts_reach_an_agent_whose_change_of_addons_waits() {
+    let scene = scene(&["web", "db"], "ask").await;
+    let moved = uid(&scene, 1);
+    let said = scene.cli.ok(&["agents", "label", &moved, "app=db"]);
+    assert!(
+        said.contains("add-ons waits for `muster agents owner AGENT --accept`"),
+        "{said}"
+    );
+
+    roll_out_overlay(&scene);
+    let config = scene.fleet.agent(1).effective_config();
+    assert_eq!(config.matches("batch/all").count(), 3, "{config}");
+    until_they_run(&scene, ["web", "web", "db", ""]).await;
+    scene.nobody_is_offered_anything().await;
+    let conditions = scene.api.agent(&moved).await.agent.unwrap().conditions;
+    assert_eq!(
+        conditions,
+        ["owner changing: claimed by edge/agent with add-on db"]
+    );
+
+    scene.cli.ok(&["agents", "owner", &moved, "--accept"]);
+    until_they_run(&scene, ["web", "db", "db", ""]).await;
+    assert_eq!(offers(&scene), [2, 3, 2, 2]);
 }

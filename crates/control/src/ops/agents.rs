@@ -23,7 +23,7 @@ use super::error::{Invalid, Result};
 use super::retry::clear_failures;
 use super::{Caller, ownership, pins};
 use crate::Context;
-use each::{Order, change_each};
+use each::{Change, Order, change_each, decide_each};
 use guards::Guards;
 
 const NEVER_CONFIGURED: &str =
@@ -70,7 +70,7 @@ pub async fn label(
         detail: &text,
         key: &request.idempotency_key,
     };
-    let relabel = |agent: &mut store::Agent| {
+    let relabel = |_: Located, agent: &mut store::Agent| {
         let (before, was) = (agent.operator_labels.clone(), guards::row(agent));
         let labels = &mut agent.operator_labels;
         labels.extend(request.set.clone());
@@ -82,16 +82,22 @@ pub async fn label(
         if let Some(was) = &was {
             state::inventory::keep_old_facts(agent, was, &cx.snapshot());
         }
+        let mut words = String::new();
         if let Some((was, is)) = was.zip(guards::row(agent)) {
             if !admin_moves_team {
                 guards.check_escape(&was, &is)?;
             }
             guards.check_move(&was, &is)?;
+            words.extend(owner::waiting_change(&is, &cx.snapshot()));
         }
         let same = agent.operator_labels == before;
-        Ok((!same).then(|| merge::transition(now_ms(), "labelled", "", &text, actor)))
+        Ok((!same).then(|| Change {
+            transition: merge::transition(now_ms(), "labelled", "", &text, actor),
+            detail: text.clone(),
+            words,
+        }))
     };
-    let changed = change_each(cx, agents, order, relabel).await;
+    let changed = decide_each(cx, agents, order, relabel).await;
     if keys().any(|key| key == TEAM_LABEL) {
         pins::end_outside_team(cx, agents, actor, team_of).await?;
     }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::desired_state::{Condition, Snapshot};
+use fleet::desired_state::{Condition, Earlier, Snapshot};
 use fleet::governance::pin;
 use fleet::protection::foresee;
 use otelconfig::addon::{self, Addon};
@@ -310,7 +310,7 @@ impl Target {
     fn addons_of(&self, row: &Row) -> impl Iterator<Item = &TargetAddon> {
         self.addons
             .iter()
-            .filter(move |it| it.addon.selector.matches(row))
+            .filter(move |it| it.addon.selector.matches(&Earlier(row.old_facts(), row)))
     }
 
     fn unmet(&self, build: Option<&Available>, row: &Row) -> Option<String> {
@@ -428,9 +428,6 @@ fn other_row(row: &Row, snapshot: &Snapshot) -> Option<&'static str> {
     let conditions = desired_of(row, None, snapshot).conditions;
     conditions.iter().find_map(|it| match it {
         Condition::NoRow { .. } => Some("its family's variables have no row for it"),
-        Condition::AddonsChanged { .. } => {
-            Some("its labels choose other add-ons, and await a decision")
-        }
         Condition::KeyChanged { .. } => Some("its key has changed, and awaits a decision"),
         _ => None,
     })
@@ -527,7 +524,7 @@ fn count(
                 format!("it is pinned to revision {}", pin.revision.0),
             ));
         }
-        if !(target.rows.is_empty() && target.addons.is_empty())
+        if !target.rows.is_empty()
             && let Some(why) = other_row(row, snapshot)
         {
             return Some((Cause::NotApplied, why.to_owned()));

@@ -561,6 +561,7 @@ impl Agent<'_> {
             let family = self.snapshot.family(&self.owner.family)?;
             let role = family.role(family.stable?, &self.owner.role)?;
             role.unmet(
+                state::partition::subject_of(self.row, None).addons_in(family, role),
                 self.row.build.as_ref().and_then(|it| it.available()),
                 self.row,
             )

@@ -34,7 +34,7 @@ pub use families::Families;
 pub use family::{
     Claim, OwnerChange, RoleMatch, RolledBackRollout, SnapshotFamily, SnapshotRole, matching,
 };
-pub use old_facts::OldFact;
+pub use old_facts::{Earlier, OldFact};
 pub use rollout::{Assignment, ResolvedAssignment, Rollback, Scope, SnapshotRollout};
 pub use rules::other_claims;
 pub use snapshot::{Epoch, ExpiredPin, PinTarget, RevisionNumber, Snapshot, SnapshotPin};

@@ -17,7 +17,7 @@ pub struct OldFact {
 }
 
 /// An agent's facts with the old ones on top.
-pub(super) struct Earlier<'a, F>(pub &'a [OldFact], pub &'a F);
+pub struct Earlier<'a, F>(pub &'a [OldFact], pub &'a F);
 
 impl<F: Facts> Facts for Earlier<'_, F> {
     fn get(&self, key: &str) -> Option<&str> {

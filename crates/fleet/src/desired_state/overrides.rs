@@ -59,7 +59,7 @@ pub enum OverrideError {
     )]
     KeyChanged,
     #[error(
-        "its labels now choose other add-ons, and it keeps its config until that is accepted: restore them, or pin the agent"
+        "its labels now choose other add-ons, and it keeps the earlier ones until that is accepted: restore them, or pin the agent"
     )]
     AddonsChanged,
     /// The override would have no effect. `why` gives the cause and the fix.

@@ -56,8 +56,6 @@ pub enum LeftOut {
     NoRow(String),
     /// Its value of this attribute or label has changed, and no operator has accepted that.
     KeyChanged(String),
-    /// Its labels or attributes now choose other add-ons, and no operator has accepted that.
-    AddonsChanged,
 }
 
 /// `precedence` is the one that the target revision gives the family.
@@ -181,9 +179,6 @@ impl fmt::Display for LeftOut {
             LeftOut::KeyChanged(by) => write!(
                 f,
                 "its `{by}` has changed: restore it, or accept the change of owner"
-            ),
-            LeftOut::AddonsChanged => f.write_str(
-                "its labels now choose other add-ons: restore them, or accept the change of owner",
             ),
             LeftOut::Duplicate => f.write_str("another agent uses the same uid"),
             LeftOut::ManyCollectors => {

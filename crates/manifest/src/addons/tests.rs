@@ -151,11 +151,11 @@ fn durability_variables_and_the_component_check_cover_an_addon() {
 
     let slim = otelconfig::components::Available::from_report([("receivers", "otlp")]);
     let role = snapshot_roles(&revision).remove(0);
-    assert_eq!(role.unmet(Some(&slim), &facts([])), None);
-    assert_eq!(
-        role.unmet(Some(&slim), &facts(["x"])).unwrap(),
-        "receiver file_log"
-    );
+    let unmet = |agent: BTreeMap<String, String>| {
+        role.unmet(Set::selecting(role.addons(), &agent), Some(&slim), &agent)
+    };
+    assert_eq!(unmet(facts([])), None);
+    assert_eq!(unmet(facts(["x"])).unwrap(), "receiver file_log");
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
-use fleet::desired_state::Desired;
+use fleet::desired_state::{Desired, Earlier};
 use fleet::offer::State;
 use otelconfig::addon::Set;
 use primitives::digest::Digest;
@@ -223,7 +223,7 @@ impl Target<'_> {
         let combined = addons.zip(row).and_then(|(all, row)| {
             Some(
                 all.of_agent(row)?
-                    .delivery(Set::selecting(&all.addons, row)),
+                    .delivery(Set::selecting(&all.addons, &Earlier(row.old_facts(), row))),
             )
         });
         let hash = match rendered.as_ref().map(|it| &it.rows) {

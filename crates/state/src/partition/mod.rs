@@ -35,14 +35,11 @@ pub use affected::is_affected;
 pub use assignment::{assignment_of, assignments_of};
 pub use config::{delivered_config, desired_config, merged_config, removals, unstable_keys};
 pub use due::{
-    StateContext, desired_of, is_due, is_failing, keeps_row_in_rollout, next_for, other_claims,
-    state_of,
+    StateContext, desired_of, is_due, is_failing, next_for, other_claims, state_of, subject_of,
 };
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
 pub use status::{doubt_condition, excluded_condition};
-
-use due::subject_of;
 
 /// Saturates at `u64::MAX`.
 pub fn millis(duration: Duration) -> u64 {

@@ -75,7 +75,22 @@ fn needs_package(world: &World, offer: &Offer) -> bool {
             .labels
             .get("host.arch")
             .is_some_and(|it| it == "amd64");
-    has_package && agent.accepts_packages() && agent.version() != version
+    has_package
+        && agent.accepts_packages()
+        && agent.version() != version
+        && !has_failed_stable_package(world, offer)
+}
+
+fn has_failed_stable_package(world: &World, offer: &Offer) -> bool {
+    let (delivery, documents) = (&offer.delivery, world.server.documents());
+    let version = &delivery.collector_version;
+    let stable = documents.stable_revision(&delivery.family);
+    let role = stable.and_then(|it| it.roles.iter().find(|it| it.name == delivery.role));
+    let record = world.server.record(offer.agent).expect("it has reported");
+    let error = format!("cannot install collector {version}:");
+    role.and_then(|it| it.collector.as_ref())
+        .is_some_and(|it| it.version == *version)
+        && record.refused.iter().any(|it| it.why.starts_with(&error))
 }
 
 /// A package goes only to an agent that can take it: a newer one before its config, and an older one after it. Nothing is

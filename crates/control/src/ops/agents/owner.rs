@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use fleet::desired_state::Snapshot;
 use otelconfig::family::stop_delivery;
 use partition::client::Located;
 use partition::client::agents::GetRow;
 use partition::ledger::now_ms;
 use partition::merge;
 use proto::{api, store};
+use state::inventory::Row;
+use state::partition::subject_of;
 
 use super::each::{Change, Order, decide_each};
 use super::guards::{self, Guards};
@@ -55,6 +58,28 @@ pub async fn resolve(
         key: &request.idempotency_key,
     };
     Ok(decide_each(cx, agents, order, decide).await)
+}
+
+/// What a relabelled agent does not get until an operator accepts it.
+pub(super) fn waiting_change(row: &Row, snapshot: &Snapshot) -> Option<String> {
+    let (name, role) = row.owner()?;
+    let (agent, family) = (subject_of(row, None), snapshot.family(name)?);
+    let open = family.rollout.as_ref().filter(|it| !it.rolls_back);
+    let revisions = family.stable.into_iter().chain(open.map(|it| it.to));
+    let mut roles = revisions.filter_map(|it| family.role(it, role));
+    let what = if roles
+        .clone()
+        .any(|it| agent.awaits_key_decision(family, it) && it.delivery_for(row).is_some())
+    {
+        "the change of variables, and every rollout,"
+    } else if roles.any(|it| agent.awaits_addon_decision(family, it)) {
+        "the change of add-ons"
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{what} waits for `muster agents owner AGENT --accept`"
+    ))
 }
 
 /// Counts the stopped agents that a start leaves without a config, because their family has no stable revision.

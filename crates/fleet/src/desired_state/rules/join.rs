@@ -43,7 +43,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             return self.unchanged(reason, conditions);
         };
         // No gate watches this agent, so nothing would roll back a config that it cannot run.
-        if let Some(condition) = agent.missing_components(owner.0, choice.role) {
+        if let Some(condition) = agent.missing_components(joiner.family, choice.role) {
             conditions.insert(0, condition);
             return self.unchanged(Reason::Kept, conditions);
         }
@@ -58,6 +58,7 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
             let reason = agent.owner.map_or(Reason::Unassigned, |_| Reason::Kept);
             return self.unchanged(reason, conditions);
         }
+        conditions.splice(..0, agent.addon_condition(joiner.family, choice.role));
         let rollout = joiner.rollout_without_agent();
         if let Some(rollout) = rollout.filter(|r| !r.rolls_back && joiner.is_late(r)) {
             let rollout = rollout.id.clone();
@@ -98,7 +99,7 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
         let rollout = self.followed_rollout().filter(|r| !r.running)?;
         let mut target = self.at(rollout.to)?;
         target.offerable = false;
-        let keeps = self.agent.runs(target.role)
+        let keeps = self.agent.runs(self.family, target.role)
             && self.agent.is_owned_by(&self.family.name)
             && !rollout.rollback_has_reached(self.target_role);
         keeps.then_some(target)
@@ -124,7 +125,8 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
             return self.at(replacement).or_else(stable);
         }
         // An agent that ran the stable revision before the rollout stays on it, because only a wave may update it.
-        let runs_stable = || stable().is_some_and(|stable| self.agent.runs(stable.role));
+        let runs_stable =
+            || stable().is_some_and(|stable| self.agent.runs(self.family, stable.role));
         let rollout = self.followed_rollout();
         if rollout.is_none_or(|rollout| !self.is_late(rollout) && runs_stable()) {
             return stable();
@@ -138,7 +140,7 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
         // An agent that is in its role despite its labels, as after an override, must not be matched to another role.
         let is_fixed = |same: &&SnapshotRole| match family.claiming_revision() {
             Some(now) => family.role(now, name).is_some_and(|r| !agent.matches(r)),
-            None => agent.runs(same),
+            None => agent.runs(self.family, same),
         };
         let same = family.role(revision, name).filter(is_fixed);
         Some(Choice {

@@ -46,15 +46,25 @@ impl<'a, F: Facts> Subject<'a, F> {
         is_moved || family.owner_change == OwnerChange::Auto
     }
 
-    /// The agent's add-ons in a role. They are the old ones while a change is undecided.
-    fn addons_in(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Set {
+    /// The facts that choose the agent's add-ons in a role. They are the old ones while a change is undecided.
+    pub fn addon_facts(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Earlier<'a, F> {
         let follows = self.old_facts.is_empty()
             || !self.is_owned_by(&family.name)
             || self.may_follow(family, role);
         match follows {
-            true => Set::selecting(role.addons(), self.facts),
-            false => Set::selecting(role.addons(), &Earlier(self.old_facts, self.facts)),
+            true => Earlier(&[], self.facts),
+            false => Earlier(self.old_facts, self.facts),
         }
+    }
+
+    pub fn addons_in(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Set {
+        Set::selecting(role.addons(), &self.addon_facts(family, role))
+    }
+
+    /// What a wave gives the agent in a role: the row of its present key, with [`Self::addons_in`].
+    pub fn delivery_in(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Option<Digest> {
+        let row = role.rows().map_or(Some(0), |it| it.position(self.facts))?;
+        Some(role.delivery_at(row, self.addons_in(family, role)))
     }
 
     /// Whether its facts choose other add-ons in this role, which it may not have yet.
@@ -76,10 +86,9 @@ impl<'a, F: Facts> Subject<'a, F> {
         Some(role.delivery_at(row, self.addons_in(family, role)))
     }
 
-    /// Whether its new facts choose another config in this role, which it may not have yet.
+    /// Whether its new key chooses another config in this role, which it may not have yet.
     pub fn awaits_key_decision(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
-        (self.old_key.is_some() || !self.old_facts.is_empty())
-            && self.kept_delivery(family, role) != role.delivery_for(self.facts)
+        self.old_key.is_some() && self.kept_delivery(family, role) != self.delivery_in(family, role)
     }
 
     fn has_row(&self, role: &SnapshotRole) -> bool {
@@ -87,21 +96,25 @@ impl<'a, F: Facts> Subject<'a, F> {
             .is_none_or(|it| it.position(self.facts).is_some())
     }
 
-    /// Why the agent is not given the row or the add-ons that its facts choose. `None` if the role has neither.
-    pub(super) fn row_condition(&self, family: &str, role: &SnapshotRole) -> Option<Condition> {
-        let addons = Set::selecting(role.addons(), self.facts);
-        if addons != Set::selecting(role.addons(), &Earlier(self.old_facts, self.facts))
-            && self.has_row(role)
-        {
-            return Some(Condition::AddonsChanged {
-                family: family.to_owned(),
+    /// The change of add-ons that waits for an operator. It holds up no other change.
+    pub(super) fn addon_condition(
+        &self,
+        family: &SnapshotFamily,
+        role: &SnapshotRole,
+    ) -> Option<Condition> {
+        self.awaits_addon_decision(family, role)
+            .then(|| Condition::AddonsChanged {
+                family: family.name.clone(),
                 role: role.name.clone(),
-                addons: addons
+                addons: Set::selecting(role.addons(), self.facts)
                     .pick(role.addons())
                     .map(|it| it.name.clone())
                     .collect(),
-            });
-        }
+            })
+    }
+
+    /// Why the agent is not given the row that its facts choose. `None` if the role uses no variable.
+    pub(super) fn row_condition(&self, family: &str, role: &SnapshotRole) -> Option<Condition> {
         let rows = role.rows()?;
         Some(match rows.position(self.facts) {
             Some(at) => Condition::KeyChanged {

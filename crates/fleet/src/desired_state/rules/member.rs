@@ -68,10 +68,12 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
     }
 
     pub fn missing_components(&self) -> Outcome<'a> {
-        if !self.is_wave_offering() || self.was_offered() {
+        let (family, target) = (self.family, self.wave.target);
+        if !self.is_wave_offering()
+            || self.was_offered() && !self.agent.forgoes_package(family, target)
+        {
             return None;
         }
-        let (family, target) = (&self.family.name, self.wave.target);
         let condition = self.agent.missing_components(family, target)?;
         Some(self.case.unchanged(Reason::Kept, vec![condition]))
     }
@@ -85,10 +87,10 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
         Desired {
             owner: Some(self.listed_as()),
             revision: Some(self.rollout.to),
-            delivery: self.wave.target.delivery_for(self.agent.facts),
+            delivery: self.agent.delivery_in(self.family, self.wave.target),
             offerable: self.rollout.running && self.wave.open,
             reason: Reason::Wave { rollout },
-            conditions: vec![],
+            conditions: Vec::from_iter(self.agent.addon_condition(self.family, self.wave.target)),
         }
     }
 
@@ -125,13 +127,14 @@ impl<'c, 'a, F: Facts> Member<'c, 'a, F> {
     pub fn waiting(&self) -> Desired<&'a str> {
         let rollout = self.rollout.id.as_str();
         let left_behind = self.is_left_behind().then(|| self.family.left_behind());
+        let addons = self.agent.addon_condition(self.family, self.wave.target);
         Desired {
             owner: self.agent.owner,
             revision: self.rollout.from,
             delivery: self.previous_delivery(),
             offerable: false,
             reason: Reason::Waiting { rollout },
-            conditions: left_behind.into_iter().collect(),
+            conditions: left_behind.into_iter().chain(addons).collect(),
         }
     }
 
@@ -168,8 +171,10 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     /// A skipped member that runs the target got it from a superseded rollout, so it counts as left behind instead.
     fn keeps_target(&self) -> bool {
         let target = self.wave.target;
-        let differs = |previous: &SnapshotRole| self.agent.differs_between(previous, target);
-        self.agent.runs(target) && !(self.is_skipped() && self.previous_role().is_some_and(differs))
+        let differs =
+            |previous: &SnapshotRole| self.agent.differs_between(self.family, previous, target);
+        self.agent.runs(self.family, target)
+            && !(self.is_skipped() && self.previous_role().is_some_and(differs))
     }
 
     /// A skipped member is not left behind if its role is new in the target, or if it runs a first rollout's baseline.
@@ -184,7 +189,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
     pub(super) fn previous_role(&self) -> Option<&'a SnapshotRole> {
         let previous = self.wave.previous.filter(|_| self.is_in_listed_role())?;
         let never_had_it = self.agent.offered_by.is_empty()
-            && !self.agent.runs(previous)
+            && !self.agent.runs(self.family, previous)
             && self.joined_by_new_selector();
         (!never_had_it).then_some(previous)
     }
@@ -219,7 +224,7 @@ impl<'a, F: Facts> Member<'_, 'a, F> {
             && !self.rollout.rejects_stable()
             && !self.family.is_unfinished(agent.offered_by)
             && self.wave.previous.is_some_and(|role| {
-                agent.matches(role) && agent.missing_components(&self.family.name, role).is_none()
+                agent.matches(role) && agent.missing_components(self.family, role).is_none()
             })
     }
 }

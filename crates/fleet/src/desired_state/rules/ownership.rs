@@ -125,7 +125,7 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
 
     fn runs_stable(&self, family: &SnapshotFamily, role: &str) -> bool {
         let role_in = |stable| family.counterpart(stable, role, self.agent.facts);
-        (family.stable.and_then(role_in)).is_some_and(|role| self.agent.runs(role))
+        (family.stable.and_then(role_in)).is_some_and(|role| self.agent.runs(family, role))
     }
 
     /// Whether the agent's config came from an earlier rollout that never completed. An override ends the wait.
@@ -144,7 +144,11 @@ impl<'c, 'a, F: Facts> Claims<'c, 'a, F> {
         };
         let current = family.claiming_revision();
         let target = family.rollout.as_ref().map(|rollout| rollout.to);
-        let role_it_runs = |revision| family.role(revision, name).filter(|r| self.agent.runs(r));
+        let role_it_runs = |revision| {
+            family
+                .role(revision, name)
+                .filter(|r| self.agent.runs(family, r))
+        };
         let revisions = family.revisions.keys().copied();
         let older = revisions.filter(|revision| ![current, target].contains(&Some(*revision)));
         let is_outdated = current.and_then(role_it_runs).is_none();

@@ -23,7 +23,8 @@ impl<'a, F: Facts> Case<'_, 'a, F> {
     ) -> Outcome<'a> {
         let (rollout, target) = assigned.map(|assigned| (assigned.rollout, assigned.target))?;
         let expired = self.expired_pin()?;
-        let is_updated = self.agent.offered_by == rollout.id || self.agent.runs(target);
+        let is_updated =
+            self.agent.offered_by == rollout.id || self.agent.runs(assigned?.family, target);
         if !rollout.running || expired.ended <= rollout.opened || is_updated {
             return None;
         }
