@@ -1,10 +1,12 @@
 //! A YAML or JSON file that people maintain. An edit rewrites only the entries that change, so comments and order stay.
 
+mod annotations;
 mod editor;
 mod flow;
 mod outline;
 pub mod write;
 
+use annotations::{Annotations, Comment};
 use editor::Editor;
 use otelconfig::value::{Path, Segment, Value};
 use outline::Entry;
@@ -127,13 +129,38 @@ impl YamlFile {
 
     /// The file with another value at `path`. The result is read again, so an edit cannot change anything else.
     pub fn with(&self, document: usize, path: &Path, value: Value) -> Result<YamlFile, String> {
+        self.edited(document, path, value, &[])
+    }
+
+    /// As [`Self::with`], but it keeps every comment and alias, or fails.
+    pub fn with_lossless(
+        &self,
+        document: usize,
+        path: &Path,
+        value: Value,
+    ) -> Result<YamlFile, String> {
+        let before = Annotations::of(&self.text);
+        let edited = self.edited(document, path, value, &before.comments)?;
+        before.check_kept(&edited.text)?;
+        Ok(edited)
+    }
+
+    fn edited(
+        &self,
+        document: usize,
+        path: &Path,
+        value: Value,
+        comments: &[Comment],
+    ) -> Result<YamlFile, String> {
         let mut wanted = self.documents.clone();
         *wanted[document]
             .get_mut(path)
             .ok_or_else(|| format!("it has no {path}"))? = value;
         let root = &self.outlines[document];
-        let edit = |in_place| {
-            let mut editor = Editor::new(&self.text, in_place);
+        let edit = |in_place: bool| {
+            // Rewriting whole lists would move comments far from their subjects.
+            let kept = if in_place { comments } else { &[] };
+            let mut editor = Editor::new(&self.text, in_place, kept);
             match (&self.documents[document], &wanted[document]) {
                 (Value::Map(old), Value::Map(new)) if !root.children.is_empty() => {
                     editor.map(root, old, new)
@@ -156,7 +183,7 @@ impl YamlFile {
         };
         items.push(item.clone());
         let Some(list) = self.entry(document, path).filter(|it| !it.items.is_empty()) else {
-            return self.with(document, path, Value::List(items.clone()));
+            return self.with_lossless(document, path, Value::List(items.clone()));
         };
         let mut lines = Vec::from_iter(self.text.lines().map(|it| format!("{it}\n")));
         let dash = lines[list.lines.clone()]
@@ -179,8 +206,7 @@ impl YamlFile {
             Err(error) if error.is_over_budget() => {
                 "the result would have too many values: split the file".to_owned()
             }
-            _ => "a part that must change is shared through a YAML anchor: write that part out"
-                .to_owned(),
+            _ => annotations::SHARED.to_owned(),
         })
     }
 

@@ -80,7 +80,7 @@ impl<'m> FamilyFile<'m> {
         let mut new = self.get(parent).cloned().unwrap_or_default();
         put(&mut new, keys, value);
         if self.get(parent) != Some(&new) {
-            self.yaml = self.yaml.with(self.document, parent, new)?;
+            self.yaml = self.yaml.with_lossless(self.document, parent, new)?;
             self.is_edited = true;
         }
         Ok(())
@@ -133,7 +133,7 @@ impl<'m> FamilyFile<'m> {
         let chosen = files.into_iter().max_by_key(|(_, _, root)| depth(root));
         let (place, file, mut root) = chosen.ok_or_else(|| format!("{owner} has no config"))?;
         put(&mut root, keys, value.clone());
-        self.write(place, file.with(0, &Path::root(), root)?.text())?;
+        self.write(place, file.with_lossless(0, &Path::root(), root)?.text())?;
         match self.config(owner)?.at(keys) == Some(value) {
             true => Ok(()),
             false => Err(format!(

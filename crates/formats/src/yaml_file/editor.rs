@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use otelconfig::value::{Map, Value};
 
+use super::annotations::Comment;
 use super::outline::{Entry, indentation};
 use super::{flow, write};
 
@@ -11,15 +12,18 @@ pub(super) struct Editor<'t> {
     lines: Vec<&'t str>,
     /// Otherwise a changed list, flow map or text is written again as a whole.
     in_place: bool,
+    /// Those to keep when their entry is rewritten or removed.
+    kept: &'t [Comment],
     next: usize,
     text: String,
 }
 
 impl<'t> Editor<'t> {
-    pub fn new(text: &'t str, in_place: bool) -> Self {
+    pub fn new(text: &'t str, in_place: bool, kept: &'t [Comment]) -> Self {
         Editor {
             lines: text.lines().collect(),
             in_place,
+            kept,
             next: 0,
             text: String::new(),
         }
@@ -49,7 +53,10 @@ impl<'t> Editor<'t> {
         let mut changed = BTreeMap::from_iter(changed);
         for entry in &parent.children {
             match (old.get(&entry.key), changed.remove(&entry.key)) {
-                (Some(_), None) if !new.contains_key(&entry.key) => self.replace(entry, ""),
+                (Some(_), None) if !new.contains_key(&entry.key) => {
+                    let comments = self.with_kept(entry, "");
+                    self.replace(entry, &comments);
+                }
                 (_, None) => {}
                 (old, Some(new)) => self.change(entry, old.unwrap_or(&Value::Null), new),
             }
@@ -58,6 +65,21 @@ impl<'t> Editor<'t> {
         for (key, value) in changed {
             self.text += &write::entry(key, value, parent.children[0].column);
         }
+    }
+
+    /// The entry's new text with its comments. The one after its key stays there, and the others move above it.
+    fn with_kept(&self, entry: &Entry, written: &str) -> String {
+        let (mut above, mut written) = (String::new(), written.to_owned());
+        for comment in self.kept.iter().filter(|it| entry.lines.contains(&it.line)) {
+            match written
+                .find('\n')
+                .filter(|_| comment.line == entry.lines.start)
+            {
+                Some(end) => written.insert_str(end, &format!(" {}", comment.text)),
+                None => above += &format!("{}{}\n", " ".repeat(entry.column), comment.text),
+            }
+        }
+        above + &written
     }
 
     fn change(&mut self, entry: &Entry, old: &Value, new: &Value) {
@@ -80,7 +102,11 @@ impl<'t> Editor<'t> {
                 let lines = self.lines.get(entry.lines.clone()).unwrap_or_default();
                 let edited = self.in_place.then(|| edit(entry, lines, old, new));
                 let text = edited.flatten().unwrap_or_else(|| {
-                    comments(entry, lines) + &write::entry(&entry.key, new, entry.column)
+                    let written = write::entry(&entry.key, new, entry.column);
+                    match self.kept.is_empty() {
+                        true => comments(entry, lines) + &written,
+                        false => self.with_kept(entry, &written),
+                    }
                 });
                 self.replace(entry, &text);
             }
