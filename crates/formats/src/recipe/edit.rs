@@ -1,6 +1,8 @@
 //! Writes a filled recipe into a manifest. Doing so twice changes nothing, so a job can be retried.
 
+use manifest::checks;
 use otelconfig::model::{Config, Kind};
+use otelconfig::validate::Rule;
 use otelconfig::value::{Map, Path, Value};
 use proto::api::Manifest;
 
@@ -23,12 +25,7 @@ pub struct Placement<'a> {
 
 pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Manifest, String> {
     // This applies the limits of a manifest before any of its configs is read.
-    if let Err(mistakes) = manifest::parse(&manifest.path, &manifest.yaml, &manifest.files) {
-        return Err(mistakes
-            .first()
-            .map(ToString::to_string)
-            .unwrap_or_default());
-    }
+    let known = errors(manifest, to.family)?;
     let mut file = FamilyFile::open(manifest, to.family)?;
     let role = file.roles().remove(to.role);
     let role = role.ok_or_else(|| format!("{} has no role {}", manifest.path, to.role))?;
@@ -36,7 +33,37 @@ pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Mani
         true => edit_role(&mut file, &role, piece, to)?,
         false => write_addon(&mut file, &role, piece, to)?,
     }
-    Ok(file.finish())
+    let edited = file.finish();
+    let found = errors(&edited, to.family).unwrap_or_else(|mistake| vec![mistake]);
+    match found.iter().find(|it| !known.contains(it)) {
+        Some(error) => Err(format!(
+            "with {}, the manifest would not be valid: {error}",
+            piece.name
+        )),
+        None => Ok(edited),
+    }
+}
+
+/// The family's errors that no overlay or local file can resolve. Fails if the manifest cannot be read.
+fn errors(file: &Manifest, family: &str) -> Result<Vec<String>, String> {
+    let documents = manifest::parse(&file.path, &file.yaml, &file.files)
+        .map_err(|all| all.first().map(ToString::to_string).unwrap_or_default())?;
+    let mut findings = Vec::new();
+    for document in documents {
+        if let manifest::Manifest::Family(mut spec) = document
+            && spec.name == family
+        {
+            // An overlay may add a required processor.
+            spec.policies
+                .retain(|it| !matches!(it.rule, Rule::RequireProcessor { .. }));
+            findings.extend(checks::by_itself(&spec));
+        }
+    }
+    Ok(findings
+        .into_iter()
+        .filter(checks::is_error)
+        .map(|it| it.message)
+        .collect())
 }
 
 fn edit_role(
@@ -63,7 +90,7 @@ fn edit_role(
         }
         file.set_in_config(role, &keys, &settings)?;
     }
-    insert::into_pipelines(file, role, piece, to.backend)?;
+    insert::into_pipelines(file, role, piece, to.backend, to.replace)?;
     match &piece.may_drop {
         Some(share) => may_drop::declare(file, to.role, &piece.signals, share),
         None => Ok(()),
@@ -76,7 +103,15 @@ fn write_addon(
     piece: &Piece,
     to: Placement<'_>,
 ) -> Result<(), String> {
-    let config = connected(piece, Config::of(&file.config(role)?), to.backend)?;
+    let is_durable = file
+        .get(&Path::of(["spec", "durability", "directory"]))
+        .is_some();
+    let config = connected(
+        piece,
+        Config::of(&file.config(role)?),
+        to.backend,
+        is_durable,
+    )?;
     let Some(existing) = file.addons(role).remove(&piece.name) else {
         let text = write::document(&config);
         let fields = [
@@ -97,7 +132,12 @@ fn write_addon(
 }
 
 /// The piece's config, in which each pipeline without exporters leads to the role's backend.
-fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<Value, String> {
+fn connected(
+    piece: &Piece,
+    role: Config<'_>,
+    backend: &str,
+    is_durable: bool,
+) -> Result<Value, String> {
     let mut config = piece.config.clone();
     let clash = |id: &str| format!("the role's config already has `{id}`: pass another `--name`");
     if let Some((_, id)) = piece
@@ -113,7 +153,11 @@ fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<Value, St
         if pipeline.stage(Kind::Exporter).is_set() {
             continue;
         }
-        let route = route::find(role, pipeline.signal(), backend)?;
+        let mut route = route::find(role, pipeline.signal(), backend)?;
+        // A buffer would acknowledge a file's lines before the queue on disk has them.
+        if is_durable {
+            route = route.unbuffered();
+        }
         let processors = Vec::from_iter(
             pipeline
                 .stage(Kind::Processor)

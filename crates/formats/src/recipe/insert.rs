@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use otelconfig::model::{Config, Kind, Pipeline, Trait};
-use otelconfig::value::Path;
+use otelconfig::value::{Path, Value};
 
 use super::family_file::{FamilyFile, list};
 use super::{Piece, route};
@@ -11,31 +11,38 @@ use super::{Piece, route};
 /// Each one rewrites the file.
 const PIPELINES_MAX: usize = 128;
 
-/// `backend` is empty, or the ID of a pipeline or an exporter to which the change is limited.
+/// `backend` is empty, or the ID of a pipeline or an exporter to which the change is limited. With `replace`, the piece
+/// leaves the other pipelines.
 pub(super) fn into_pipelines(
     file: &mut FamilyFile<'_>,
     role: &Path,
     piece: &Piece,
     backend: &str,
+    replace: bool,
 ) -> Result<(), String> {
     let base = file.config(role)?;
     let is_exporter = |id: &str| Config::of(&base).kind_in(Kind::Exporter, id) == Kind::Exporter;
-    let mut count = 0;
+    let (mut count, mut unchosen) = (0, Vec::<(Path, String)>::new());
     for owner in [role.clone()]
         .into_iter()
         .chain(file.addons(role).into_values())
     {
         let config = file.config(&owner)?;
-        let pipelines = Config::of(&config).pipelines().filter(|it| {
-            piece.signals.iter().any(|signal| *signal == it.signal())
-                && (!it.is_known() || it.exits().any(is_exporter))
-                && (backend.is_empty()
-                    || it.id == backend
-                    || it.stage(Kind::Exporter).contains(backend))
-        });
-        let pipelines = Vec::from_iter(pipelines);
+        let (pipelines, others): (Vec<_>, Vec<_>) =
+            Config::of(&config).pipelines().partition(|it| {
+                piece.signals.iter().any(|signal| *signal == it.signal())
+                    && (!it.is_known() || it.exits().any(is_exporter))
+                    && (backend.is_empty()
+                        || it.id == backend
+                        || it.stage(Kind::Exporter).contains(backend))
+            });
+        let stale = Vec::from_iter(others.into_iter().filter(|it| {
+            piece
+                .components()
+                .any(|(kind, id)| it.stage(kind).contains(id))
+        }));
         count += pipelines.len();
-        if count > PIPELINES_MAX {
+        if count + unchosen.len() + stale.len() > PIPELINES_MAX {
             return Err(format!(
                 "more than {PIPELINES_MAX} pipelines would change: choose some with `--backend`"
             ));
@@ -46,6 +53,7 @@ pub(super) fn into_pipelines(
         for pipeline in pipelines {
             into_pipeline(file, &owner, pipeline, piece)?;
         }
+        unchosen.extend(stale.iter().map(|it| (owner.clone(), it.id.to_owned())));
     }
     let signals = piece.signals.join(" or ");
     match (count, backend) {
@@ -55,8 +63,53 @@ pub(super) fn into_pipelines(
         (0, _) => Err(format!(
             "the role exports no {signals} through `{backend}`: pass one of its exporters or pipelines to `--backend`"
         )),
-        _ => Ok(()),
+        _ => unchosen.iter().try_for_each(|(owner, id)| match replace {
+            true => out_of_pipeline(file, owner, id, piece),
+            false => Err(format!(
+                "{} is also in the pipeline {id}, which is not chosen now: pass another `--name`, or `--replace` to overwrite it",
+                piece.name
+            )),
+        }),
     }
+}
+
+fn out_of_pipeline(
+    file: &mut FamilyFile<'_>,
+    owner: &Path,
+    id: &str,
+    piece: &Piece,
+) -> Result<(), String> {
+    let (config, keys) = (file.config(owner)?, ["service", "pipelines", id]);
+    let pipeline = Config::of(&config).pipeline(id).filter(|it| it.is_known());
+    let pipeline = pipeline.ok_or_else(|| hidden(id))?;
+    let mut lists = config
+        .at(&keys)
+        .and_then(Value::as_map)
+        .cloned()
+        .unwrap_or_default();
+    for stage in [Kind::Processor, Kind::Exporter] {
+        let (own, kept): (Vec<&str>, Vec<&str>) = pipeline
+            .stage(stage)
+            .visible()
+            .partition(|it| piece.components().any(|own| own == (stage, *it)));
+        if own.is_empty() {
+            continue;
+        }
+        if !kept.is_empty() {
+            lists.insert(stage.section().to_owned(), list(&kept));
+        } else if stage == Kind::Processor {
+            lists.remove(stage.section());
+        } else {
+            return Err(format!(
+                "the pipeline {id} would have no exporter left: give it another one, or remove it"
+            ));
+        }
+    }
+    file.set_in_config(owner, &keys, &Value::Map(lists))
+}
+
+fn hidden(pipeline: &str) -> String {
+    format!("a list of the pipeline {pipeline} comes from a reference: write it out")
 }
 
 /// An exporter in two pipelines with the same receiver would send its records twice.
@@ -83,10 +136,7 @@ fn into_pipeline(
     piece: &Piece,
 ) -> Result<(), String> {
     if !pipeline.is_known() {
-        return Err(format!(
-            "a list of the pipeline {} comes from a reference: write it out",
-            pipeline.id
-        ));
+        return Err(hidden(pipeline.id));
     }
     for stage in [Kind::Processor, Kind::Exporter] {
         let old = pipeline.stage(stage);

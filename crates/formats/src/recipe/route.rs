@@ -13,6 +13,19 @@ pub(super) struct Route<'a> {
     pub exporters: Vec<&'a str>,
 }
 
+impl Route<'_> {
+    /// Without processors such as `batch`.
+    pub fn unbuffered(&self) -> Self {
+        let processors = self.processors.iter().copied();
+        Route {
+            processors: processors
+                .filter(|it| !Kind::Processor.has(it, Trait::Buffers))
+                .collect(),
+            exporters: self.exporters.clone(),
+        }
+    }
+}
+
 /// `backend` is empty, or the ID of a pipeline or an exporter.
 pub(super) fn find<'a>(
     role: Config<'a>,
@@ -50,9 +63,12 @@ pub(super) fn find<'a>(
                 .collect()
         }
     };
-    let only = routes
-        .pop_first()
-        .filter(|it| routes.is_empty() && !it.exporters.is_empty());
+    let only = routes.pop_last().filter(|it| {
+        routes
+            .iter()
+            .all(|other| other.unbuffered() == it.unbuffered())
+            && !it.exporters.is_empty()
+    });
     only.ok_or_else(|| unclear(signal, &all))
 }
 
@@ -71,13 +87,9 @@ pub(super) fn unclear(signal: &str, pipelines: &[Pipeline<'_>]) -> String {
     )
 }
 
-/// A processor that buffers is left out: it would acknowledge a file's lines before a queue has them.
 fn of(pipeline: Pipeline<'_>) -> Route<'_> {
-    let processors = pipeline.stage(Kind::Processor).visible();
     Route {
-        processors: processors
-            .filter(|it| !Kind::Processor.has(it, Trait::Buffers))
-            .collect(),
+        processors: pipeline.stage(Kind::Processor).visible().collect(),
         exporters: pipeline.stage(Kind::Exporter).visible().collect(),
     }
 }

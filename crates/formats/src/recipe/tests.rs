@@ -135,7 +135,7 @@ fn a_source_and_a_filter_meet_in_either_order() {
         let edited = with(&with(&files(FAMILY, CONFIG), first), second);
         assert_eq!(
             nginx_pipeline(&edited, "processors"),
-            "[redaction, filter/low-severity]"
+            "[redaction, filter/low-severity, batch]"
         );
         let config = &edited.files["agent.yaml"];
         assert!(
@@ -283,4 +283,54 @@ fn only_what_a_change_adds_is_measured() {
         ["filter/low-severity"]
     );
     assert!(names(&nginx, &plain).is_empty());
+}
+
+#[test]
+fn replace_takes_a_piece_out_of_the_pipelines_that_are_no_longer_chosen() {
+    let plain = with(&files(FAMILY, CONFIG), "nginx-logs");
+    let narrow = Placement {
+        backend: "logs",
+        ..WEB
+    };
+    for piece in [fill("drop-logs", &[]), fill("otlp-backend", &BACKEND)].map(Result::unwrap) {
+        let wide = add(&plain, &piece, WEB).unwrap();
+        let error = add(&wide, &piece, narrow).unwrap_err();
+        assert!(
+            error.contains("logs/nginx") && error.contains("--replace"),
+            "{error}"
+        );
+        let replaced = add(
+            &wide,
+            &piece,
+            Placement {
+                replace: true,
+                ..narrow
+            },
+        );
+        assert_eq!(replaced.unwrap(), add(&plain, &piece, narrow).unwrap());
+    }
+}
+
+#[test]
+fn a_source_keeps_batch_unless_the_family_is_durable() {
+    for (durability, expected) in [
+        ("false", "[redaction, batch]"),
+        ("{directory: /data}", "[redaction]"),
+    ] {
+        let yaml = format!("{FAMILY}  durability: {durability}\n");
+        let edited = with(&files(&yaml, CONFIG), "nginx-logs");
+        assert_eq!(nginx_pipeline(&edited, "processors"), expected);
+    }
+}
+
+#[test]
+fn an_invalid_result_is_refused() {
+    let first = with(&files(FAMILY, CONFIG), "syslog");
+    let same_port = Recipe::named("syslog")
+        .unwrap()
+        .fill("other", &BTreeMap::new());
+    for piece in [same_port, fill("log-file", &[("path", "${var:nope}")])] {
+        let error = add(&first, &piece.unwrap(), WEB).unwrap_err();
+        assert!(error.contains("would not be valid"), "{error}");
+    }
 }
