@@ -1,6 +1,7 @@
 //! The checks of a family that need no agents. The server and `muster lint` share them.
 
 mod addons;
+mod debug_log;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ use state::bridge::resource_keys;
 use state::control::variables::{Merged, Template};
 
 use crate::{ConfigPaths, FamilySpec};
+pub use debug_log::unmasked_logs;
 
 /// Distinct findings for the rows of one role. A mistake in a column can have another message in every row.
 const ROW_FINDINGS_MAX: usize = 50;
@@ -87,6 +89,7 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
     // A host's local files may supply what a config lacks.
     findings.extend(configs_where(family, |found| !found.incomplete));
     findings.extend(blind_spots(family));
+    findings.extend(unmasked_logs(&family.roles));
     findings
 }
 

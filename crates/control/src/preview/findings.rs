@@ -79,6 +79,7 @@ impl Inputs<'_> {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));
         }
+        findings.extend(manifest::checks::unmasked_logs(&self.roles));
         let errors = checks::errors(&self.request.family, &findings);
         shown
             .findings

@@ -1,0 +1,56 @@
+//! At the debug level, processors write each record to the collector's own log before it is masked.
+
+use otelconfig::family::Role;
+use otelconfig::model::{Config, Kind};
+use otelconfig::sensitive::masks;
+use otelconfig::value::{Path, Value};
+use otelconfig::{addon, merge, validate};
+use proto::api::Finding;
+use state::partition::merged_config;
+
+const LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
+
+/// Warns of each config and add-on that sets that level in a masked role. `roles` include their overlays.
+pub fn unmasked_logs(roles: &[Role]) -> Vec<Finding> {
+    let of_role = |role: &Role| {
+        let files = role
+            .config
+            .iter()
+            .filter(|(_, it)| sets_debug(&it.body) && is_masked(role));
+        super::told(role, files.map(|(key, _)| warning(key)).collect())
+    };
+    roles.iter().flat_map(of_role).collect()
+}
+
+fn warning(file: &str) -> validate::Finding {
+    let subject =
+        addon::owner(file).map_or_else(|| "the config".to_owned(), |it| format!("add-on {it}"));
+    let message = format!(
+        "{subject} sets the log level to debug, so the collector can write unmasked records to its own log: use `info`, or protect that log and delete it afterwards"
+    );
+    validate::Finding::warning(Path::of(LEVEL), message)
+}
+
+fn sets_debug(body: &str) -> bool {
+    // Most files need no parsing.
+    if !body.to_ascii_lowercase().contains("debug") {
+        return false;
+    }
+    let Ok(Value::Map(body)) = proto::yaml::parse(body) else {
+        return false;
+    };
+    let body = Value::Map(merge::expand(&body));
+    body.at(&LEVEL)
+        .and_then(Value::as_str)
+        .is_some_and(|it| it.eq_ignore_ascii_case("debug"))
+}
+
+fn is_masked(role: &Role) -> bool {
+    let merged = merged_config(&role.config).unwrap_or_default();
+    let config = Config::of(&merged);
+    config.pipelines().any(|it| {
+        it.stage(Kind::Processor)
+            .visible()
+            .any(|id| !masks::patterns(config, id, it.signal()).is_empty())
+    })
+}
