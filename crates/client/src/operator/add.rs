@@ -170,7 +170,18 @@ fn save(path: &Path, before: &api::Manifest, after: &api::Manifest) -> Result<()
     }
     for (name, old) in &before.files {
         if let Some(new) = after.files.get(name).filter(|it| *it != old) {
-            edits.push((path.with_file_name(name).canonicalize()?, new));
+            let config = path.with_file_name(name).canonicalize()?;
+            if let Some(other) = manifests::sharing::other_manifest(&config, &path.canonicalize()?)
+            {
+                let why = format!(
+                    "{} also uses `{name}`, so an edit would change other agents",
+                    other.display()
+                );
+                return Err(
+                    Failure::new(Code::Failed, clean(&why)).hint("give this role its own copy")
+                );
+            }
+            edits.push((config, new));
         }
     }
     let mut written = Vec::new();

@@ -3,6 +3,7 @@
 //! A manifest is sent unchanged. It may reference only files in or below its own directory, after resolving symlinks.
 
 mod directory;
+pub(super) mod sharing;
 
 use std::collections::BTreeMap;
 use std::io::Read;

@@ -52,20 +52,25 @@ pub(super) fn no_manifests(directory: &Path) -> Failure {
     ))
 }
 
+/// JSON counts, and a hidden file does not.
+pub(super) fn is_yaml_file(path: &Path) -> bool {
+    let hidden = path
+        .file_name()
+        .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
+    let yaml = path.extension().is_some_and(|extension| {
+        ["yaml", "yml", "json"]
+            .iter()
+            .any(|known| extension.eq_ignore_ascii_case(known))
+    });
+    yaml && !hidden && path.is_file()
+}
+
 pub(super) fn files_of(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let fail = |error| Failure::usage(format!("cannot list {}: {error}", directory.display()));
     let mut files = Vec::new();
     for entry in std::fs::read_dir(directory).map_err(fail)? {
         let path = entry.map_err(fail)?.path();
-        let hidden = path
-            .file_name()
-            .is_some_and(|name| name.as_encoded_bytes().starts_with(b"."));
-        let yaml = path.extension().is_some_and(|extension| {
-            ["yaml", "yml", "json"]
-                .iter()
-                .any(|known| extension.eq_ignore_ascii_case(known))
-        });
-        if yaml && !hidden && path.is_file() {
+        if is_yaml_file(&path) {
             files.push(path);
         }
     }
