@@ -38,6 +38,7 @@ mod placement;
 mod pods;
 mod pull_requests;
 mod quorum;
+mod recipes;
 mod refusals;
 mod regions;
 mod remote_partitions;

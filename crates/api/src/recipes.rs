@@ -1,5 +1,6 @@
 //! Writes a recipe into the manifest of the role that a selector finds. Storing it is an ordinary apply.
 
+mod held;
 mod result;
 mod targets;
 
@@ -61,6 +62,7 @@ impl Api {
             role: target.role,
             name: piece.name.clone(),
             agents: target.agents,
+            warnings: Vec::from_iter(target.held.warning().filter(|_| !piece.edits_role())),
             ..Default::default()
         };
         if target.unassigned > 0 {

@@ -51,7 +51,7 @@ pub use preview::{preview, schedule_lines};
 pub use promote::promote;
 pub use start::start;
 pub use steer::steer;
-pub use undo::{Undone, undo};
+pub use undo::{Undone, last_own_change, undo};
 
 /// The operator on whose behalf an action runs.
 ///

@@ -1,6 +1,8 @@
 //! Whether records pass the sources, filters and backends that a rollout has added.
 
-use control::ops::lookup;
+use std::collections::BTreeSet;
+
+use control::ops::{last_own_change, lookup};
 use formats::recipe::{Addition, additions};
 use node::usage::errors::Logged;
 use node::usage::queries::Scope;
@@ -10,7 +12,8 @@ use primitives::wording::{byte_rate, plural, rate, thousands};
 use proto::{api, store};
 use tonic::Status;
 
-use super::stored;
+use super::held::Held;
+use super::{stored, targets};
 use crate::operations::status;
 use crate::{Api, usage};
 
@@ -24,24 +27,36 @@ impl Api {
     ) -> Result<api::GetRolloutResultResponse, Status> {
         self.require_upgraded_nodes("a rollout's result")?;
         let documents = self.node.control.read().clone();
-        let rollout = lookup::rollout(&documents, &request.id).map_err(status)?;
+        let named = lookup::rollout(&documents, &request.id).map_err(status)?;
+        let own = last_own_change(&documents, &named.family).filter(|_| named.id != request.id);
+        let rollout = own.as_ref().unwrap_or(named);
         let (name, mut response) = (&rollout.family, api::GetRolloutResultResponse::default());
-        let is_in_force = lookup::family(&documents, name)
-            .is_ok_and(|it| it.stable == rollout.to || lookup::is_open(rollout));
+        let Ok(family) = lookup::family(&documents, name) else {
+            return Ok(response);
+        };
+        // An overlay's rollout gives the same manifest another revision number.
+        let running = match lookup::is_open(rollout) {
+            true => rollout.to,
+            false => family.stable,
+        };
+        let is_in_force = documents.rank(name, running) == documents.rank(name, rollout.to);
         if !is_in_force || rollout.from == 0 || rollout.back {
             return Ok(response);
         }
         let [before, after] = [rollout.from, rollout.to].map(|it| stored(&documents, name, it));
         let added = additions(name, &before?, &after?).map_err(Status::failed_precondition)?;
-        let revision = lookup::revision(&documents, name, rollout.to).map_err(status)?;
+        let revision = lookup::revision(&documents, name, running).map_err(status)?;
         let has_metrics = revision
             .settings
             .as_ref()
             .is_some_and(|it| it.telemetry.is_some());
         for addition in added.iter().take(ADDITIONS_MAX) {
-            response
-                .additions
-                .push(self.addition_result(rollout, addition, has_metrics)?);
+            response.additions.push(self.addition_result(
+                rollout,
+                running,
+                addition,
+                has_metrics,
+            )?);
         }
         Ok(response)
     }
@@ -49,6 +64,7 @@ impl Api {
     fn addition_result(
         &self,
         rollout: &store::Rollout,
+        running: u64,
         addition: &Addition,
         has_metrics: bool,
     ) -> Result<api::AdditionResult, Status> {
@@ -58,11 +74,15 @@ impl Api {
         )?;
         let seen = self.node.throughput(&Measure {
             scope: scope.clone(),
-            revision: rollout.to,
+            revision: running,
             kind: addition.kind,
             ids: addition.ids.clone(),
             exporters: addition.exporters.clone(),
         });
+        let held = match scope.selector.is_some() && seen.active < seen.agents {
+            true => targets::held(&self.node, &scope),
+            false => Held::default(),
+        };
         let mut sentences = vec![headline(addition.kind, &seen, has_metrics)];
         if seen.blocked > 0 {
             sentences.push(format!(
@@ -70,9 +90,12 @@ impl Api {
                 plural(seen.blocked, "agent")
             ));
         }
-        if seen.blocked > 0 || seen.active < seen.measured && addition.kind != Kind::Processor {
+        if seen.blocked > 0
+            || seen.active + held.agents < seen.measured && addition.kind != Kind::Processor
+        {
             sentences.push(self.logged_reason(rollout, addition, scope, seen.blocked > 0));
         }
+        sentences.extend(held.warning());
         Ok(api::AdditionResult {
             name: addition.name.clone(),
             role: addition.role.clone(),
@@ -102,11 +125,7 @@ impl Api {
             uids: None,
             during_ms: Some((rollout.started_ms, u64::MAX)),
         });
-        let kind_name = kind.to_string();
-        match logged
-            .iter()
-            .find(|it| it.kind == kind_name && ids.contains(&it.component))
-        {
+        match newest(&logged, kind, ids) {
             Some(it) if it.cause.is_empty() => format!("{} reports: {}", it.component, it.message),
             Some(it) => format!("{} reports: {}", it.component, it.cause),
             None if !self.node.collects_errors(&rollout.family, rollout.to) => {
@@ -120,6 +139,18 @@ impl Api {
             None => "The collectors report no error yet".to_owned(),
         }
     }
+}
+
+fn newest<'e>(
+    logged: &'e [api::CollectorError],
+    kind: Kind,
+    ids: &BTreeSet<String>,
+) -> Option<&'e api::CollectorError> {
+    let kind = kind.to_string();
+    let own = logged
+        .iter()
+        .filter(|it| it.kind == kind && ids.contains(&it.component));
+    own.max_by_key(|it| (it.last_ms, !it.warning))
 }
 
 fn saved_bytes(seen: &Throughput) -> Option<f64> {
@@ -158,6 +189,20 @@ fn headline(kind: Kind, seen: &Throughput, has_metrics: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_reason_is_the_newest_error_of_the_component() {
+        let logged = [("otlp", 1), ("otlp", 3), ("otlp", 2), ("kafka", 4)].map(|(id, last_ms)| {
+            api::CollectorError {
+                kind: "exporter".into(),
+                component: id.into(),
+                last_ms,
+                ..Default::default()
+            }
+        });
+        let found = newest(&logged, Kind::Exporter, &["otlp".to_owned()].into());
+        assert_eq!(found.unwrap().last_ms, 3);
+    }
 
     #[test]
     fn unknown_is_not_shown_as_nothing() {

@@ -12,6 +12,8 @@ use partition::client::Query;
 use primitives::wording::plural;
 use proto::store::Link;
 
+use super::held::Held;
+
 /// Roles that an error lists.
 const LISTED_MAX: usize = 8;
 
@@ -21,6 +23,7 @@ pub(super) struct Target {
     pub agents: u64,
     /// Matching agents without a family.
     pub unassigned: u64,
+    pub held: Held,
 }
 
 /// A node of 0.4.0 does not know this query.
@@ -36,6 +39,8 @@ struct Found {
     /// Agents by `family/role`.
     roles: BTreeMap<String, u64>,
     unassigned: u64,
+    #[serde(default)]
+    held: Held,
     /// Agents by the component that they lack, such as `receiver journald`.
     lacking: BTreeMap<String, u64>,
     /// Types that some builds know only by these older names.
@@ -59,6 +64,9 @@ impl Query for Survey {
                 return;
             };
             *found.roles.entry(format!("{family}/{role}")).or_default() += 1;
+            if let Some(selector) = &self.scope.selector {
+                found.held.check(row, selector);
+            }
             if let Some(build) = row.build.as_ref().and_then(|it| it.available()) {
                 for (kind, name) in &self.types {
                     found.check(build, *kind, name);
@@ -82,6 +90,7 @@ impl Found {
                 }
             }
             all.unassigned += part.unassigned;
+            all.held.merge(part.held);
             all.older.extend(part.older);
         }
         all
@@ -124,6 +133,10 @@ impl Found {
     }
 }
 
+pub(super) fn held(node: &Node, scope: &Scope) -> Held {
+    Found::of(node, scope.clone(), BTreeSet::new()).held
+}
+
 /// Also gives the piece's components the names that all of those agents know.
 pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Target, String> {
     let found = Found::of(node, scope.clone(), piece.types());
@@ -156,5 +169,6 @@ pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Targ
         role: role.to_owned(),
         agents,
         unassigned: found.unassigned,
+        held: found.held,
     })
 }

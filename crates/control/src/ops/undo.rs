@@ -73,6 +73,19 @@ pub async fn undo(
     })
 }
 
+/// The rollout of a family's own last change, which may have been undone since.
+pub fn last_own_change(documents: &Documents, family: &str) -> Option<store::Rollout> {
+    newest(documents, family).map(|it| it.change)
+}
+
+fn newest(documents: &Documents, family: &str) -> Option<Choice> {
+    let open = lookup::open_rollouts(documents, family).filter(|it| it.parent.is_empty());
+    choose(
+        open.chain(lookup::own_rollouts(documents, family)),
+        |number| documents.rank(family, number),
+    )
+}
+
 fn last_change(cx: &Context, request: &UndoRolloutRequest) -> Result<Choice> {
     let documents = cx.control.read().clone();
     let named = documents.rollouts.get(&request.id).map(|it| &*it.value);
@@ -83,10 +96,7 @@ fn last_change(cx: &Context, request: &UndoRolloutRequest) -> Result<Choice> {
     let choice = match first_attempt(cx, &documents, family, &request.idempotency_key)? {
         // A late retry must not undo a change that was made since.
         Some(id) => choose(all().skip_while(|it| it.id != id), rank),
-        None => {
-            let open = lookup::open_rollouts(&documents, family).filter(|it| it.parent.is_empty());
-            choose(open.chain(all()), rank)
-        }
+        None => newest(&documents, family),
     };
     // Going back would activate a deactivated family.
     let choice = choice.filter(|it| it.action != UndoAction::GoBack || head.stable != 0);
