@@ -136,6 +136,44 @@ async fn an_install_that_a_restart_interrupts_is_offered_once_more() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_agent_that_fails_the_stable_package_still_gets_every_config() {
+    let (scene, id) = offering(installs_after(1)).await;
+    scene.state(&id, "completed").await;
+    let error = "disk full".to_owned();
+    scene.fleet.spawn(
+        "agent",
+        installs_after(1).and(Behaviour::InstallFails { error }),
+    );
+    eventually(SOON, "the config without the package", async || {
+        let agents = scene.api.list("").await;
+        let drifted = agents.iter().filter(|it| it.state == "drifted");
+        let is_named = drifted
+            .flat_map(|it| &it.conditions)
+            .any(|it| it.starts_with("not upgraded"));
+        holds(is_named, agents)
+    })
+    .await;
+
+    scene.apply(&upgrade(HOST, "masked"));
+    let id = scene.start("all").await;
+    scene.state(&id, "completed").await;
+    let agent = scene.fleet.agent(1);
+    assert!(agent.effective_config().contains("masked"));
+    assert_eq!(agent.offers().len(), 2);
+    assert_eq!(scene.fleet.stats().package_offers, 2, "one for each agent");
+
+    agent
+        .order(Order::Follow(Box::new(installs_after(1))))
+        .await;
+    scene.cli.ok(&["agents", "retry", &agent.uid().to_string()]);
+    eventually(SOON, "the upgrade", async || {
+        let agents = scene.api.list("").await;
+        holds(agents.iter().all(|it| it.version == "0.170.0"), agents)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failed_package_is_offered_again_only_after_a_retry() {
     let error = "disk full".to_owned();
     let (scene, id) = offering(installs_after(1).and(Behaviour::InstallFails { error })).await;

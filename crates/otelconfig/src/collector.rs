@@ -54,7 +54,7 @@ pub struct Installed {
 pub enum Need {
     Nothing,
     Package,
-    /// It does not accept packages.
+    /// It does not accept packages, or goes without the stable one after a failed install.
     NotAccepted,
     /// There is none for its platform, such as `linux/arm64`.
     NoPackage(String),

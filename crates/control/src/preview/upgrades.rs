@@ -53,7 +53,9 @@ impl Inputs<'_> {
             for (need, agents) in by_need.iter().take(WARNINGS_MAX) {
                 let why = match need {
                     Need::Nothing | Need::Package => continue,
-                    Need::NotAccepted => "they do not accept packages".to_owned(),
+                    Need::NotAccepted => {
+                        "they do not accept packages, or failed to install it".to_owned()
+                    }
                     Need::NoPackage(platform) => {
                         format!("there is no package for {}", redact_text(platform))
                     }

@@ -1,8 +1,8 @@
 //! What the rules know about an agent.
 
 use super::{
-    Assignment, Condition, Epoch, OldFact, Owner, RevisionNumber, Snapshot, SnapshotRole,
-    SnapshotRollout,
+    Assignment, Condition, Epoch, OldFact, Owner, RevisionNumber, Snapshot, SnapshotFamily,
+    SnapshotRole, SnapshotRollout,
 };
 use otelconfig::collector::{Installed, Need};
 use otelconfig::components::Available;
@@ -38,6 +38,8 @@ pub struct Subject<'a, F> {
     pub old_key: Option<(&'a str, &'a str)>,
     /// The facts that chose its add-ons, if their new values choose others.
     pub old_facts: &'a [OldFact],
+    /// The deliveries and packages that it has failed with.
+    pub refused: &'a [Digest],
     /// An operator has ordered its collector to stop.
     pub stopped: bool,
     /// The components in its collector build, if it reports them.
@@ -98,13 +100,18 @@ impl<'a, F: Facts> Subject<'a, F> {
         role.selector.matches(self.facts)
     }
 
-    pub(super) fn runs(&self, role: &SnapshotRole) -> bool {
-        self.delivery.is_some() && self.delivery == role.delivery_for(self.facts)
+    pub(super) fn runs(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
+        self.delivery.is_some() && self.delivery == self.delivery_in(family, role)
     }
 
     /// Whether two roles would give it different configs.
-    pub(super) fn differs_between(&self, one: &SnapshotRole, other: &SnapshotRole) -> bool {
-        one.delivery_for(self.facts) != other.delivery_for(self.facts)
+    pub(super) fn differs_between(
+        &self,
+        family: &SnapshotFamily,
+        one: &SnapshotRole,
+        other: &SnapshotRole,
+    ) -> bool {
+        self.delivery_in(family, one) != self.delivery_in(family, other)
     }
 
     /// Whether its last offer was the empty config. Past the `stopped` rule, this means that it is being started again.
@@ -120,20 +127,46 @@ impl<'a, F: Facts> Subject<'a, F> {
         self.owned_since.is_some_and(|joined| joined >= epoch)
     }
 
+    /// Whether it gets this role's config without the package, because that is the stable one and has failed on it. Any
+    /// other package that fails must stop the rollout that brings it.
+    pub fn forgoes_package(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
+        let package =
+            |it: &SnapshotRole| Some(it.collector.as_ref()?.package_for(self.facts)?.id());
+        let stable = || package(family.counterpart(family.stable?, &role.name, self.facts)?);
+        !self.refused.is_empty()
+            && package(role).is_some_and(|id| self.refused.contains(&id) && stable() == Some(id))
+    }
+
+    /// [`Self::forgoes_package`] for a role that is given by name.
+    pub fn forgoes_package_of(
+        &self,
+        snapshot: &Snapshot,
+        owner: Owner<'_>,
+        revision: Option<RevisionNumber>,
+    ) -> bool {
+        let found = snapshot
+            .family(owner.0)
+            .and_then(|it| Some((it, it.role(revision?, owner.1)?)));
+        found.is_some_and(|(family, role)| self.forgoes_package(family, role))
+    }
+
     /// The reason to withhold a role's config from a build that cannot run it. A stopped agent is exempt, because
     /// withholding the config would leave it stopped. So is one whose build the role's package replaces.
     pub(super) fn missing_components(
         &self,
-        family: &str,
+        family: &SnapshotFamily,
         role: &SnapshotRole,
     ) -> Option<Condition> {
         let is_replaced =
             || role.need(self.facts, self.accepts_packages, self.installed) == Some(Need::Package);
-        if self.runs(role) || self.was_stopped() || is_replaced() {
+        // An offer whose package has failed says nothing about the build that the agent has kept.
+        let fits =
+            (self.runs(family, role) || is_replaced()) && !self.forgoes_package(family, role);
+        if fits || self.was_stopped() {
             return None;
         }
-        let components = role.unmet(self.components, self.facts)?;
-        let family = family.to_owned();
+        let components = role.unmet(self.addons_in(family, role), self.components, self.facts)?;
+        let family = family.name.clone();
         Some(Condition::LacksComponents { family, components })
     }
 

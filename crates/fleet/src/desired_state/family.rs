@@ -139,9 +139,14 @@ impl SnapshotRole {
         std::iter::once(&self.needs).chain(of_addons)
     }
 
-    /// What keeps an agent from running the role's config with the add-ons that select it.
-    pub fn unmet(&self, build: Option<&Available>, agent: &impl Facts) -> Option<String> {
-        self.needs_with(Set::selecting(self.addons(), agent))
+    /// What keeps an agent from running the role's config with these add-ons.
+    pub fn unmet(
+        &self,
+        addons: Set,
+        build: Option<&Available>,
+        agent: &impl Facts,
+    ) -> Option<String> {
+        self.needs_with(addons)
             .find_map(|it| unmet(it, build, agent))
     }
 

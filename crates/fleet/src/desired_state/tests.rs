@@ -108,6 +108,7 @@ fn subject<'a>(facts: &'a Labels, owner: Option<&'a str>) -> Subject<'a, Labels>
         kept_from: &[],
         old_key: None,
         old_facts: &[],
+        refused: &[],
         stopped: false,
         components: None,
         assignment: None,

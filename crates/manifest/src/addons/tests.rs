@@ -141,6 +141,21 @@ proptest! {
 }
 
 #[test]
+fn the_debug_level_is_a_warning_only_under_masking() {
+    let [audit, mask] = overlays();
+    for (overlay, shape, expected) in [(&mask, 4, 1), (&audit, 4, 0), (&mask, 0, 0)] {
+        let mut family = family(&[entry("x", "x", SHAPES[shape])]).unwrap();
+        family.roles = compose("web", &family.roles, &[(overlay, &[][..])]).unwrap();
+        let mut found = checks::by_itself(&family);
+        found.retain(|it| {
+            it.message
+                .starts_with("add-on x sets the log level to debug")
+        });
+        assert_eq!(found.len(), expected, "{found:?}");
+    }
+}
+
+#[test]
 fn durability_variables_and_the_component_check_cover_an_addon() {
     let revision = composed(&[entry("x", "x", SHAPES[0])]);
     let config = merged_config(&delivered(&revision, &facts(["x"]))).unwrap();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fleet::desired_state::{Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
+use fleet::desired_state::{Earlier, Epoch, RevisionNumber, Snapshot, SnapshotRole, matching};
 use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
@@ -17,7 +17,7 @@ use proto::uid::Uid;
 use state::bridge;
 use state::inventory::{Build, Columns, List, Row};
 use state::partition::assignment::came_from;
-use state::partition::keeps_row_in_rollout;
+use state::partition::subject_of;
 
 use super::{Partition, desired_of};
 use crate::control::{bridge_resources, snapshot_roles};
@@ -207,13 +207,21 @@ impl Selection<'_> {
         let (target, position) = self.target(row, role)?;
         let taken_from = came_from(row, last).or(listed.taken_from);
         (candidate.role, candidate.row) = (Some(index), position);
+        let (agent, family) = (subject_of(row, None), self.snapshot.family(self.family));
         if let Some(all) = role.combinations() {
-            let family = self.snapshot.family(self.family);
+            // The family that it returns to chooses by its present facts.
+            let keeper = family.filter(|_| candidate.returns_to.is_none());
+            let facts = keeper.map_or(Earlier(&[], row), |it| agent.addon_facts(it, role));
             let stable = family.and_then(|it| it.role(it.stable?, &role.name)?.combinations());
-            candidate.addons = Set::selecting(&all.addons, row);
-            candidate.new_addons = all.new_for(row, stable);
+            candidate.addons = Set::selecting(&all.addons, &facts);
+            candidate.new_addons = all.new_for(&facts, stable);
         }
         candidate.need = role.need(row, row.accepts_packages(), row.installed);
+        if candidate.need == Some(Need::Package)
+            && family.is_some_and(|it| agent.forgoes_package(it, role))
+        {
+            candidate.need = Some(Need::NotAccepted);
+        }
         candidate.refuses = refuses(row, role, target, candidate.need.as_ref());
         candidate.sound &= !candidate.refuses;
         candidate.taken_from = taken_from.map(|(family, role)| (family.into(), role.into()));
@@ -245,19 +253,25 @@ impl Selection<'_> {
         Some(role)
     }
 
+    fn delivery(&self, row: &Row, role: &SnapshotRole) -> Option<Digest> {
+        match self.snapshot.family(self.family) {
+            Some(family) => subject_of(row, None).delivery_in(family, role),
+            None => role.delivery_for(row),
+        }
+    }
+
     /// The agent's delivery in this role, with [`Candidate::row`].
     fn target(&self, row: &Row, role: &SnapshotRole) -> Result<(Digest, Option<u32>), LeftOut> {
         let by = || role.rows().map_or("", |it| it.by()).to_owned();
-        let hash = role.delivery_for(row).ok_or_else(|| LeftOut::NoRow(by()))?;
+        let hash = self
+            .delivery(row, role)
+            .ok_or_else(|| LeftOut::NoRow(by()))?;
         let at = role
             .rows()
             .and_then(|it| u32::try_from(it.position(row)?).ok());
         match self.snapshot.family(self.family) {
-            Some(family) if keeps_row_in_rollout(row, family, role) => {
-                Err(match at.and(row.old_key()) {
-                    Some(_) => LeftOut::KeyChanged(by()),
-                    None => LeftOut::AddonsChanged,
-                })
+            Some(family) if subject_of(row, None).awaits_key_decision(family, role) => {
+                Err(LeftOut::KeyChanged(by()))
             }
             _ => Ok((hash, at)),
         }
@@ -273,7 +287,7 @@ impl Selection<'_> {
         let awaits_rollback = || family.rolled_back(&last.rollout, revision).is_some();
         last.hash == target
             && last.state == State::Applied
-            && stable.is_some_and(|stable| stable.delivery_for(row) == Some(target))
+            && stable.is_some_and(|stable| self.delivery(row, stable) == Some(target))
             && !awaits_rollback()
     }
 
@@ -285,7 +299,7 @@ impl Selection<'_> {
         pin::of(&self.snapshot.pins, owner, row.uid.as_bytes(), row).is_some_and(|pin| {
             let family = self.snapshot.family(owner);
             let pinned = family.and_then(|it| it.role(pin.revision, &role.name));
-            pinned.and_then(|it| it.delivery_for(row)) != Some(target)
+            pinned.and_then(|it| self.delivery(row, it)) != Some(target)
         })
     }
 }

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::desired_state::{
-    Assignment, Condition, Desired, Epoch, Reason, RevisionNumber, Snapshot, SnapshotFamily,
-    SnapshotRole, Subject, desired, desired_borrowed, key,
+    Assignment, Condition, Desired, Epoch, Reason, RevisionNumber, Snapshot, Subject, desired,
+    desired_borrowed, key,
 };
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
 use fleet::restored::Doubt;
+use otelconfig::collector::INSTALL_ERROR;
 use otelconfig::family::stop_delivery;
 use proto::opamp::AgentCapabilities;
 use proto::store::{self, Link};
@@ -36,7 +37,28 @@ pub fn is_due(
     let assignment = assignment_of(columns, snapshot, row.uid, row.ownership());
     let desired = desired_borrowed(&subject_of(row, assignment), snapshot);
     let decision = next_for(row, &desired, snapshot, re_offering);
-    matches!(decision, Decision::Offer(_) | Decision::Adopt(_)) || has_key_to_store(row, snapshot)
+    matches!(decision, Decision::Offer(_) | Decision::Adopt(_))
+        || has_key_to_store(row, snapshot)
+        || decision == Decision::Nothing(Why::Refused)
+            && has_refusal_to_lift(row, &desired, snapshot)
+}
+
+/// Its config is refused only because of a package that has since become the stable one.
+fn has_refusal_to_lift(row: &Row, desired: &Desired<&str>, snapshot: &Snapshot) -> bool {
+    let Some((owner, hash)) = desired.owner.zip(desired.delivery) else {
+        return false;
+    };
+    let is_of_package = match row.delivery.as_deref().filter(|it| it.hash == hash) {
+        Some(last) => last.error.starts_with(INSTALL_ERROR),
+        // A row has no text for an inherited refusal, which is a copy of the package's.
+        None => row
+            .refused
+            .iter()
+            .any(|it| *it != hash && row.refusal(*it) == row.refusal(hash)),
+    };
+    is_of_package
+        && !matches!(desired.reason, Reason::RolledBack { .. })
+        && subject_of(row, None).forgoes_package_of(snapshot, owner, desired.revision)
 }
 
 /// Its key has changed within its row. Unless that is stored now, a later row for the new key would need a decision.
@@ -126,11 +148,6 @@ fn missed_revision(row: &Row, snapshot: &Snapshot) -> Option<RevisionNumber> {
     family.stable.filter(|_| !is_current)
 }
 
-/// Whether a rollout to `target` leaves the agent out because its facts now choose another row or other add-ons.
-pub fn keeps_row_in_rollout(row: &Row, family: &SnapshotFamily, target: &SnapshotRole) -> bool {
-    subject_of(row, None).awaits_key_decision(family, target)
-}
-
 /// Claims on the agent by families other than its owner: see [`fleet::desired_state::other_claims`].
 pub fn other_claims(
     row: &Row,
@@ -141,7 +158,7 @@ pub fn other_claims(
 }
 
 /// A row as the input of the desired-state rules.
-pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -> Subject<'a, Row> {
+pub fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -> Subject<'a, Row> {
     let ownership = row.ownership();
     Subject {
         uid: *row.uid.as_bytes(),
@@ -151,6 +168,7 @@ pub(super) fn subject_of<'a>(row: &'a Row, assignment: Option<Assignment<'a>>) -
         kept_from: row.kept_from(),
         old_key: row.old_key(),
         old_facts: row.old_facts(),
+        refused: &row.refused,
         stopped: row.stopped,
         components: row.build.as_ref().and_then(|build| build.available()),
         accepts_packages: row.accepts_packages(),

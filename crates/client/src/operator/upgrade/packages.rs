@@ -84,7 +84,7 @@ pub async fn run(args: PackagesArgs, client: &Client, out: Output) -> Result<(),
     let mut role = role.as_map().cloned().unwrap_or_default();
     role.insert("collector".to_owned(), Value::Map(collector));
     let edited = file
-        .with(document, &path, Value::Map(role))
+        .with_lossless(document, &path, Value::Map(role))
         .map_err(in_file)?;
     if args.write {
         let path = args.file.canonicalize()?;

@@ -92,10 +92,11 @@ impl Evaluator<'_> {
         let role = family.role(family.stable?, &last.role)?;
         let by = role.rows()?.by();
         let is_new = last.key.as_ref().is_none_or(|stored| stored.by != by);
-        (is_new && role.delivery_for(&facts) == Digest::from_slice(&last.hash)).then_some(by)
+        let delivery = || self.with_subject(|agent, _| agent.delivery_in(family, role));
+        (is_new && delivery() == Digest::from_slice(&last.hash)).then_some(by)
     }
 
-    fn with_subject<'s, T>(
+    pub(super) fn with_subject<'s, T>(
         &'s self,
         f: impl FnOnce(&Subject<'_, RecordFacts<'s>>, &Snapshot) -> T,
     ) -> T {
@@ -112,6 +113,7 @@ impl Evaluator<'_> {
         let stored = build.as_ref().and_then(|build| build.available());
         let stored_owner = delivery.and_then(|it| it.previous_owner.as_ref());
         let old_facts = old_facts(&self.agent);
+        let refused = self.refused_hashes();
         let subject = Subject {
             uid: *self.uid.as_bytes(),
             owned_since: delivery.map(|d| Epoch(d.owned_since)),
@@ -120,6 +122,7 @@ impl Evaluator<'_> {
             kept_from: &self.agent.kept_from,
             old_key: old_key(&self.agent, &facts),
             old_facts: &old_facts,
+            refused: &refused,
             stopped: self.agent.stopped,
             components: listed.as_ref().or(stored),
             accepts_packages: accepts_packages(self.agent.capabilities),
@@ -152,11 +155,13 @@ impl Evaluator<'_> {
         let desired = self.desired();
         self.reset_drain(&desired);
         let mut lacks_package = false;
-        if let (Some((family, _)), Some(hash)) = (&desired.owner, desired.delivery) {
+        if let (Some((family, role)), Some(hash)) = (&desired.owner, desired.delivery) {
             if self.is_installing_another(hash) {
                 return desired.offerable;
             }
-            if let Some(package) = self.missing_package(family, hash) {
+            if self.forgoes_package(family, role, desired.revision) {
+                self.lift_refusal(hash, &desired.reason);
+            } else if let Some(package) = self.missing_package(family, hash) {
                 lacks_package = true;
                 if desired.offerable
                     && !self.defers_package(family, hash, self.agent.delivery.as_ref())
@@ -175,13 +180,15 @@ impl Evaluator<'_> {
         }
     }
 
+    fn refused_hashes(&self) -> Vec<Digest> {
+        let refusals = self.agent.refused.iter();
+        refusals
+            .filter_map(|it| Digest::from_slice(&it.hash))
+            .collect()
+    }
+
     fn offer_decision(&mut self, desired: &Desired, lacks_package: bool) -> Decision {
-        let refused: Vec<Digest> = self
-            .agent
-            .refused
-            .iter()
-            .filter_map(|r| Digest::from_slice(&r.hash))
-            .collect();
+        let refused = self.refused_hashes();
         let last = self.last_offer();
         let reported_now = self.agent.status.as_ref().and_then(reported);
         let owner = owner(&self.agent);

@@ -9,6 +9,7 @@
 
 use std::sync::Arc;
 
+use fleet::desired_state::{Reason, RevisionNumber};
 use fleet::offer::State;
 use otelconfig::collector::{self, Collector, Need, Package};
 use primitives::digest::Digest;
@@ -109,6 +110,42 @@ impl Evaluator<'_> {
         }
     }
 
+    /// See [`fleet::desired_state::Subject::forgoes_package`].
+    pub(super) fn forgoes_package(
+        &self,
+        family: &str,
+        role: &str,
+        revision: Option<RevisionNumber>,
+    ) -> bool {
+        !self.agent.refused.is_empty()
+            && self.with_subject(|agent, snapshot| {
+                agent.forgoes_package_of(snapshot, (family, role), revision)
+            })
+    }
+
+    /// Makes a delivery due again if only its package has failed. The package itself stays refused.
+    pub(super) fn lift_refusal(&mut self, delivery: Digest, reason: &Reason) {
+        // A rollback that could not restore the earlier collector has failed.
+        if matches!(reason, Reason::RolledBack { .. }) {
+            return;
+        }
+        let is_it = |it: &store::Refusal| {
+            it.hash == delivery.as_bytes() && it.why.starts_with(collector::INSTALL_ERROR)
+        };
+        let Some(at) = self.agent.refused.iter().position(is_it) else {
+            return;
+        };
+        self.agent.refused.remove(at);
+        if self
+            .agent
+            .delivery
+            .as_ref()
+            .is_some_and(|it| it.hash == delivery.as_bytes())
+        {
+            self.await_next_offer(PackagePhase::Sent);
+        }
+    }
+
     /// Whether this report completed a step of a delivery with a package, which therefore still holds its quota.
     pub(super) fn has_just_installed(&self, delivery: Digest) -> bool {
         let before = self.before.and_then(|it| it.delivery.as_ref());
@@ -141,7 +178,10 @@ impl Evaluator<'_> {
             delivery.was_healthy = first.was_healthy;
             delivery.previous.clone_from(&first.previous);
         }
-        if let Some(package) = self.missing_package(&delivery.family, hash) {
+        let revision = RevisionNumber::stored(delivery.revision);
+        if let Some(package) = self.missing_package(&delivery.family, hash)
+            && !self.forgoes_package(&delivery.family, &delivery.role, revision)
+        {
             let defers = self.defers_package(&delivery.family, hash, before);
             let phase = if defers {
                 PackagePhase::Deferred
