@@ -26,3 +26,21 @@ fn addons_and_old_facts_are_frozen() {
         "a202070a016112001801"
     );
 }
+
+/// Another hash would restart every agent that has an add-on.
+#[test]
+fn the_delivery_hash_of_a_combination_stays() {
+    let file = |name: &str| {
+        let (body, content_type) = ("service: {}".to_owned(), "text/yaml".to_owned());
+        (
+            name.to_owned(),
+            otelconfig::family::ConfigFile { body, content_type },
+        )
+    };
+    let [one, other] = ["nginx", "syslog"].map(|it| otelconfig::addon::File::Config.of(it));
+    let config = ["collector.yaml", &one, &other].map(file).into();
+    assert_eq!(
+        otelconfig::family::delivery_hash(&config).to_hex(),
+        "FROZEN"
+    );
+}
