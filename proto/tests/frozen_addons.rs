@@ -41,6 +41,6 @@ fn the_delivery_hash_of_a_combination_stays() {
     let config = ["collector.yaml", &one, &other].map(file).into();
     assert_eq!(
         otelconfig::family::delivery_hash(&config).to_hex(),
-        "FROZEN"
+        "3157448ed5fae2d3ff1986162334423cedeb2196b05dc5ca791cdbfaa4bdcafd"
     );
 }
