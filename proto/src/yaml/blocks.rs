@@ -14,7 +14,7 @@ use primitives::memo::Memo;
 use super::{DEPTH_MAX, Limits, Node, STORED, TEXT_BYTES_MAX, options, parse_whole, single};
 
 const TEXT_BYTES_MIN: usize = 16 << 10;
-const BLOCK_BYTES_MIN: usize = 512;
+const BLOCK_BYTES_MIN: usize = 128;
 /// A block with shorter values is not cached, because its tree would be many times its size.
 const BYTES_PER_NODE_MIN: usize = 8;
 const PLACEHOLDER: &str = "muster-block-";

@@ -10,6 +10,9 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use primitives::digest::Digest;
+use primitives::memo::Memo;
+
 use crate::bridge;
 use crate::model::{Component, Config, Kind, Trait, type_of};
 use crate::redact::{REDACTED, redact, redact_path, redact_text};
@@ -96,6 +99,7 @@ pub fn masked_effects(before: &Value, after: &Value, mask: &Mask) -> Vec<Effect>
 }
 
 /// Something that a component does, which is an effect unless the old config did it too.
+#[derive(Clone)]
 struct Fact {
     kind: EffectKind,
     /// Equal in both configs if it is the same thing. It may hold a secret.
@@ -170,7 +174,28 @@ impl Fact {
     }
 }
 
+/// Cached, because a preview meets the same component in each row of variables and each combination of add-ons.
 fn facts(config: &Value, component: &Component) -> Vec<Fact> {
+    /// Weighted by the size of the settings, with a minimum for each entry.
+    static FACTS: Memo<Vec<Fact>> = Memo::new(4 << 20);
+    let Component {
+        kind,
+        id,
+        signals,
+        settings,
+    } = component;
+    let (name, settings) = (
+        format!("{kind} {id:?} {signals:?}"),
+        settings.canonical_bytes(),
+    );
+    let key = Digest::of("muster.facts.v1", &[name.as_bytes(), &settings]);
+    FACTS.get_or(key, settings.len().max(1024), || {
+        find_facts(config, component)
+    })
+}
+
+/// Of `config`, it reads only this component.
+fn find_facts(config: &Value, component: &Component) -> Vec<Fact> {
     let leaves = component.settings.leaves();
     let is_server = component.has(Trait::Listens);
     let sends = component.kind == Kind::Exporter && !is_server;

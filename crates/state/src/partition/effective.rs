@@ -30,6 +30,7 @@ mod templates;
 mod tests;
 mod words;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use otelconfig::redact::redact_text;
@@ -61,6 +62,8 @@ pub struct Fingerprint {
     pub digest: Option<Digest>,
     /// The texts that only this agent has.
     pub own: Vec<String>,
+    /// Its only file by name, if that was parsed just now. It is not redacted.
+    pub parsed: Option<BTreeMap<String, Value>>,
 }
 
 /// The agent that reports a config.
@@ -129,9 +132,11 @@ pub(super) fn merge_effective(
     merged.effective = delivery.map(|_| {
         let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
         let own = reporter.own.iter().filter(|it| own_texts::is_own(it));
+        let only = reader.parsed.filter(|_| map.len() == 1 && parts.len() == 1);
         Fingerprint {
             digest: (parts.len() == map.len()).then(|| Digest::of("muster.effective.v1", &parts)),
             own: own.map(|it| (*it).to_owned()).collect(),
+            parsed: only.map(|it| map.keys().cloned().zip([it]).collect()),
         }
     });
     // A full report repeats the config, whose body is another one if a template has been learned or forgotten since.
@@ -271,7 +276,8 @@ fn without_secrets(
     reader: &mut ReportReader,
 ) -> Result<(String, Size), OverBudget> {
     if let Some((config, size)) = reader.read(text)? {
-        return Ok((proto::yaml::to_yaml(&redacted_config(&config, mask)), size));
+        let config = reader.parsed.insert(config);
+        return Ok((proto::yaml::to_yaml(&redacted_config(config, mask)), size));
     }
     let mut text = redact_text(text);
     mask.hide_in_text(&mut text);

@@ -6,6 +6,8 @@ use proto::yaml::{Budget, Size};
 pub struct ReportReader {
     budget: Budget,
     total: Size,
+    /// The last file that needed a full parse, with its secrets.
+    pub(super) parsed: Option<Value>,
 }
 
 #[derive(Debug)]
@@ -16,6 +18,7 @@ impl Default for ReportReader {
         ReportReader {
             budget: Budget::for_report(),
             total: Size::default(),
+            parsed: None,
         }
     }
 }

@@ -25,21 +25,22 @@ impl Evaluator<'_> {
             let mut bodies = sent.values().map(|file| file.body.as_bytes());
             bodies.any(|body| memmem::find(body, own.as_bytes()).is_some())
         };
+        let effective = || match &fingerprint.parsed {
+            Some(files) => Some(otelconfig::merge::merge(files).unwrap_or_default()),
+            None => document(reported),
+        };
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
                 let body_cache = self.ctx.body_cache;
-                body_cache.comparison(delivery_hash(&sent), digest, || compare(&sent, reported))
+                body_cache.comparison(delivery_hash(&sent), digest, || compare(&sent, effective()))
             }
-            _ => compare(&sent, reported),
+            _ => compare(&sent, effective()),
         }
     }
 }
 
-fn compare(sent: &ConfigMap, reported: &AgentConfigMap) -> Match {
-    let Some(delivered) = merged_config(sent) else {
-        return Match::Unknown;
-    };
-    let Some(effective) = document(reported) else {
+fn compare(sent: &ConfigMap, effective: Option<Value>) -> Match {
+    let Some((delivered, effective)) = merged_config(sent).zip(effective) else {
         return Match::Unknown;
     };
     let content = essentials(&delivered, &effective).ignoring(|| unstable_keys(sent));
