@@ -7,9 +7,16 @@ use system_tests::cli::Cli;
 use system_tests::server::binary;
 use system_tests::wait::{SOON, eventually_blocking, holds};
 
+/// Two demos that start at once would both find the default ports free. Tests can be separate processes, so this locks a file.
+fn turn() -> std::fs::File {
+    let file = std::fs::File::open(std::env::current_exe().unwrap()).unwrap();
+    file.lock().unwrap();
+    file
+}
+
 #[test]
 fn the_demo_stops_the_typo_ignores_the_users_settings_and_leaves_nothing_behind() {
-    let directory = tempfile::tempdir().unwrap();
+    let (_turn, directory) = (turn(), tempfile::tempdir().unwrap());
     let demo = Command::new(binary())
         .args(["demo", "--exit"])
         .current_dir(directory.path())
@@ -67,7 +74,7 @@ fn logs_per_second(flows: &str, part: &str) -> f64 {
 
 #[test]
 fn the_fleet_that_stays_up_has_rates_that_add_up_and_a_certificate() {
-    let directory = tempfile::tempdir().unwrap();
+    let (_turn, directory) = (turn(), tempfile::tempdir().unwrap());
     let log = directory.path().join("demo.log");
     let _demo = Command::new(binary())
         .args(["demo", "--agents=10"])
