@@ -155,7 +155,8 @@ async fn an_agent_that_fails_the_stable_package_still_gets_every_config() {
     .await;
 
     scene.apply(&upgrade(HOST, "masked"));
-    let id = scene.start("all").await;
+    scene.apply(&plan("canary", &["size: 1", "size: 100%"], ""));
+    let id = scene.start("canary").await;
     scene.state(&id, "completed").await;
     let agent = scene.fleet.agent(1);
     assert!(agent.effective_config().contains("masked"));
