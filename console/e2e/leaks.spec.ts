@@ -29,6 +29,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await page.goto('/leaks')
   await signIn(page, await server.operatorToken('editor'))
   await expect(page.getByRole('main')).toContainText('Nothing is counted yet')
+  await expect(button(page, 'Mask sensitive data')).toBeEnabled()
   await act(page, 'Find sensitive data')
   await rollOut(page, 'r1')
   await goTo(page, 'Agents')

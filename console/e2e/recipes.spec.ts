@@ -39,8 +39,13 @@ test('five clicks add nginx logs to two of three hosts, and Undo takes them back
   expect(clicks).toBe(5)
   expect(await changed()).toEqual([true, true, false])
 
+  const change = page.url()
   await act(page, 'Undo')
+  await expect(page.getByRole('heading', { level: 1 })).toContainText('(undo)')
   await expect.poll(changed, { timeout: 120_000 }).toEqual([false, false, false])
+  await page.goto(change)
+  await expect(page.getByText(/^(Being undone|Undone) by /)).toBeVisible()
+  await expect(button(page, 'Undo')).toHaveCount(0)
 })
 
 test('a recipe never reaches more agents than the list shows', async ({ page, server }) => {

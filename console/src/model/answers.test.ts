@@ -4,9 +4,9 @@ import { FleetSummarySchema, GroupAgentsResponseSchema } from '../gen/muster/v1/
 import { LeaksSchema, Protection } from '../gen/muster/v1/leaks_pb'
 import { ComplianceSchema } from '../gen/muster/v1/overlays_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { RolloutState } from '../gen/muster/v1/types_pb'
+import { CollectorErrorSchema, RolloutState } from '../gen/muster/v1/types_pb'
 import { FlowMapSchema, FlowNodeKind } from '../gen/muster/v1/usage_pb'
-import { isFlowing, isProtected, whatChanges, whatRuns, type Claim } from './answers'
+import { currentExportErrors, isFlowing, isProtected, whatChanges, whatRuns, type Claim } from './answers'
 
 const lead = ([first]: Claim[]) => `${first?.tone} ${first?.to}`
 const unreadable = [{ name: 'p1' }]
@@ -46,6 +46,46 @@ test('data flows only if every sender is measured, and none loses it or exports 
   expect(flows({ rates: [{ perSecond: 0 }] })).toBe('info /flows')
   expect(flows({}, 0n, { unreadable })).toBe('warn /agents')
   expect(flows({}, 0n, { nodes: [] })).toBe('info /flows')
+})
+
+const sending = (perSecond: number, measured = 2n) =>
+  create(FlowMapSchema, {
+    nodes: [
+      { kind: FlowNodeKind.SOURCE, traffic: { agents: 2n, measured: 2n, rates: [{ perSecond: 5 }] } },
+      { kind: FlowNodeKind.DESTINATION, traffic: { agents: 2n, measured, rates: [{ perSecond }] } },
+    ],
+  })
+
+test('an exporter that retries is amber while the rates still look good, until its errors stop', () => {
+  const after = (nowMs: number, changes = {}) => {
+    const error = {
+      kind: 'exporter',
+      component: 'otlp_http',
+      cause: 'HTTP 503',
+      agents: 2n,
+      examples: ['a'],
+      ...changes,
+    }
+    const errors = ['Will retry', 'Dropping data'].map((message) => create(CollectorErrorSchema, { ...error, message }))
+    return isFlowing(sending(5), 0n, currentExportErrors(errors, nowMs))
+  }
+  expect(after(60_000)).toEqual([
+    { tone: 'warn', title: 'Exporter otlp_http fails on 2 agents (HTTP 503)', to: '/agents/a' },
+  ])
+  expect(lead(after(80_000))).toBe('ok /flows')
+  expect(lead(after(0, { warning: true }))).toBe('ok /flows')
+  expect(lead(after(0, { kind: 'receiver' }))).toBe('ok /flows')
+})
+
+test('a backlog is amber without any error', () => {
+  expect(isFlowing(sending(5), 0n, [], 1n)).toMatchObject([{ tone: 'warn', title: '1 agent has a backlog' }])
+})
+
+test('records are called undelivered only if every exporter is measured', () => {
+  const claims = isFlowing(sending(0), 0n)
+  expect(claims).toMatchObject([{ tone: 'warn' }])
+  expect(claims[0]?.title).toMatch(/^Records are received at 5.*, but none are delivered$/)
+  expect(lead(isFlowing(sending(0, 1n), 0n))).toBe('info /flows')
 })
 
 test('the worst verdict or violation says whether it is protected', () => {

@@ -2,12 +2,12 @@ import type { FleetSummary, GroupAgentsResponse } from '../gen/muster/v1/agents_
 import { Protection, type Leaks } from '../gen/muster/v1/leaks_pb'
 import type { Compliance } from '../gen/muster/v1/overlays_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
-import { RolloutState } from '../gen/muster/v1/types_pb'
+import { RolloutState, type CollectorError } from '../gen/muster/v1/types_pb'
 import { FlowNodeKind, type FlowMap } from '../gen/muster/v1/usage_pb'
 import { paths } from '../paths'
 import { conditionItems, rolloutItem } from './attention'
 import { totalRate } from './flows'
-import { count, plural, sum, withTimes } from './format'
+import { count, plural, printable, sum, withTimes } from './format'
 import { headline } from './leaks'
 import { done, failed, needsOperator, rolloutTitle } from './rollout'
 import { rolloutStatus, type Tone } from './status'
@@ -60,12 +60,40 @@ export function whatRuns(links: GroupAgentsResponse, fleet?: FleetSummary, missi
   )
 }
 
-/** `map` has one node of each kind. `idle` counts the managed agents that export nothing. */
-export function isFlowing(map: FlowMap, idle: bigint): Claim[] {
+/** An exporter pauses for up to 45 s between retries, and its error takes up to 30 s to arrive. */
+const ERROR_CURRENT_MS = 75_000
+
+/** The server lists an error for 5 minutes, which is long after a backend has recovered. */
+export const currentExportErrors = (errors: CollectorError[], nowMs: number) =>
+  errors.filter(
+    ({ kind, warning, lastMs }) => kind === 'exporter' && !warning && nowMs - Number(lastMs) <= ERROR_CURRENT_MS,
+  )
+
+/** One for each exporter, which can log several messages about one outage. The first has the most agents. */
+const failingExporters = (errors: CollectorError[]) =>
+  errors
+    .filter((error) => error === errors.find(({ component }) => component === error.component))
+    .map(({ component, cause, agents, examples: [uid] }) =>
+      claim(
+        'warn',
+        printable(`Exporter ${component} fails on ${plural(agents, 'agent')}${cause && ` (${cause})`}`),
+        uid ? paths.agent(uid) : '/flows',
+      ),
+    )
+
+const BY_QUEUE = '/agents?columns=family,throughput,queue&sort=-usage:queue'
+
+/**
+ * `map` has one node of each kind. `idle` counts the managed agents that export nothing.
+ * Rates lag, and count no failure while an exporter retries, so `errors` and `backlogged` agents show an outage first.
+ */
+export function isFlowing(map: FlowMap, idle: bigint, errors: CollectorError[] = [], backlogged = 0n): Claim[] {
   const [sources, roles, destinations] = [FlowNodeKind.SOURCE, FlowNodeKind.ROLE, FlowNodeKind.DESTINATION].map(
     (kind) => map.nodes.find((node) => node.kind === kind)?.traffic,
   )
   const exported = totalRate(destinations)
+  const received = totalRate(sources)
+  const undelivered = received > 0 && exported === 0 && destinations?.measured === destinations?.agents
   const losing = roles?.losing ?? 0n
   // An agent without a receiver has nothing to measure.
   const unmeasured = sources ? sources.agents - sources.measured : 0n
@@ -74,10 +102,16 @@ export function isFlowing(map: FlowMap, idle: bigint): Claim[] {
     inState('bad', losing, 'losing data'),
     inState('bad', idle, 'exports nothing', 'exporting nothing'),
     unread(map),
+    undelivered && claim('warn', `Records are received at ${rate(received)}, but none are delivered`, '/flows'),
+    ...failingExporters(errors),
+    backlogged > 0n && claim('warn', `${plural(backlogged, 'agent has', 'agents have')} a backlog`, BY_QUEUE),
     failing > 0 && losing === 0n && claim('warn', `Records fail at ${rate(failing)}`, '/flows'),
     unmeasured > 0n && claim('info', `${plural(unmeasured, 'agent')} not measured`, paths.usage()),
-    exported > 0 && claim('ok', `Records reach their destinations at ${rate(exported)}`, '/flows'),
-    exported === 0 && unmeasured === 0n && claim('info', 'No export is measured', '/flows'),
+    exported > 0 &&
+      errors.length === 0 &&
+      backlogged === 0n &&
+      claim('ok', `Records reach their destinations at ${rate(exported)}`, '/flows'),
+    exported === 0 && !undelivered && unmeasured === 0n && claim('info', 'No export is measured', '/flows'),
   )
 }
 

@@ -1,7 +1,9 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { OverlayLeaksSchema, Protection } from '../gen/muster/v1/leaks_pb'
-import { CUSTOM, headline, toPeriod, withAction } from './leaks'
+import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../gen/muster/v1/types_pb'
+import { CUSTOM, headline, replacesVersion, sensitiveOverlay, shareLabel, toPeriod, withAction } from './leaks'
 
 const total = { examined: 1200n, matched: 0n }
 
@@ -34,4 +36,25 @@ test('a period includes its last day, and ends now if that day is not over', () 
   const period = (last: string) => toPeriod(CUSTOM, '2026-07-01', last, Date.parse('2026-10-05T12:00Z'))
   expect(period('2026-09-30')).toMatchObject({ sinceMs: at('2026-07-01'), untilMs: at('2026-10-01') })
   expect([period('2026-10-05').untilMs, period('').untilMs]).toEqual([0n, 0n])
+})
+
+test('an empty chart has plain percentages on its axis', () => {
+  expect([0, 0.005, 0.01].map((tick) => shareLabel(tick, 0))).toEqual(['0%', '0.5%', '1%'])
+  expect(shareLabel(5e-8, 1e-7)).toBe('5E-6%')
+})
+
+test.each(['count', 'mask'] as const)('a first overlay can %s', (action) => {
+  expect(JSON.parse(sensitiveOverlay('pii', '', ['email'], action))).toHaveProperty('spec.sensitive', {
+    action,
+    patterns: ['email'],
+  })
+})
+
+test('a rollout of another revision replaces the one that counts, unless it was rolled back', () => {
+  const replaces = (rolloutState: RolloutState, to = 2n) =>
+    replacesVersion(create(RolloutSchema, { rolloutState, to }), 1n)
+  expect(replaces(RolloutState.RUNNING)).toBe(true)
+  expect(replaces(RolloutState.COMPLETED)).toBe(true)
+  expect(replaces(RolloutState.ROLLED_BACK)).toBe(false)
+  expect(replaces(RolloutState.RUNNING, 1n)).toBe(false)
 })

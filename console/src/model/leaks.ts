@@ -1,6 +1,9 @@
 import { parseDocument } from 'yaml'
 import type { LeakCounts, OverlayLeaks } from '../gen/muster/v1/leaks_pb'
+import type { Rollout } from '../gen/muster/v1/rollouts_pb'
+import { RolloutState } from '../gen/muster/v1/types_pb'
 import { count, parseUtc, plural, withTimes } from './format'
+import { isOpen } from './rollout'
 import { leakLabel, protectionStatus, type Status } from './status'
 
 const HOUR_MS = 3_600_000n
@@ -55,18 +58,31 @@ export const describeMatches = (counts: LeakCounts | undefined) =>
     )
     .join(', ')
 
+const percent = new Intl.NumberFormat('en-US', { style: 'percent', maximumSignificantDigits: 2 })
+const tiny = new Intl.NumberFormat('en-US', { style: 'percent', notation: 'scientific', maximumSignificantDigits: 2 })
+
+/** `peak` is that of an axis, whose labels are scientific only if their zeros would not fit. */
+export const shareLabel = (share: number, peak = 0) =>
+  (share > 0 && peak > 0 && peak < 1e-6 ? tiny : percent).format(share)
+
+/** Whether an overlay's newest rollout replaces `version`. The counts can be older than its completion. */
+export const replacesVersion = (rollout: Rollout, version: bigint) =>
+  rollout.to !== version && (isOpen(rollout) || rollout.rolloutState === RolloutState.COMPLETED)
+
+export type SensitiveAction = 'count' | 'mask'
+
 /** An overlay's manifest with another `spec.sensitive.action`. */
-export function withAction(yaml: string, action: 'count' | 'mask'): string {
+export function withAction(yaml: string, action: SensitiveAction): string {
   const document = parseDocument(yaml)
   if (!document.hasIn(['spec', 'sensitive'])) throw new Error('The latest revision of this overlay has no patterns.')
   document.setIn(['spec', 'sensitive', 'action'], action)
   return document.toString({ lineWidth: 0 })
 }
 
-export const countingOverlay = (name: string, owner: string, patterns: string[]) =>
+export const sensitiveOverlay = (name: string, owner: string, patterns: string[], action: SensitiveAction) =>
   JSON.stringify({
     apiVersion: 'muster/v1',
     kind: 'Overlay',
     metadata: { name, ...(owner && { owner }) },
-    spec: { sensitive: { action: 'count', patterns } },
+    spec: { sensitive: { action, patterns } },
   })

@@ -58,8 +58,8 @@ export function buckets(counts: Counts | undefined, open: boolean) {
 export const bucketTone = (bucket: string): Tone | undefined =>
   Object.values(BUCKETS).find(([name]) => name === bucket)?.[1]
 
-export const rolloutTitle = ({ family, from, to }: Rollout) =>
-  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}`
+export const rolloutTitle = ({ family, from, to, back, overlay }: Rollout) =>
+  `${family} ${from > 0n ? `${revision(from)} → ` : ''}${revision(to)}${overlay?.removal ? ' (removal)' : back ? ' (undo)' : ''}`
 
 export const done = (counts: Counts | undefined) => (counts ? counts.converged + counts.unchanged : 0n)
 
@@ -94,6 +94,18 @@ const { PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK } = Ro
 
 export const isOpen = (rollout: Rollout) =>
   [PLANNED, AWAITING_APPROVAL, RUNNING, PAUSED, HALTED, ROLLING_BACK].includes(rollout.rolloutState)
+
+/** The rollout that has undone a completed `change`, or is doing so. `rollouts` are its family's, newest first. */
+export function undoneBy(change: Rollout, rollouts: Rollout[]): Rollout | undefined {
+  const at = rollouts.findIndex(({ id }) => id === change.id)
+  const next = rollouts
+    .slice(0, Math.max(0, at))
+    .filter((it) => !it.parent && (isOpen(it) || it.rolloutState === RolloutState.COMPLETED))
+    // A return to the change's own revision leaves it in place.
+    .filter((it) => it.to !== change.to)
+    .at(-1)
+  return next?.back || (next?.overlay?.removal && change.from === 0n) ? next : undefined
+}
 
 export const takesAnswers = (rollout: Rollout) => [RUNNING, PAUSED].includes(rollout.rolloutState)
 

@@ -4,6 +4,7 @@ import { AgentActions } from '../../components/AgentActions'
 import { Unreadable } from '../../components/Unreadable'
 import { TelemetryHint } from '../../components/TelemetryHint'
 import { count, plural } from '../../model/format'
+import { distinctName } from '../../model/names'
 import type { AgentFilter } from '../../paths'
 import { Button } from '../../ui/Button'
 import { DataTable } from '../../ui/DataTable'
@@ -78,7 +79,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
             <>
               <DataTable
                 label="Agents"
-                rows={agents}
+                rows={agents.map((agent) => ({ ...agent, name: distinctName(agent, agents) }))}
                 columns={columns}
                 rowId={({ uid }) => uid}
                 sort={{ value: request.sort || 'name', onChange: (sort) => url.set({ sort }) }}

@@ -1,11 +1,15 @@
 import { useNavigate } from 'react-router'
+import { useReadsFleet } from '../../api/caller'
 import { call, rpc } from '../../api/client'
+import { useApi } from '../../api/query'
+import type { OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { capitalize } from '../../model/format'
-import { countingOverlay, withAction } from '../../model/leaks'
+import { capitalize, revision } from '../../model/format'
+import { replacesVersion, sensitiveOverlay, withAction, type SensitiveAction } from '../../model/leaks'
 import { overlayKey } from '../../model/overlay'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
+import { LinkButton } from '../../ui/Button'
 import { TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { asManifests } from '../editor/validate'
@@ -23,21 +27,37 @@ function useSaveAndPreview() {
   }
 }
 
-export function StartCounting() {
+const FIRST_STEPS = {
+  count: {
+    label: 'Find sensitive data',
+    title: 'Count sensitive data in every family',
+    description: 'This saves an overlay that counts matches and changes no data. You then preview its rollout.',
+  },
+  mask: {
+    label: 'Mask sensitive data',
+    variant: 'primary',
+    title: 'Mask sensitive data in every family',
+    description: 'This saves an overlay that replaces each match with ****. You then preview its rollout.',
+  },
+} as const
+
+export function FirstOverlay({ action }: { action: SensitiveAction }) {
   const save = useSaveAndPreview()
   return (
     <Action
-      label="Find sensitive data"
-      variant="primary"
-      title="Count sensitive data in every family"
-      description="This saves an overlay that counts matches and changes no data. You then preview its rollout."
+      {...FIRST_STEPS[action]}
       permission={Permission.EDIT}
       wholeFleet
       run={({ value, idempotencyKey }) => {
         const patterns = value('patterns')
           .split(/[\s,]+/)
           .filter(Boolean)
-        return save(value('name'), 0n, countingOverlay(value('name'), value('owner'), patterns), idempotencyKey)
+        return save(
+          value('name'),
+          0n,
+          sensitiveOverlay(value('name'), value('owner'), patterns, action),
+          idempotencyKey,
+        )
       }}
     >
       <TextField label="Name" name="name" defaultValue="personal-data" required autoFocus />
@@ -53,8 +73,14 @@ export function StartCounting() {
   )
 }
 
-export function StartMasking({ name, patterns }: { name: string; patterns: string[] }) {
+export function StartMasking({ leaks: { name, patterns, version } }: { leaks: OverlayLeaks }) {
   const save = useSaveAndPreview()
+  const enabled = useReadsFleet()
+  const newest = useApi(rpc.listRollouts, { family: overlayKey(name), pageSize: 1 }, { enabled, uncached: true })
+  const rollout = newest.data?.rollouts[0]
+  if (enabled && !newest.isFetched) return null
+  if (rollout && replacesVersion(rollout, version))
+    return <LinkButton to={paths.rollout(rollout.id)}>Show the rollout of {revision(rollout.to)}</LinkButton>
   return (
     <Action
       label="Mask"

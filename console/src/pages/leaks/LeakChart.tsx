@@ -2,6 +2,7 @@ import { scaleLinear, scaleUtc } from 'd3-scale'
 import { area, line } from 'd3-shape'
 import type { LeakInterval, LeakRollout } from '../../gen/muster/v1/leaks_pb'
 import { revision, timestamp } from '../../model/format'
+import { shareLabel } from '../../model/leaks'
 import type { Tone } from '../../model/status'
 import { useWidth } from '../../ui/hooks'
 
@@ -9,8 +10,6 @@ const HEIGHT = 160
 const MARGIN = { top: 18, right: 8, bottom: 22, left: 72 }
 const TICK_SPACING = 110
 
-const percent = new Intl.NumberFormat('en-US', { style: 'percent', maximumSignificantDigits: 2 })
-const tiny = new Intl.NumberFormat('en-US', { style: 'percent', notation: 'scientific', maximumSignificantDigits: 2 })
 const DAY_MS = 86_400_000
 /** A label would overlap that of a rollout which is nearer than this. */
 const LABEL_SPACING = 36
@@ -51,7 +50,7 @@ export function LeakChart({
         className="chart history"
         height={HEIGHT}
         role="img"
-        aria-label={`The share of records that match peaked at ${percent.format(peak)}, and is now ${percent.format(shares.at(-1) ?? 0)}.`}
+        aria-label={`The share of records that match peaked at ${shareLabel(peak)}, and is now ${shareLabel(shares.at(-1) ?? 0)}.`}
       >
         {history
           .filter(({ unwatched }) => unwatched > 0)
@@ -66,7 +65,7 @@ export function LeakChart({
                 width={x(Number(gap.toMs)) - left}
                 height={height}
               >
-                <title>{`${percent.format(gap.unwatched)} not watched from ${timestamp(gap.fromMs)}`}</title>
+                <title>{`${shareLabel(gap.unwatched)} not watched from ${timestamp(gap.fromMs)}`}</title>
               </rect>
             )
           })}
@@ -88,7 +87,7 @@ export function LeakChart({
           <g key={tick} transform={`translate(0 ${y(tick)})`}>
             <line x1={MARGIN.left} x2={x(toMs)} />
             <text x={MARGIN.left - 6} dy="0.32em" textAnchor="end">
-              {(tick > 0 && peak < 1e-6 ? tiny : percent).format(tick)}
+              {shareLabel(tick, peak)}
             </text>
           </g>
         ))}

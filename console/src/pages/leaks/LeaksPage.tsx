@@ -25,7 +25,7 @@ import { Message } from '../../ui/Message'
 import { Empty } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { CertificateFiles, Gaps } from './Evidence'
-import { Outdated, StartCounting, StartMasking } from './LeakActions'
+import { FirstOverlay, Outdated, StartMasking } from './LeakActions'
 import { LeakChart } from './LeakChart'
 import { PeriodFilter } from './PeriodFilter'
 import { AgentGaps, AGENTS_SHOWN, ExposedStarts, Scope, Verdict } from './Verdict'
@@ -87,7 +87,14 @@ export default function LeaksPage() {
     <Page
       title="Leaks"
       description="Sensitive data in the records that collectors export. No record or matched value reaches Muster."
-      actions={query.data?.overlays.length === 0 && <StartCounting />}
+      actions={
+        query.data?.overlays.length === 0 && (
+          <>
+            <FirstOverlay action="count" />
+            <FirstOverlay action="mask" />
+          </>
+        )
+      }
     >
       <div className="filters">
         <SelectorFilter />
@@ -100,7 +107,8 @@ export default function LeaksPage() {
             {overlays.length === 0 && (
               <div className="card">
                 <Empty title="Nothing is counted yet">
-                  Roll out an overlay that counts email addresses, card numbers and tokens, to see where they leave.
+                  Mask email addresses, card numbers and tokens now, or first find where they leave without changing any
+                  data.
                 </Empty>
               </div>
             )}
@@ -115,7 +123,7 @@ export default function LeaksPage() {
 }
 
 function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Period; isFiltered: boolean }) {
-  const { name, masks, patterns, verdict, period, history, families, sources, agents, unlisted } = leaks
+  const { name, masks, verdict, period, history, families, sources, agents, unlisted } = leaks
   const isPresent = !asked.untilMs && !leaks.removed
   const leadsWithAgents = verdict?.protection === Protection.EXPOSED || verdict?.protection === Protection.UNKNOWN
   const named = (
@@ -137,7 +145,7 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
   )
   return (
     <>
-      <Verdict leaks={leaks} action={!masks && isPresent && <StartMasking name={name} patterns={patterns} />} />
+      <Verdict leaks={leaks} action={!masks && isPresent && <StartMasking leaks={leaks} />} />
       {leadsWithAgents && named}
       {verdict && <ExposedStarts verdict={verdict} />}
       {isPresent && <Outdated name={name} reason={leaks.outdated} />}

@@ -1,14 +1,17 @@
+import { Code } from '@connectrpc/connect'
 import { useId } from 'react'
 import { Link } from 'react-router'
 import { useReadsFleet } from '../../api/caller'
 import { rpc } from '../../api/client'
-import { errorMessage } from '../../api/errors'
+import { errorMessage, hasCode } from '../../api/errors'
 import { fleetPoll, isLarge, POLL, useApi } from '../../api/query'
-import { isFlowing, isProtected, whatChanges, whatRuns, type Claim } from '../../model/answers'
+import { currentExportErrors, isFlowing, isProtected, whatChanges, whatRuns, type Claim } from '../../model/answers'
 import { ToneIcon } from '../../ui/Notice'
 import { OPEN_ROLLOUTS } from './cards'
 
 const CLAIMS_SHOWN = 3
+/** The most that ListErrors returns, so that commoner errors do not hide that of an exporter. */
+const ERRORS_MAX = 200
 const IDLE = 'exports nothing'
 
 /** The four questions. For a team, the server narrows each call to its agents. */
@@ -21,6 +24,12 @@ export function Answers() {
   const flows = useApi(rpc.getFlows, { limit: 1 }, { poll })
   const ofTeam = useApi(rpc.listAgents, { state: IDLE, pageSize: 1 }, { poll, enabled: !readsFleet })
   const idle = fleet.data?.conditions.find(({ filter }) => filter === IDLE)?.agents ?? ofTeam.data?.total ?? 0n
+  const errors = useApi(rpc.listErrors, { limit: ERRORS_MAX }, { poll })
+  const failing = currentExportErrors(errors.data?.collectorErrors ?? [], errors.dataUpdatedAt)
+  const backlogs = useApi(rpc.listBacklogs, {}, { poll })
+  // Backlogs cannot be listed until every node is upgraded.
+  const isTooOld = hasCode(backlogs.error, Code.Unimplemented, Code.FailedPrecondition)
+  const backlogsRead = { error: isTooOld ? null : backlogs.error, isLoading: !backlogs.isFetched }
   const leaks = useApi(rpc.getLeaks, { limit: 1 }, { poll })
   const compliance = useApi(rpc.getCompliance, { pageSize: 1 }, { poll })
   const open = useApi(rpc.listRollouts, OPEN_ROLLOUTS)
@@ -33,8 +42,8 @@ export function Answers() {
       />
       <Answer
         question="Is data flowing?"
-        reads={[flows, fleet, ofTeam]}
-        claims={flows.data && isFlowing(flows.data, idle)}
+        reads={[flows, fleet, ofTeam, errors, backlogsRead]}
+        claims={flows.data && isFlowing(flows.data, idle, failing, backlogs.data?.agents)}
       />
       <Answer
         question="Is it protected?"

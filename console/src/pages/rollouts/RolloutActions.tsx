@@ -1,13 +1,18 @@
 import { call, rpc } from '../../api/client'
+import { useApi } from '../../api/query'
 import { Backlogs } from '../../components/Backlogs'
+import { RolloutLink } from '../../components/links'
 import { Undo } from '../../components/Undo'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { Permission, RolloutState } from '../../gen/muster/v1/types_pb'
 import { rolledBackWith } from '../../model/delivery'
-import { rolloutTitle, verbBlocker, verbLabel, verbsOf, type Verb } from '../../model/rollout'
+import { isOpen, rolloutTitle, undoneBy, verbBlocker, verbLabel, verbsOf, type Verb } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { Action } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
+
+/** How many of a family's newest rollouts are searched for an undo. */
+const ROLLOUTS_SEARCHED = 20
 
 const VERBS = {
   pause: {
@@ -30,8 +35,20 @@ const VERBS = {
 
 export function RolloutActions({ rollout }: { rollout: Rollout }) {
   if (rollout.rolloutState === RolloutState.COMPLETED && !rollout.back && !rollout.parent)
-    return <Undo family={rollout.family} rollout={rollout.id} />
+    return <UndoOnce rollout={rollout} />
   return verbsOf(rollout).map((verb) => <VerbAction key={verb} rollout={rollout} verb={verb} />)
+}
+
+function UndoOnce({ rollout }: { rollout: Rollout }) {
+  const { family, id } = rollout
+  const { data, isFetched } = useApi(rpc.listRollouts, { family, pageSize: ROLLOUTS_SEARCHED }, { uncached: true })
+  const undo = undoneBy(rollout, data?.rollouts ?? [])
+  if (!undo) return isFetched && <Undo family={family} rollout={id} />
+  return (
+    <span>
+      {isOpen(undo) ? 'Being undone' : 'Undone'} by <RolloutLink id={undo.id} family={family} />
+    </span>
+  )
 }
 
 /** `label` tells a second button for the same verb from the one in the page's header. */

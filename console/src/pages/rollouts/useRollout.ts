@@ -1,5 +1,5 @@
-import { rpc } from '../../api/client'
-import { isLarge, POLL, useApi } from '../../api/query'
+import { call, rpc } from '../../api/client'
+import { isLarge, namedQuery, POLL, useApi } from '../../api/query'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../../gen/muster/v1/types_pb'
 import { isOpen } from '../../model/rollout'
@@ -10,6 +10,10 @@ export const useRollout = (id: string) =>
     { id },
     { poll: (rollout) => (rollout && isOpen(rollout) && !isLarge(rollout.total?.members) ? POLL.live : POLL.normal) },
   )
+
+/** The state is in the key, so that a completed rollout never shows an answer from while it ran. */
+export const resultQuery = ({ id, rolloutState }: Rollout) =>
+  namedQuery(rpc.getRolloutResult.name, { id, rolloutState }, (signal) => call(rpc.getRolloutResult, { id }, signal))
 
 /** The preview that the rollout is bound to. */
 export const useBoundPreview = ({ preview }: Rollout) =>
