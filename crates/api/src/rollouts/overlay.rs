@@ -41,7 +41,7 @@ impl Api {
     ) -> api::Rollout {
         let documents = &self.node.control.read().clone();
         let progress = Progress::new(documents, parent);
-        let families = progress.families();
+        let families = progress.families_with_new_children();
         let mut statuses = progress.for_stages(&families);
         let has_ended = rollout_state(parent.state()).is_final();
         let (mut total, mut failed, mut errors) = (Counts::default(), 0, Vec::new());

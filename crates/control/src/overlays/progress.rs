@@ -75,6 +75,18 @@ impl<'d> Progress<'d> {
         families
     }
 
+    /// Like [`Self::families`], for a parent that was read before the documents, and may not list its newest children.
+    pub fn families_with_new_children(&self) -> Vec<OverlayFamily> {
+        let mut families = self.families();
+        for family in &mut families {
+            let open = self.open.get(family.family.as_str());
+            if let Some(child) = open.filter(|it| it.parent == self.parent.id) {
+                family.child.clone_from(&child.id);
+            }
+        }
+        families
+    }
+
     /// The version that the family must end with; 0: none. It keeps one that differs only in its exceptions.
     pub fn wanted(&self, family: &OverlayFamily) -> u64 {
         let version = match &self.target {
@@ -267,4 +279,39 @@ pub fn open_children<'d>(
         .iter()
         .filter_map(|it| documents.rollouts.get(&it.child));
     children.filter(|doc| !rollout_state(doc.value.state()).is_final())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_child_that_is_newer_than_the_copy_of_its_parent_is_open() {
+        let families = vec![OverlayFamily {
+            family: "web".into(),
+            ..OverlayFamily::default()
+        }];
+        let parent = store::Rollout {
+            id: "ro-1".into(),
+            family: "overlay/pii".into(),
+            overlay: Some(store::OverlayProgress { families }),
+            ..store::Rollout::default()
+        };
+        for (started_by, is_own) in [("ro-1", true), ("ro-0", false), ("", false)] {
+            let id = "ro-2".to_owned();
+            let value = std::sync::Arc::new(store::Rollout {
+                id: id.clone(),
+                parent: started_by.into(),
+                family: "web".into(),
+                state: store::RolloutState::Planned.into(),
+                ..store::Rollout::default()
+            });
+            let mut documents = Documents::default();
+            let doc = partition::control::Doc { version: 1, value };
+            documents.rollouts.insert(&id, doc);
+            let progress = Progress::new(&documents, &parent);
+            let status = progress.status(&progress.families_with_new_children()[0]);
+            assert_eq!(status == Status::Open, is_own, "{started_by}");
+        }
+    }
 }
