@@ -15,6 +15,9 @@ use super::verdict::{self, Verdict};
 
 pub const FORMAT: &str = "muster.period-certificate.v1";
 
+/// The name of the answer that limits the headline, and therefore comes first.
+pub(crate) const INCOMPLETE: &str = "Incomplete";
+
 pub const METHOD: &str = "one detector masks and counts, so what it misses is in no figure; a record is counted at each collector that it passes";
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -307,6 +310,38 @@ mod tests {
         ] {
             assert!(first.contains(text), "{text}: {first}");
         }
+    }
+
+    #[test]
+    fn the_time_before_masking_is_stated_under_the_headline_and_as_a_caveat() {
+        let key = PrivateKey::from_seed(&[1; 32]).unwrap();
+        let page = |from: &str, incomplete: &str| {
+            let statement = Statement {
+                from: "2026-01-01T06:30:00Z".into(),
+                total: Records {
+                    examined: 900,
+                    matched: 797,
+                    ..Records::default()
+                },
+                verdict: Some(Verdict {
+                    from: from.into(),
+                    incomplete: incomplete.into(),
+                    ..Verdict::default()
+                }),
+                ..Statement::default()
+            };
+            Document::sign(statement, &key).unwrap().page()
+        };
+        let partial = page("2026-01-01T07:22:52Z", "in part");
+        for text in [
+            "<dl>\n<dt>Incomplete<dd><mark>in part; earlier data was not all masked or watched; 797 matching records",
+            "0 of 900 examined records; 797 of those examined left unmasked",
+            "<dt>Caveats<dd>the verdict is incomplete",
+        ] {
+            assert!(partial.contains(text), "{text}: {partial}");
+        }
+        let whole = page("2026-01-01T06:30:00Z", "");
+        assert!(whole.contains("<dt>Caveats<dd>none") && !whole.contains(INCOMPLETE));
     }
 
     #[test]

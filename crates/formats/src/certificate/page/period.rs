@@ -6,7 +6,7 @@ use std::fmt::{self, Write};
 use primitives::wording::{duration, thousands};
 
 use super::{HEAD, Text, signature};
-use crate::certificate::period::{Document, Gap, Statement};
+use crate::certificate::period::{Document, Gap, INCOMPLETE, Statement};
 use crate::certificate::verdict;
 
 /// Rows of one table. The JSON has all of them.
@@ -49,7 +49,10 @@ fn summary(out: &mut String, statement: &Statement) -> fmt::Result {
         verdict::name(statement.protection())
     )?;
     for (name, answer) in statement.answers() {
-        writeln!(out, "<dt>{name}<dd>{}", Text(&answer))?;
+        match name {
+            INCOMPLETE => writeln!(out, "<dt>{name}<dd><mark>{}</mark>", Text(&answer))?,
+            _ => writeln!(out, "<dt>{name}<dd>{}", Text(&answer))?,
+        }
     }
     writeln!(out, "</dl>\n</div>")
 }
@@ -190,7 +193,7 @@ fn findings(out: &mut String, statement: &Statement) -> fmt::Result {
     });
     table(
         out,
-        "Agents that leaked",
+        "Agents that leaked despite masking",
         ["Agent", "Family", "Records", "What", "From", "Until"],
         agents,
     )?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use primitives::wording::{duration, plural, thousands};
 use proto::api::Protection;
 
-use super::{Gap, Records, Statement, Version};
+use super::{Gap, INCOMPLETE, Records, Statement, Version};
 use crate::certificate::document::approval;
 use crate::certificate::verdict::{self, ALLOWED, NEVER_CONNECTED, Verdict};
 
@@ -63,16 +63,21 @@ impl Statement {
         for caveat in &self.caveats {
             *kinds.entry(&caveat.kind).or_default() += 1;
         }
-        let caveats = Vec::from_iter(
+        let mut caveats = Vec::from_iter(
             kinds
                 .iter()
                 .map(|(kind, count)| format!("{kind} ({count})")),
         );
         let causes = Vec::from_iter(self.causes.iter().map(Gap::summary));
-        let mut answers = vec![
+        let mut answers = Vec::new();
+        if let Some(text) = self.incomplete() {
+            answers.push((INCOMPLETE, text));
+            caveats.insert(0, "the verdict is incomplete".to_owned());
+        }
+        answers.extend([
             ("Overlay", self.overlay.clone() + &only),
             ("Period", format!("{} to {}{pending}", self.from, self.to)),
-        ];
+        ]);
         answers.extend(self.verdict.iter().flat_map(|it| self.population(it)));
         answers.extend([
             ("Masks", self.masks()),
@@ -81,8 +86,8 @@ impl Statement {
         ]);
         answers.extend(self.verdict.iter().flat_map(|it| self.terms(it)));
         let watched = format!(
-            "{} of agent time; {} with masking",
-            self.watched, self.masked
+            "{} of agent time since {}; {} with masking",
+            self.watched, self.from, self.masked
         );
         answers.extend([
             ("Watched", watched),
@@ -93,12 +98,26 @@ impl Statement {
         answers
     }
 
-    /// Which collectors and time the verdict covers, and which of them were not protected.
+    /// What the headline leaves out of the period.
+    fn incomplete(&self) -> Option<String> {
+        let stated = self
+            .verdict
+            .as_ref()
+            .filter(|it| !it.incomplete.is_empty())?;
+        let mut text = stated.incomplete.clone();
+        if stated.from > self.from {
+            text += "; earlier data was not all masked or watched";
+            if self.total.matched > 0 {
+                let matched = plural(self.total.matched, "matching record");
+                text += &format!("; {matched} left unmasked in this period");
+            }
+        }
+        Some(text)
+    }
+
+    /// Which collectors the verdict covers, and which of them were not protected.
     fn population(&self, stated: &Verdict) -> Vec<Answer> {
         let mut answers = Vec::new();
-        if !stated.incomplete.is_empty() {
-            answers.push(("Incomplete", stated.incomplete.clone()));
-        }
         let collectors = plural(stated.collectors, "collector");
         answers.push(("Covered", format!("{collectors}; {NEVER_CONNECTED}")));
         for (label, protection) in [
@@ -262,7 +281,7 @@ impl Statement {
         }
         if matched > leaked {
             text += &format!(
-                "; {} more left unmasked under `count` or an exception",
+                "; {} of those examined left unmasked under `count` or an exception",
                 thousands(matched - leaked)
             );
         }
