@@ -57,7 +57,7 @@ function onOneHost(connection: Connection): Step[] {
       command: generate(connection, options, 'supervisor.yaml'),
     },
     {
-      text: 'Start it. Port 8888 must be free, so a host can run only one such collector. If the agent does not appear, supervisor/agent.log has the cause.',
+      text: 'Start it. Port 8888 must be free; for a second collector on a host, see “Agent problems” in the manual’s runbooks. If the agent does not appear, supervisor/agent.log has the cause.',
       label: 'start command',
       command: './opampsupervisor --config supervisor.yaml',
     },
