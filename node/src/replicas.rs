@@ -27,6 +27,7 @@ pub(crate) struct Replicas {
     pub(crate) settings: GroupSettings,
     pub(crate) config: partition::Config,
     pub(crate) leak_rules: control::leaks::SharedRules,
+    pub(crate) learned: Arc<state::partition::body::Learned>,
 }
 
 /// A snapshot of this node's replicas of one region's partitions.
@@ -77,6 +78,7 @@ impl Replicas {
             standalone,
             requested: Mutex::default(),
             leak_rules: Default::default(),
+            learned: Arc::default(),
             wake: tokio::sync::Notify::new(),
             settings,
             config,

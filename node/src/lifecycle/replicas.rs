@@ -91,6 +91,7 @@ impl Node {
             self.notices.clone(),
             self.cluster.is_some(),
         ));
+        replica.share_learned(self.replicas.learned.clone());
         let leadership = replica.ledger.leadership();
         if leadership.leads {
             partition::tasks::take_lead(&replica, leadership.term).await;

@@ -67,7 +67,7 @@ impl Cache {
         self.0.rcu(|known| match known.version < version {
             true => Arc::new(Generation {
                 version,
-                body_cache: body::BodyCache::default(),
+                body_cache: body::BodyCache::sharing(known.body_cache.learned.clone()),
             }),
             false => Arc::clone(known),
         });
@@ -75,6 +75,15 @@ impl Cache {
 }
 
 impl Partition {
+    /// Makes a new partition learn the shapes of reported configs together with others.
+    pub fn share_learned(&self, learned: Arc<body::Learned>) {
+        let body_cache = body::BodyCache::sharing(learned);
+        self.bodies.0.store(Arc::new(Generation {
+            version: 0,
+            body_cache,
+        }));
+    }
+
     /// Removes unreferenced bodies and returns their number. Every node that can lead must fence its reports.
     pub async fn collect_bodies(&self) -> Result<u64, CollectError> {
         let term = self.leader_term.load(Ordering::SeqCst);

@@ -3,14 +3,14 @@
 //! A config's body has numbered placeholders for the values that its agent's record keeps: see [`super::effective`].
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use primitives::digest::Digest;
 use prost::Message;
 use proto::opamp::AgentToServer;
 use proto::store::{self, Write};
 
-use super::effective::Templates;
+pub use super::effective::Learned;
 use crate::ledger::table;
 
 /// A larger body is dropped and only its name is kept. The status in the same report still counts.
@@ -36,14 +36,13 @@ const CACHE_ENTRIES_MAX: usize = 16_384;
 #[derive(Default)]
 pub struct BodyCache {
     bodies: Mutex<Bodies>,
-    templates: Mutex<Templates>,
+    pub learned: Arc<Learned>,
 }
 
 #[derive(Default)]
 struct Bodies {
     stored: HashSet<Digest>,
     redacted: HashMap<Digest, Redacted>,
-    matches: HashMap<(Digest, Digest), store::Match>,
 }
 
 /// The result of redacting a reported text.
@@ -56,6 +55,13 @@ pub struct Redacted {
 }
 
 impl BodyCache {
+    pub fn sharing(learned: Arc<Learned>) -> Self {
+        BodyCache {
+            bodies: Mutex::default(),
+            learned,
+        }
+    }
+
     /// Call only after these bodies are committed.
     pub fn stored(
         &self,
@@ -73,27 +79,11 @@ impl BodyCache {
     /// A body's address, and the write that stores it unless it is known to be stored.
     pub fn keep(&self, bytes: &[u8]) -> (Digest, Option<Write>) {
         let address = address(bytes);
-        let is_stored = self.lock().stored.contains(&address);
-        (address, (!is_stored).then(|| write(bytes)))
+        (address, (!self.is_stored(&address)).then(|| write(bytes)))
     }
 
-    /// How a delivery compares with an effective config, given the digest that the config has without own texts.
-    pub fn comparison(
-        &self,
-        delivery: Digest,
-        reported: Digest,
-        compare: impl FnOnce() -> store::Match,
-    ) -> store::Match {
-        let known = self.lock().matches.get(&(delivery, reported)).copied();
-        known.unwrap_or_else(|| {
-            let found = compare();
-            let matches = &mut self.lock().matches;
-            if matches.len() >= CACHE_ENTRIES_MAX {
-                matches.clear();
-            }
-            matches.insert((delivery, reported), found);
-            found
-        })
+    pub(super) fn is_stored(&self, address: &Digest) -> bool {
+        self.lock().stored.contains(address)
     }
 
     pub(super) fn redacted(&self, reported: &Digest) -> Option<Redacted> {
@@ -103,12 +93,6 @@ impl BodyCache {
             .stored
             .contains(&redacted.address)
             .then(|| redacted.clone())
-    }
-
-    pub(super) fn templates(&self) -> MutexGuard<'_, Templates> {
-        self.templates
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Bodies> {
@@ -146,7 +130,7 @@ pub fn is_carried_by(message: &AgentToServer) -> bool {
 }
 
 /// Stores the body even if it exists: its new version stops a garbage collection that has found it unreferenced.
-fn write(bytes: &[u8]) -> Write {
+pub(super) fn write(bytes: &[u8]) -> Write {
     let zstd = zstd::bulk::compress(bytes, ZSTD_LEVEL).unwrap_or_default();
     let body = store::Body {
         format: FORMAT,

@@ -9,19 +9,20 @@
 //! cannot change the structure. A later report is matched by comparing bytes, and only the scalars with holes are read
 //! and redacted. Anything else gets the full parse.
 //!
-//! Pipelines, keys, masking rules and command lines have no holes. Templates are only in a leader's memory:
+//! Pipelines, keys, masking rules and command lines have no holes. Templates are only in a node's memory, in eight shards:
 //!
 //! | Limit | Value |
 //! |---|---|
-//! | Templates of one partition | 8 MiB. Those that have matched no second agent can displace only half of the others |
-//! | Templates for one role and number of lines | 16 |
+//! | Templates of one shard | 8 MiB. Those that have matched no second agent can displace only half of the others |
+//! | Templates for one role, set of sections and number of lines | 16 |
 //! | Size of a template | 512 KiB |
 //! | Holes in a template | 64 |
 //! | Values from holes in an agent's record | 48 for a file and 96 in all, of up to 256 bytes each |
-//! | Extra parses for templates that never match a second agent | After the first 64, one for every 16 unmatched reports |
+//! | Extra parses for templates that never match a second agent | After the first 64 of a shard, one for every 16 unmatched reports |
 //!
 //! For searches, each node parses a distinct body once, and remembers up to 32,768 of them, or 256 MiB as reported.
 
+mod learned;
 mod own_texts;
 mod reader;
 mod template;
@@ -42,9 +43,9 @@ use proto::store::{self, EffectiveFile, Write};
 use proto::uid::Uid;
 use proto::yaml::Size;
 
+pub use learned::Learned;
 use reader::OverBudget;
 pub(crate) use reader::ReportReader;
-pub(super) use templates::Templates;
 
 use super::body::{self, BodyCache, KEPT_BYTES_MAX, Redacted};
 use super::evaluate::Context;
@@ -208,8 +209,10 @@ fn shared(
     reader: &mut ReportReader,
 ) -> Result<Effective, OverBudget> {
     let origin = Origin::of(text, agent);
-    let matching = cache.templates().matching(text, &origin);
-    if let Some(effective) = matching.and_then(|it| by_template(&it, text, agent, cache, reader)) {
+    let matching = cache.learned.templates(&origin).matching(text, &origin);
+    if let Some(effective) =
+        matching.and_then(|it| by_template(&it, &origin, text, agent, cache, reader))
+    {
         return Ok(effective);
     }
     // A result without the mask must not be reused for an agent that has one.
@@ -221,9 +224,10 @@ fn shared(
         None => {
             // A template is parsed again later, so only a text within the budget may become one.
             let (redacted, size) = without_secrets(text, agent.mask, reader)?;
-            let learned = key.and_then(|key| cache.templates().learn(text, key, &origin));
+            let learned =
+                key.and_then(|key| cache.learned.templates(&origin).learn(text, key, &origin));
             if let Some(effective) =
-                learned.and_then(|it| by_template(&it, text, agent, cache, reader))
+                learned.and_then(|it| by_template(&it, &origin, text, agent, cache, reader))
             {
                 return Ok(effective);
             }
@@ -240,20 +244,28 @@ fn shared(
 /// `None` if a word in a hole needs the full parse.
 fn by_template(
     template: &Arc<Template>,
+    origin: &Origin,
     text: &str,
     agent: &Reporter<'_>,
     cache: &BodyCache,
     reader: &mut ReportReader,
 ) -> Option<Effective> {
-    let scalars = cache.templates().scalars(template, agent)?;
+    let scalars = cache.learned.templates(origin).scalars(template, agent)?;
     let filled = template.fill(text, &scalars, agent)?;
     let (redacted, write) = match cache.redacted(&filled.key) {
         Some(redacted) => (redacted, None),
         None => {
-            let (config, size) = reader.read(text).ok()??;
-            let body = template.body(redacted_config(&config, agent.mask), &filled)?;
-            let ((address, write), own) = (cache.keep(body.as_bytes()), vec![]);
-            (Redacted { address, own, size }, write)
+            let (redacted, write) = cache.learned.body(filled.key, || {
+                let (config, size) = reader.read(text).ok()??;
+                let shared = template.body(redacted_config(&config, agent.mask), &filled)?;
+                let (address, own) = (body::address(shared.as_bytes()), vec![]);
+                Some((
+                    Redacted { address, own, size },
+                    body::write(shared.as_bytes()),
+                ))
+            })?;
+            let write = (!cache.is_stored(&redacted.address)).then_some(write);
+            (redacted, write)
         }
     };
     Some(Effective::of(

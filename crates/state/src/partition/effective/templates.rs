@@ -1,4 +1,4 @@
-//! One partition's templates, and the limits on what agents can make it learn and keep.
+//! One shard's templates, and the limits on what agents can make it learn and keep.
 //!
 //! A template is *proven* once it has matched the report of another agent than the one that it was made for. Unproven ones
 //! can take only half of the room from those, and each agent has at most one.
@@ -31,12 +31,12 @@ const DEBT_MAX: u32 = 64 * LEARNING_COST;
 /// Where a report comes from.
 pub(super) struct Origin {
     agent: Uid,
-    /// Covers the agent's family and role and the number of lines. Only reports of one kind share a template.
-    kind: Digest,
+    /// Covers the agent's family and role, the number of lines and the sections. Only reports of one kind share a template.
+    pub kind: Digest,
 }
 
 #[derive(Default)]
-pub(in crate::partition) struct Templates {
+pub(super) struct Templates {
     /// Oldest first.
     entries: Vec<Entry>,
     classified: BTreeMap<(Digest, Vec<u8>), Arc<[Scalar]>>,
@@ -55,9 +55,20 @@ struct Entry {
 
 impl Origin {
     pub fn of(text: &str, agent: &Reporter<'_>) -> Self {
-        let lines = memchr::memchr_iter(b'\n', text.as_bytes()).count() as u64;
+        let (mut lines, mut start, mut sections) = (0_u64, 0, Vec::new());
+        for end in memchr::memchr_iter(b'\n', text.as_bytes()) {
+            if let [key @ .., b':'] = &text.as_bytes()[start..end] {
+                sections.extend_from_slice(key);
+            }
+            (lines, start) = (lines + 1, end + 1);
+        }
         let (family, role) = agent.delivery.map_or(("", ""), |it| (&it.family, &it.role));
-        let parts = [family.as_bytes(), role.as_bytes(), &lines.to_le_bytes()];
+        let parts = [
+            family.as_bytes(),
+            role.as_bytes(),
+            &lines.to_le_bytes(),
+            &sections,
+        ];
         Origin {
             agent: agent.uid,
             kind: Digest::of("muster.template.kind.v1", &parts),
@@ -98,6 +109,8 @@ impl Templates {
         let closest = widened
             .rev()
             .min_by_key(|(it, holes)| holes.len() - it.template.holes());
+        let first = closest.as_ref().map(|(it, _)| &it.template);
+        let first = first.filter(|it| it.holes() == 0).map(|it| it.id);
         let learned = closest.map(|(it, holes)| it.template.with_holes(holes).map(Arc::new));
         self.debt += learned.as_ref().map_or(0, |_| LEARNING_COST);
         let learned = learned.flatten();
@@ -105,6 +118,10 @@ impl Templates {
             .clone()
             .or_else(|| Template::of(text, key).map(Arc::new))?;
         self.entries.retain(|it| it.made_for != Some(origin.agent));
+        // A report that was kept for the next agent's lives on in the template that was made from it.
+        self.entries.retain(|it| {
+            learned.is_none() || it.kind != origin.kind || Some(it.template.id) != first
+        });
         self.entries.push(Entry {
             template,
             kind: origin.kind,

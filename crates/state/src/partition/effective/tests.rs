@@ -156,6 +156,20 @@ fn agents_that_differ_only_in_their_own_texts_share_the_first_body() {
 }
 
 #[test]
+fn another_partition_uses_the_template_and_stores_the_body_itself() {
+    let one = Store::delivering(DELIVERED);
+    one.report(1, &pod(1));
+    let second = one.report(2, &pod(2));
+    let other = Store {
+        cache: BodyCache::sharing(one.cache.learned.clone()),
+        ..Store::delivering(DELIVERED)
+    };
+    let third = other.report(3, &pod(3));
+    assert_eq!(third.body, second.body);
+    assert_eq!(third.text(), fully_parsed(&pod(3), &other.mask));
+}
+
+#[test]
 fn a_body_that_was_not_stored_is_written_again() {
     let store = Store::default();
     let first = store.read(1, "receivers: {}");
@@ -209,8 +223,8 @@ fn agents_with_ever_new_shapes_neither_evict_a_proven_template_nor_exceed_the_bo
     for number in 1..5 {
         store.report(number, &pod(number));
     }
-    let padding = format!("# {}\n", "x".repeat(100_000));
-    for round in 0..200 {
+    let padding = format!("# {}\n", "x".repeat(400_000));
+    for round in 0..400 {
         // One agent and many, with the pods' number of lines and with others.
         let agent = if round % 2 == 0 { 1000 } else { 1000 + round };
         let lines = if round % 4 < 2 {
@@ -222,7 +236,9 @@ fn agents_with_ever_new_shapes_neither_evict_a_proven_template_nor_exceed_the_bo
             agent,
             &(pod(7).replace("grpc", &format!("key{round}")) + &lines),
         );
-        assert!(store.cache.templates().bytes() <= templates::BYTES_MAX);
+        for shard in &store.cache.learned.shards {
+            assert!(shard.lock().unwrap().bytes() <= templates::BYTES_MAX);
+        }
     }
     assert!(!store.report(9, &pod(9)).was_parsed);
 }

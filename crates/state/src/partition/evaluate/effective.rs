@@ -31,8 +31,8 @@ impl Evaluator<'_> {
         };
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
-                let body_cache = self.ctx.body_cache;
-                body_cache.comparison(delivery_hash(&sent), digest, || compare(&sent, effective()))
+                let learned = &self.ctx.body_cache.learned;
+                learned.comparison(delivery_hash(&sent), digest, || compare(&sent, effective()))
             }
             _ => compare(&sent, effective()),
         }
