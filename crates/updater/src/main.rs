@@ -15,6 +15,7 @@
 
 mod archive;
 mod download;
+mod orphans;
 mod preflight;
 mod relay;
 mod session;
@@ -94,6 +95,7 @@ async fn run(args: Args) -> Result<()> {
         &settings.executable,
         u64::from(args.keep_free) << 20,
     )?;
+    orphans::kill(&store.directory);
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let relay = Arc::new(Relay::new());

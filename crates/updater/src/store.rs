@@ -15,7 +15,7 @@ const LIST: &str = "installed";
 pub const ORIGINAL: &[u8] = &[];
 
 pub struct Store {
-    directory: PathBuf,
+    pub directory: PathBuf,
     original: PathBuf,
     lock: File,
     pub keep_free_bytes: u64,

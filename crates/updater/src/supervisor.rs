@@ -21,7 +21,7 @@ use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, 
 use crate::relay::Relay;
 use crate::settings::Settings;
 use crate::store::Store;
-use crate::wire;
+use crate::{orphans, wire};
 
 /// The first argument of the process that becomes the Supervisor.
 const AS_CHILD: &str = "--exec-supervisor";
@@ -79,6 +79,7 @@ impl Supervisor {
             .arg(AS_CHILD)
             .args(command)
             .arg(format!("--config={}", config.display()))
+            .env(orphans::MARK, &store.directory)
             .stdin(store.share_lock()?)
             .process_group(0)
             .spawn()
