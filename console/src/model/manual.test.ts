@@ -10,6 +10,6 @@ test('every guide is a page of the manual', () => {
 test('every moved page leads to one that exists', () => {
   for (const [from, to] of MOVED) {
     expect(pages).not.toContain(`../../../docs/${from}.md`)
-    expect(pages).toContain(`../../../docs/${to}.md`)
+    expect(pages).toContain(`../../../docs/${to.replace(/#.*/, '')}.md`)
   }
 })

@@ -18,7 +18,7 @@ export default function ManualPage() {
   const page = useParams()['*'] || 'README'
   const { hash } = useLocation()
   const moved = MOVED.get(page)
-  if (moved) return <Navigate to={`/manual/${moved}${hash}`} replace />
+  if (moved) return <Navigate to={`/manual/${moved}${moved.includes('#') ? '' : hash}`} replace />
   const load = loaderOf(page)
   return load ? <Article key={page} page={page} load={load} /> : <NotFound />
 }
