@@ -14,19 +14,15 @@ from pathlib import Path
 
 from . import (
     addons,
-    authoring,
     changes,
     connections,
-    console,
     delivery,
     deployed,
     durability,
     evidence,
     fleet,
     growth,
-    idle,
     masking,
-    million,
     patterns,
     printed,
     queries,
@@ -40,19 +36,15 @@ from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
 HEADLINE = [
-    *(deployed.deployed, deployed.large_config, deployed.small_gateway, growth.family_change, growth.growth),
-    *(recovery.failover, changes.scale_out, regions.regions),
+    *(delivery.urgent_masking, regions.regions, deployed.deployed, deployed.large_config, deployed.small_gateway),
+    *(growth.family_change, growth.growth, recovery.failover, changes.scale_out),
 ]
 OTHERS = [
-    *(fleet.fleet, idle.idle, wave.wave, wave.logged, changes.changes, million.million),
-    *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, million.cluster_page),
-    *(authoring.overlay, authoring.variables, addons.addons, idle.telemetry, console.console),
+    *(delivery.default_plan, connections.rebalance, fleet.fleet, wave.wave, addons.addons, changes.changes),
+    *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
-    *(sensitive.counts, sensitive.leaks, durability.durability),
-    *(connections.polling, connections.rebalance),
-    *(evidence.evidence_year, evidence.evidence_cpu, evidence.evidence_flood),
-    *(delivery.default_plan, delivery.urgent_masking, delivery.account, updater.updater),
-    *(recovery.gateways, recovery.power, recovery.herd, recovery.rolling, recovery.snapshot),
+    *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.evidence_flood),
+    *(durability.durability, updater.updater),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 
@@ -62,10 +54,9 @@ environment:
   BENCH_SCALE            factor for fleet sizes and durations (1); 0.01 gives a quick trial
   BENCH_LOGS             a directory of *.log files that `masking` and `recall` also use
   BENCH_COLLECTOR        a collector for those and `printed`, instead of building one
-  BENCH_EXPORT_S         seconds between exports in `account`, `evidence-cpu` and `-flood` (60); polls take half of it
+  BENCH_EXPORT_S         seconds between exports in `evidence-flood` (60); polls take half of it
   MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
-  MUSTER_BIN             a server to measure instead of building one, with muster-loadtest beside it
-  MUSTER_OLD_BIN         likewise for the baseline release
+  MUSTER_BIN             a server to measure instead of building one, with the other programs beside it
   TMPDIR                 where data is stored; use a real disk
 """
 

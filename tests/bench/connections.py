@@ -1,4 +1,4 @@
-"""What a gateway's connections cost, and how they spread over gateways."""
+"""How connections spread over gateways."""
 
 import asyncio
 import contextlib
@@ -7,23 +7,11 @@ import threading
 import time
 from collections.abc import Iterator
 
-from . import authoring, deployed, manifests, recovery, servers
+from . import authoring, deployed, manifests, servers
 from .figures import Figure, never, scaled
 from .programs import Programs, wait_for
 
 WEBSOCKETS = 'muster_gateway_connections{transport="websocket"}'
-
-
-def polling(programs: Programs) -> Iterator[Figure]:
-    """A gateway's memory for each further polling agent, against a WebSocket"""
-    for name, has_tls in (("plain", False), ("TLS", True)):
-        kib = []
-        for transport, options in (("polling", deployed.HTTPS), ("WebSocket", deployed.WSS)):
-            with servers.cluster(programs, deployed.INTERVAL, edge=servers.Edge(has_tls=has_tls)) as cluster:
-                run = deployed.Run(agents=scaled(6000, least=600), options=options, steady_s=1)
-                kib.append(run.measure(cluster, cluster.pids("gateways"), cluster.agents)[0].kib_per_further_agent)
-            yield Figure(f"{name}: {transport}, KiB", kib[-1:])
-        yield Figure(f"{name}: polling against WebSocket", [kib[0] / kib[1]], at_most=1.5)
 
 
 @contextlib.contextmanager
@@ -54,6 +42,18 @@ def round_robin(ports: list[int]) -> Iterator[str]:
             server.close()
 
 
+def ever_lost(cluster: servers.Cluster) -> int:
+    """Read from each agent's history, because the gauge can miss a short loss."""
+    lost, token = 0, ""
+    while True:
+        page = cluster.call("AgentService/ListAgents", pageSize=1000, pageToken=token)
+        for agent in page["agents"]:
+            history = cluster.call("AgentService/AgentHistory", uid=agent["uid"])
+            lost += any(step.get("to") == "lost" for step in history["transitions"])
+        if not (token := page.get("nextPageToken", "")):
+            return lost
+
+
 def rebalance(programs: Programs) -> Iterator[Figure]:
     """A third gateway joins a round-robin load balancer with 1,000 WebSockets, during a rollout"""
     agents = scaled(1000, least=100)
@@ -78,4 +78,4 @@ def rebalance(programs: Programs) -> Iterator[Figure]:
                 closed = sum(cluster.metric("muster_gateway_rebalanced_connections_total", api) for api in apis)
                 yield Figure("reconnects per agent", [closed / agents])
                 wait_for("the rollout", lambda: int(cluster.json("families", "list")["families"][0]["stable"]) == 2, 2)
-                yield never("agents ever marked lost", [recovery.ever_lost(cluster)])
+                yield never("agents ever marked lost", [ever_lost(cluster)])

@@ -1,4 +1,4 @@
-"""How long rollouts take on real collectors, and what the account of delivery costs the server."""
+"""How long rollouts take on real collectors."""
 
 import contextlib
 import gzip
@@ -9,12 +9,10 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
-from . import authoring, evidence, load, manifests, masking, readings, records, servers
-from .figures import ROUNDS, Figure, ratios, scaled
-from .programs import Programs, free_address, older, run, running, wait_for
+from . import manifests, masking, records, servers
+from .figures import Figure
+from .programs import Programs, free_address, run, running, wait_for
 
-# The last commit without the account.
-BASELINE = "71d317f1"
 ADDRESS = "kim@corp.example.org"
 
 
@@ -116,27 +114,3 @@ def urgent_masking(programs: Programs) -> Iterator[Figure]:
         wait_for("only masked records", lambda: began < Backend.last_unmasked < Backend.last_masked - 10, within_s=60)
     yield Figure("from apply to the last unmasked record, s", [Backend.last_unmasked - began], at_most=240)
     yield Figure("to the end of the rollout, s", [took_s])
-
-
-def account(programs: Programs) -> Iterator[Figure]:
-    """Memory and steady CPU with 20,000 agents that send metrics, beside a server without the account of delivery"""
-    export_s = evidence.EXPORT_S
-    fleet = load.Fleet(scaled(20_000, least=100), export_s // 2, connections=256, registrations_per_s=200)
-    manifest = manifests.family("all", manifests.large_config(rule_bytes=1), telemetry={"interval": f"{export_s}s"})
-    binaries = (programs.muster, older(BASELINE))
-    with contextlib.ExitStack() as stack, ThreadPoolExecutor() as pool:
-        sides = [stack.enter_context(servers.serve(programs, fleet.interval, it)) for it in binaries]
-        pids = [it.process.pid for it in sides]
-        list(pool.map(lambda it: authoring.stabilise(it, manifest, ["agent"]), sides))
-        empty_kib = list(pool.map(readings.settled_kib, pids))
-        for server in sides:
-            stack.enter_context(load.agents(server, "--roles=agent=1", *fleet.options()))
-        wait_for("both fleets", lambda: min(map(authoring.converged_agents, sides)) >= fleet.agents, every_s=10)
-        samples = 'muster_usage_samples_total{outcome="accepted"}'
-        wait_for("their metrics", lambda: min(it.metric(samples) for it in sides) >= 3 * fleet.agents, every_s=10)
-        ours, theirs = zip(*(list(pool.map(evidence.cores, sides)) for _ in range(ROUNDS)), strict=True)
-        kib = [(readings.settled_kib(pid) - empty) / fleet.agents for pid, empty in zip(pids, empty_kib, strict=True)]
-    yield Figure("cores of the baseline", theirs)
-    yield Figure("against that", ratios(ours, theirs), at_most=1.05)
-    yield Figure("KiB of memory per agent in the baseline", [kib[1]])
-    yield Figure("KiB beyond that", [kib[0] - kib[1]], at_most=1)

@@ -109,7 +109,7 @@ def delivered(cluster: servers.Cluster) -> Path:
 def deployed(programs: Programs) -> Iterator[Figure]:
     """Memory and CPU in the recommended setup, over wss and https, against opamp-go and shared connections"""
     yield Figure("agents", [AGENTS], at_least=scaled(15_000, least=60))
-    cores = {}
+    cores, gateway_kib = {}, {}
     for name, options in (("wss", WSS), ("https", HTTPS), ("shared, no TLS", SHARED)):
         with masked(programs, servers.Edge(gateways=2, has_tls=options != SHARED)) as cluster:
             config, (gateways, node) = delivered(cluster), Run(options=options).of_cluster(cluster)
@@ -124,9 +124,11 @@ def deployed(programs: Programs) -> Iterator[Figure]:
         kib, is_wss = gateways.kib_per_further_agent + node.kib_per_further_agent, options == WSS
         yield Figure(f"{name}: gateway and one node, KiB for each further agent", [kib], 30 if is_wss else None)
         cores[name] = gateways.cores + 3 * node.cores
+        gateway_kib[name] = gateways.kib_per_further_agent
         if options != SHARED and (baseline := opamp_go(programs, config, options)):
             yield Figure(f"{name}: opamp-go, KiB for each further agent", [baseline.kib_per_further_agent])
             yield Figure(f"{name}: against opamp-go", [kib / baseline.kib_per_further_agent], 0.5 if is_wss else None)
+    yield Figure("gateway memory, https against wss", [gateway_kib["https"] / gateway_kib["wss"]], at_most=1.5)
     yield Figure("steady CPU, wss against shared connections", [cores["wss"] / cores["shared, no TLS"]], at_most=1.25)
 
 

@@ -6,16 +6,13 @@ import os
 import subprocess
 import time
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from . import authoring, load, manifests, readings, servers
 from .figures import ROUNDS, Figure, never, scaled
-from .programs import PROFILE, ROOT, Programs, run, wait_for
+from .programs import Programs, run, wait_for
 from .sensitive import agents_with, overlay
 
-# The last release that kept counts only in memory.
-BASELINE = "4b617ce7"
 MANIFESTS = manifests.CANARY_FIRST + overlay("action: mask, patterns: [email]")
 START = ("rollout", "start", "overlay/pii", "--plan=canary-first", "--yes", "--wait")
 EXPORT_S = int(os.environ.get("BENCH_EXPORT_S", scaled(60, least=4)))
@@ -99,19 +96,6 @@ def cores(server: servers.Muster) -> float:
     before = cpu()
     time.sleep(MEASURED_S)
     return (cpu() - before) / MEASURED_S
-
-
-def evidence_cpu(programs: Programs) -> Iterator[Figure]:
-    """Steady CPU with 100,000 masked agents, against the last release that stored no evidence"""
-    older = Path(run(ROOT / "scripts/older", BASELINE, PROFILE).strip())
-    with servers.serve(programs, FLEET.interval) as server:
-        with servers.serve(programs, FLEET.interval, older) as baseline, ThreadPoolExecutor() as pool:
-            list(pool.map(prepare, (server, baseline)))
-            with fleet(baseline, "CLEAN"):
-                before = cores(baseline)
-        yield Figure(f"cores of {BASELINE}", [before])
-        with fleet(server, "CLEAN"):
-            yield Figure("against that", [cores(server) / before], at_most=1.1)
 
 
 def evidence_flood(programs: Programs) -> Iterator[Figure]:

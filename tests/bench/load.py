@@ -46,14 +46,14 @@ class Fleet:
         return [f"--agents={self.agents}", f"--pool={self.connections}", f"--pods={self.pods}", *timing]
 
 
-def bench(server: Listener, kind: str, *options: object, token: str = "", idle: bool = False) -> dict[str, Any]:
-    """The outcome of a `bench-*` command. `token` is for a server that has none of its own.
+def bench(server: Listener, kind: str, *options: object, idle: bool = False) -> dict[str, Any]:
+    """The outcome of a `bench-*` command.
 
     With `idle`, the command gets only the CPU time that no other process wants.
     """
     policy = ["chrt", "--idle", "0"] if idle else []
     command = [*policy, server.programs.loadtest, kind, f"--server={server.opamp_urls[0]}", *options]
-    env = {**os.environ, **token_variable(token or server.agent_token)}
+    env = {**os.environ, **token_variable(server.agent_token)}
     done = subprocess.run(list(map(str, command)), capture_output=True, text=True, env=env)
     if done.returncode:
         raise SystemExit(f"muster-loadtest {kind} failed:\n{done.stderr}")

@@ -16,7 +16,6 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release-lite")
-BASELINE = "4d866a5"
 PACKAGES = ["-p", "muster", "-p", "muster-loadtest"]
 STOP_S = 120
 
@@ -97,11 +96,6 @@ class Programs:
         return path
 
     @functools.cached_property
-    def baseline(self) -> Path:
-        """The server of the release that figures are compared with."""
-        return older(BASELINE)
-
-    @functools.cached_property
     def interop(self) -> Path:
         """The directory with the pinned Supervisor and collector."""
         return Path(os.environ.get("MUSTER_INTEROP_DIR") or run(ROOT / "tests/interop/build").splitlines()[-1])
@@ -115,6 +109,8 @@ class Programs:
     @functools.cached_property
     def fleet(self) -> Path:
         """crates/api/benches/fleet, which calls a node without a network."""
+        if (muster := os.environ.get("MUSTER_BIN")) and (beside := Path(muster).with_name("fleet")).exists():
+            return beside
         built = cargo("bench", "--no-run", "-p", "api", "--features", "api/jemalloc", *PACKAGES, "--bench", "fleet")
         return Path(shutil.copy2(built["fleet"], self.work))
 
@@ -136,11 +132,6 @@ class Programs:
         env = {"CGO_ENABLED": "0", "GOWORK": "off", "GOFLAGS": "-buildvcs=false"}
         run("go", "build", "-o", f"{directory}/", *packages, cwd=ROOT / "tests" / module, env=env)
         return directory
-
-
-def older(commit: str) -> Path:
-    """That commit's server, unless MUSTER_OLD_BIN names another."""
-    return Path(os.environ.get("MUSTER_OLD_BIN") or run(ROOT / "scripts/older", commit, PROFILE).strip())
 
 
 def cargo(*words: str) -> dict[str, Path]:

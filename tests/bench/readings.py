@@ -79,9 +79,6 @@ class Recording:
     def at(self, name: str, moment: float) -> float:
         return interpolate(self._times, self._values[name], moment)
 
-    def when(self, name: str, value: float) -> float:
-        return interpolate(self._values[name], self._times, value)
-
     def _run(self) -> None:
         while not self._ended.wait(self._period_s):
             self._sample()

@@ -124,9 +124,6 @@ class Cluster(Muster):
     def pids(self, *kinds: str) -> list[int]:
         return [member["pid"] for kind in kinds for member in self.members(kind)]
 
-    def node_metric(self, series: str) -> float:
-        return sum(self.metric(series, node["addr"]) for node in self.members("nodes"))
-
     def wait_until_healthy(self) -> None:
         status = self.command("cluster", "status")
         wait_for("a healthy cluster", lambda: b"is healthy" in subprocess.run(status, capture_output=True).stdout)
@@ -153,14 +150,13 @@ class Cluster(Muster):
 def serve(
     programs: Programs,
     interval: str,
-    binary: Path | None = None,
     data: Path | None = None,
     tokens: bool = True,
     *,
     more: Sequence[str] = (),
 ) -> Iterator[Muster]:
     """`muster serve`, once it is ready. The data directory is removed afterwards."""
-    binary, data = binary or programs.muster, data or programs.path("data")
+    binary, data = programs.muster, data or programs.path("data")
     opamp, api = free_address(), free_address()
     command = [binary, "serve", f"--data-dir={data}", f"--opamp-listen={opamp}", f"--api-listen={api}"]
     command += [f"--agent-interval={interval}", *(["--require-tokens"] if tokens else []), *more]

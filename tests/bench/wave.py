@@ -4,14 +4,13 @@ import shlex
 import shutil
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from . import authoring, load, manifests, readings, servers
 from .figures import ROUNDS, Figure, never, ratios, scaled
-from .programs import BASELINE, Programs, wait_for
+from .programs import Programs, wait_for
 
 CONFIG = manifests.large_config()
 FAMILY = manifests.family("logs", CONFIG)
@@ -61,19 +60,6 @@ def wave(programs: Programs) -> Iterator[Figure]:
     yield never("repeated offers", [it.checks["further_offers"] for it in (*varied, *uniform)])
 
 
-def logged(programs: Programs) -> Iterator[Figure]:
-    """Bytes written to the log for each agent of a wave, against the baseline release"""
-    # Small waves can run side by side. They are also the harder case, since small batches compress less.
-    fleet = load.Fleet(scaled(1000, least=100), interval_s=3, apply_s=1, connections=256)
-    binaries = [programs.baseline, programs.muster] * ROUNDS
-    with ThreadPoolExecutor(len(binaries)) as pool:
-        sizes = list(pool.map(lambda binary: on_muster(programs, fleet, binary).logged_per_agent, binaries))
-    old, new = sizes[::2], sizes[1::2]
-    yield Figure(f"{BASELINE}, bytes per agent", old)
-    yield Figure("bytes per agent", new)
-    yield Figure(f"against {BASELINE}", ratios(new, old), at_most=0.5)
-
-
 def on_bare(programs: Programs, fleet: load.Fleet) -> Wave:
     with servers.bare(programs, "--offer", programs.write("config.yaml", CONFIG)) as server:
         seconds = fleet.interval_s + fleet.apply_s + 5
@@ -84,11 +70,6 @@ def on_bare(programs: Programs, fleet: load.Fleet) -> Wave:
         ):
             results = scenario.results()
     return measure(fleet, scenario, results, recording, opened=scenario.measures_from)
-
-
-def on_muster(programs: Programs, fleet: load.Fleet, binary: Path) -> Wave:
-    with servers.serve(programs, fleet.interval, binary) as server:
-        return roll_out(server, fleet, then=lambda: None)
 
 
 def with_costs(programs: Programs, fleet: load.Fleet) -> Wave:

@@ -1,4 +1,4 @@
-// The peer of the `idle` step of scripts/bench.
+// The peer of the `deployed` step of scripts/bench.
 // Raise the version with `go get github.com/open-telemetry/opamp-go@<version>`.
 module opamp-go
 
