@@ -2,7 +2,7 @@ import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { CaveatSchema, CertificateSummarySchema } from '../gen/muster/v1/proof_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { discrepancies, placeOf, statusSegments, verdict } from './certificate'
+import { discrepancies, placeOf, statusSegments, verdict, whereToLook } from './certificate'
 
 const summary = create(CertificateSummarySchema, {
   family: 'logs',
@@ -41,4 +41,13 @@ test.each([
   ['a newer kind', '', true, 'warning'],
 ])('a caveat "%s: %s" (verdict: %s) is a %s', (kind, subject, hasVerdict, place) => {
   expect(placeOf(create(CaveatSchema, { kind, subject }), hasVerdict)).toBe(place)
+})
+
+test.each([
+  ['not verified', 'agent wave 1: check flow', '/flows'],
+  ['not verified', 'agent wave 1: check leaks', '/leaks'],
+  ['not verified', 'leak tests', undefined],
+  ['overridden', 'agent wave 1: check flow', undefined],
+])('a caveat "%s: %s" leads to %s', (kind, subject, to) => {
+  expect(whereToLook({ kind, subject })?.to).toBe(to)
 })

@@ -27,6 +27,14 @@ export function placeOf({ kind, subject }: Caveat, hasVerdict: boolean) {
   return hasVerdict && !subject.startsWith('approval') && STATED_APART.includes(kind) ? 'note' : 'warning'
 }
 
+/** The page that answers now what a rollout's check could not verify. */
+export function whereToLook({ kind, subject }: Pick<Caveat, 'kind' | 'subject'>) {
+  if (kind !== 'not verified') return undefined
+  if (subject.includes(': check flow')) return { to: '/flows', label: 'See whether data flows now' }
+  if (subject.includes(': check leaks')) return { to: '/leaks', label: 'See whether data is protected now' }
+  return undefined
+}
+
 const exceptionTone = (status: string) => (bucketTone(status) === 'bad' ? 'bad' : 'warn')
 
 /** The members by status, the verified ones first. */

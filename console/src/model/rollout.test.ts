@@ -1,8 +1,8 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { RolloutState } from '../gen/muster/v1/types_pb'
-import { rolloutTitle, undoneBy, verbBlocker, verbLabel, verbsOf } from './rollout'
+import { RolloutState, WaveState } from '../gen/muster/v1/types_pb'
+import { rolloutTitle, undoneBy, unrecovered, verbBlocker, verbLabel, verbsOf } from './rollout'
 
 test('an open rollout has one button that stops it', () => {
   const buttons = (rolloutState: RolloutState, parent = '') => {
@@ -43,4 +43,11 @@ test('a change is undone by the next rollout that takes effect, if that goes bac
     expect(undoneBy(change, [{ ...undo, ...other }, change])).toBeUndefined()
   const removal = completed(3n, 4n, { overlay: { removal: true } })
   expect(undoneBy(first, [removal, first])).toBe(removal)
+})
+
+test('only a finished rollback has unrecovered agents, in the waves that it covered', () => {
+  const waves = [WaveState.PASSED, WaveState.RETURNED].map((waveState) => ({ waveState, counts: { wasUnhealthy: 1n } }))
+  const agents = (rolloutState: RolloutState) =>
+    unrecovered(create(RolloutSchema, { rolloutState, roles: [{ waves }] }))
+  expect([RolloutState.ROLLED_BACK, RolloutState.ROLLING_BACK].map(agents)).toEqual([1n, 0n])
 })

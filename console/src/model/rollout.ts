@@ -1,5 +1,5 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
-import { CheckKind, RolloutState, WaitingKind } from '../gen/muster/v1/types_pb'
+import { CheckKind, RolloutState, WaitingKind, WaveState } from '../gen/muster/v1/types_pb'
 import { count, percent, plural, revision, sum } from './format'
 import { rolloutStatus, type Tone } from './status'
 
@@ -53,6 +53,13 @@ export function buckets(counts: Counts | undefined, open: boolean) {
       value: counts?.[field] ?? 0n,
     }))
     .filter((bucket) => bucket.value > 0n)
+}
+
+/** The agents that a finished rollback gave the previous config, but did not see healthy again. */
+export function unrecovered({ rolloutState, roles }: Rollout): bigint {
+  if (rolloutState !== RolloutState.ROLLED_BACK) return 0n
+  const returned = roles.flatMap(({ waves }) => waves).filter(({ waveState }) => waveState === WaveState.RETURNED)
+  return sum(returned.map(({ counts }) => counts?.wasUnhealthy ?? 0n))
 }
 
 export const bucketTone = (bucket: string): Tone | undefined =>

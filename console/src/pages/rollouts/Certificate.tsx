@@ -4,7 +4,15 @@ import { call, exportCertificate, rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
 import { CertificateFormat, type CertificateAgent, type CertificateSummary } from '../../gen/muster/v1/proof_pb'
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { discrepancies, namedKind, namedTotal, placeOf, statusSegments, verdict } from '../../model/certificate'
+import {
+  discrepancies,
+  namedKind,
+  namedTotal,
+  placeOf,
+  statusSegments,
+  verdict,
+  whereToLook,
+} from '../../model/certificate'
 import { capitalize, count, plural, timestamp, withTimes } from '../../model/format'
 import { bucketLabel } from '../../model/rollout'
 import { shellQuote } from '../../model/shell'
@@ -150,6 +158,7 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
         ) : (
           <Notice key={index} tone="warn" title={`${capitalize(kind)}${by && ` by ${by}`}: ${subject}`}>
             {capitalize(detail)}
+            <CurrentAnswer kind={kind} subject={subject} />
           </Notice>
         ),
       )}
@@ -157,6 +166,17 @@ function Statement({ rollout, summary }: { rollout: Rollout; summary: Certificat
         <small key={note}>{note}</small>
       ))}
     </div>
+  )
+}
+
+function CurrentAnswer(caveat: { kind: string; subject: string }) {
+  const page = whereToLook(caveat)
+  return (
+    page && (
+      <div>
+        <Link to={page.to}>{page.label}</Link>
+      </div>
+    )
   )
 }
 

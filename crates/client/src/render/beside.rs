@@ -47,6 +47,7 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
     let mut lines = crate::render::unreadable::warnings(&rollout.unreadable);
     lines.extend(remaining(rollout, style).map(|it| style.paint(Tone::Bad, &it).to_string()));
     lines.extend(delivery::lines(rollout, style));
+    lines.extend(unconfirmed(rollout));
     lines.extend(past_failures(rollout));
     lines.extend(restart_risks::of_rollout(rollout, style.wide));
     if rollout.left_behind > 0 {
@@ -84,6 +85,32 @@ pub fn account(rollout: &Rollout, style: &Style) -> Vec<String> {
         lines.extend(rollout.schedule.iter().map(|line| clean(line)));
     }
     lines
+}
+
+/// What a rollout ended without seeing, and the command that shows it now.
+pub fn unconfirmed(rollout: &Rollout) -> Option<String> {
+    let waves = rollout.roles.iter().flat_map(|role| &role.waves);
+    match rollout_state(rollout) {
+        RolloutState::Completed => {
+            let mut flows = waves.filter_map(|wave| wave.evidence.as_ref()?.flow.as_ref());
+            let text = "the rollout ended before it could verify data flow; `muster flows` shows whether data flows now";
+            flows
+                .any(|it| it.outcome() == Outcome::Inconclusive)
+                .then(|| text.to_owned())
+        }
+        RolloutState::RolledBack => {
+            let returned = waves.filter(|wave| wave.wave_state() == WaveState::Returned);
+            let counts = returned.filter_map(|wave| wave.counts.as_ref());
+            let agents: u64 = counts.map(|it| it.was_unhealthy).sum();
+            (agents > 0).then(|| {
+                format!(
+                    "{} got the previous config, but had not recovered when the rollback ended; `muster agents list --state unhealthy` shows which are unhealthy now",
+                    plural(agents, "agent")
+                )
+            })
+        }
+        _ => None,
+    }
 }
 
 /// `2 agents may still run r3: web-1, web-7`
@@ -368,5 +395,29 @@ mod tests {
         assert!(
             frame(&rollout, &Style::default()).contains("\n           Check promql up passed\n")
         );
+    }
+
+    #[test]
+    fn an_ended_rollout_says_where_to_see_what_it_did_not_confirm() {
+        let mut wave = WaveRollout::default();
+        wave.set_wave_state(WaveState::Returned);
+        wave.counts.get_or_insert_default().was_unhealthy = 1;
+        let flow = &mut wave.evidence.get_or_insert_default().flow;
+        flow.get_or_insert_default()
+            .set_outcome(Outcome::Inconclusive);
+        let text = |state: RolloutState, wave: &WaveRollout| {
+            let mut rollout = running();
+            rollout.set_rollout_state(state);
+            rollout.roles[0].waves = vec![wave.clone()];
+            unconfirmed(&rollout).unwrap_or_default()
+        };
+        assert_eq!(text(RolloutState::Running, &wave), "");
+        for (state, expected) in [
+            (RolloutState::Completed, "`muster flows`"),
+            (RolloutState::RolledBack, "1 agent got the previous config"),
+        ] {
+            assert!(text(state, &wave).contains(expected));
+            assert_eq!(text(state, &WaveRollout::default()), "");
+        }
     }
 }

@@ -4,7 +4,7 @@ use proto::api::{ErrorGroup, Reason, ReasonKind, Rollout, RolloutState, WaveRoll
 
 use crate::compat::{rollout_state, waits};
 use crate::render::beside::commands::commands;
-use crate::render::beside::{delivery, evidence, window};
+use crate::render::beside::{delivery, evidence, unconfirmed, window};
 use crate::render::counts::words;
 use crate::render::rollout::{change, error, rollback_scope, state_and_cause};
 use crate::render::text::{age, clean, plural};
@@ -56,6 +56,7 @@ fn notes(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> 
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
         lines.extend(now.window.as_ref().and_then(|took| window(took, style)));
         lines.extend(delivery::lines(now, style));
+        lines.extend(unconfirmed(now));
         lines.extend(now.packages.as_ref().map(upgrade::progress));
     }
     if !now.rolling_back.is_empty()

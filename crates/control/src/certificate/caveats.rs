@@ -6,6 +6,7 @@ use primitives::wording::plural;
 use proto::api;
 use proto::store;
 
+use crate::controller::evidence::stop_waiting;
 use crate::controller::{account, observe};
 use crate::{Context, failures, regions};
 
@@ -146,7 +147,9 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
 /// The checks that did not pass on evidence.
 fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
     let rollout = cx.control.read().domain(stored);
-    let evidence = cx.evidence.shown(stored);
+    let mut evidence = cx.evidence.shown(stored);
+    // A certificate is made just before the entry that ends its rollout.
+    evidence.values_mut().for_each(stop_waiting);
     let mut caveats = Vec::new();
     for role in &rollout.roles {
         for wave in 0..role.open_waves {

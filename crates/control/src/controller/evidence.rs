@@ -26,6 +26,7 @@ use partition::client::Batch;
 use partition::ledger::now_ms;
 use sample::Setup;
 pub(super) use sample::resample;
+pub(crate) use view::stop_waiting;
 pub(super) use view::total_changes;
 pub use view::total_cost;
 
@@ -181,7 +182,11 @@ impl Evidence {
             .into_iter()
             .flatten()
             .map(|(key, measured)| (key.clone(), measured.shown.clone()));
-        recorded.chain(latest).collect()
+        let mut waves: BTreeMap<WaveKey, api::WaveEvidence> = recorded.chain(latest).collect();
+        if stored.ended_ms != 0 {
+            waves.values_mut().for_each(stop_waiting);
+        }
+        waves
     }
 
     /// Copies the latest evidence into a rollout that is about to be written.

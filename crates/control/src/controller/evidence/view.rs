@@ -85,6 +85,18 @@ pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
     }
 }
 
+/// Rewords the checks that still waited for metrics when their rollout ended. Their outcome stays inconclusive.
+pub(crate) fn stop_waiting(wave: &mut api::WaveEvidence) {
+    let checks = [&mut wave.flow, &mut wave.resources, &mut wave.leaks];
+    for check in checks.into_iter().flatten() {
+        // Recorded evidence has its reason only as text.
+        if let Some(agents) = check.summary.strip_prefix("Waiting for metrics from ") {
+            check.summary =
+                format!("The rollout ended before enough metrics arrived from {agents}");
+        }
+    }
+}
+
 /// Whether the check is undecided because members lose data.
 pub(super) fn holds_for_loss(evidence: &api::CheckEvidence) -> bool {
     let first = evidence.examples.first().map(api::AgentEvidence::symptom);
@@ -227,5 +239,26 @@ fn mean_to_api(mean: Mean) -> api::MeanUsage {
         sent,
         failed,
         queue_fill,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_ended_rollout_waits_for_no_metrics() {
+        let wave = |summary: &str| api::WaveEvidence {
+            flow: Some(api::CheckEvidence {
+                outcome: api::Outcome::Inconclusive.into(),
+                summary: summary.to_owned(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let mut ended = wave(&Waiting::Metrics { agents: 2 }.to_string());
+        stop_waiting(&mut ended);
+        let expected = "The rollout ended before enough metrics arrived from 2 agents";
+        assert_eq!(ended, wave(expected));
     }
 }
