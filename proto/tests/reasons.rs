@@ -171,7 +171,7 @@ fn conditions() -> Vec<Reason> {
         UnvalidatedVersion { revision: 2 };
         Upgrading { name: "0.160.0", detail: "downloading (40%)" };
         NotUpgraded { name: "0.160.0", detail: "it reports 0.158.0 and does not accept packages" };
-        LosingData { name: "exporter otlp (logs)", limit: 3 };
+        LosingData { name: "exporter otlp (logs)", limit: 3, detail: "" };
     }
 }
 

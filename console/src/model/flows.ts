@@ -46,7 +46,11 @@ export const lacksBytes = (flow: Flow) =>
 export function marks(traffic?: FlowTraffic): (Status & { filter: AgentFilter })[] {
   const { losing = 0n, unmasked = 0n } = traffic ?? {}
   return [
-    losing > 0n && { label: `${count(losing)} losing data`, tone: 'bad' as const, filter: { state: 'losing data' } },
+    losing > 0n && {
+      label: `${count(losing)} failing to deliver`,
+      tone: 'bad' as const,
+      filter: { state: 'losing data' },
+    },
     unmasked > 0n && { label: `${count(unmasked)} not masked`, tone: 'warn' as const, filter: { lacks: 'mask:*' } },
   ].filter((it) => it !== false)
 }

@@ -2,8 +2,9 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { AgentSchema } from '../gen/muster/v1/agents_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { MemberStatus, ReasonKind, ReasonKindSchema, ReasonSchema } from '../gen/muster/v1/types_pb'
+import { Connection, MemberStatus, ReasonKind, ReasonKindSchema, ReasonSchema } from '../gen/muster/v1/types_pb'
 import { describe, describeCause, describeConditions } from './reasons'
+import { healthStatus } from './status'
 
 const message = 'from the server'
 const text = (reason: MessageInitShape<typeof ReasonSchema>) => describe(create(ReasonSchema, { message, ...reason }))
@@ -41,4 +42,14 @@ test('no condition is lost when only some are typed', () => {
 test('a failed flow check is told by its own detail', () => {
   const detail = 'otlp_http sends 70% fewer logs. If that is intended, set `mayDrop`'
   expect(text({ kind: ReasonKind.FLOW_REGRESSION, detail })).toBe(detail)
+})
+
+test.each([
+  ['its records wait on disk', 'queuing on disk', 'Its records wait on disk'],
+  ['', 'losing data', 'Losing data: '],
+])('undelivered data with the detail "%s" is the alarm "%s"', (detail, label, sentence) => {
+  const reason = { kind: ReasonKind.LOSING_DATA, detail }
+  const agent = { connection: Connection.CONNECTED, healthy: true, conditionReasons: [reason] }
+  expect(healthStatus(agent)).toEqual({ label, tone: 'bad' })
+  expect(text(reason)).toContain(sentence)
 })

@@ -1,7 +1,7 @@
 import type { Agent } from '../gen/muster/v1/agents_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { MemberStatus, ReasonKind as Kind, type Reason, type Verdict } from '../gen/muster/v1/types_pb'
-import { count, duration, plural, revision, timestamp } from './format'
+import { capitalize, count, duration, plural, revision, timestamp } from './format'
 
 const agents = (number: bigint) => plural(number, 'agent')
 const families = (number: bigint) => plural(number, 'family', 'families')
@@ -166,6 +166,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.UPGRADING]: (r) => `The package of collector ${r.name} is ${r.detail}`,
   [Kind.NOT_UPGRADED]: (r) => `Its role names collector ${r.name}, but ${r.detail}`,
   [Kind.LOSING_DATA]: (r) =>
+    capitalize(r.detail) ||
     `Losing data: ${r.name || 'an exporter'} has failed or stalled for ${count(r.limit)} intervals or more`,
 }
 

@@ -63,15 +63,22 @@ export const readinessStatus = (readiness: Readiness): Status =>
 interface HasHealth {
   connection: Connection
   healthy: boolean
-  conditionReasons?: { kind: ReasonKind }[]
+  conditionReasons?: { kind: ReasonKind; detail?: string }[]
 }
 
 export const isLosingData = (agent: HasHealth) =>
   agent.conditionReasons?.some(({ kind }) => kind === ReasonKind.LOSING_DATA) ?? false
 
+export const isQueuingOnDisk = (agent: HasHealth) =>
+  agent.conditionReasons?.some(({ kind, detail }) => kind === ReasonKind.LOSING_DATA && Boolean(detail)) ?? false
+
+/** The filter `losing data` also finds the agents whose data waits on disk. */
+export const filterLabel = (state: string) => (state === 'losing data' ? 'failing to deliver' : state)
+
 export function healthStatus(agent: HasHealth): Status {
   if (agent.connection !== Connection.CONNECTED)
     return { label: enumLabel(Connection, agent.connection), tone: 'muted' }
+  if (isQueuingOnDisk(agent)) return { label: 'queuing on disk', tone: 'bad' }
   if (isLosingData(agent)) return { label: 'losing data', tone: 'bad' }
   return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
 }

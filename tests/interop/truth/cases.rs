@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use serde_json::json;
 use system_tests::wait::{eventually_blocking, holds};
 
 use super::backend::Fault::{SpansRefused, Unavailable};
 use super::configs::{Mistake, Shape, Tail};
 use super::engines;
-use super::operator::lists_losing_data;
+use super::operator::{call, lists_losing_data};
 use super::schedule::{Action, Step, Until};
 use super::sources::Traffic;
 use super::world::{World, run};
@@ -97,15 +98,47 @@ fn a_visible_outage_loses_nothing_at_the_default_interval() {
     );
 }
 
+/// Starts an outage, and waits until the calls behind the overview's "Is data flowing?" show it.
+fn shows_an_outage(world: &World, backlogs: &str, health: &str) {
+    world.backend.set(Some(Unavailable));
+    eventually_blocking(ARRIVAL, "the outage in the overview", || {
+        let map = call(&world.site, "UsageService/GetFlows", &json!({"limit": 1}));
+        let in_memory = call(&world.site, "UsageService/ListBacklogs", &json!({}));
+        let mut nodes = map["nodes"].as_array().unwrap().iter();
+        let is_red =
+            nodes.any(|it| it["kind"] == "FLOW_NODE_KIND_ROLE" && it["traffic"]["losing"] == "1");
+        holds(
+            is_red && in_memory["agents"] == backlogs,
+            format!("{map:#}\n{in_memory:#}"),
+        )
+    });
+    let list = world
+        .site
+        .cli
+        .ok(&["agents", "list", "--state", "losing data"]);
+    assert!(list.contains(health), "{list}");
+}
+
+#[test]
+fn an_outage_with_durability_is_an_alarm_but_no_loss() {
+    let mut world = World::start(Shape {
+        durable: true,
+        ..Shape::ONE_POD
+    });
+    shows_an_outage(&world, "0", "queuing on disk");
+    world.take(ROLL_OUT.during(Unavailable, Until::Restart));
+    assert_eq!(world.check().total().lost, 0);
+}
+
 #[test]
 fn an_outage_beyond_the_drain_timeout_is_reported_with_the_exact_loss() {
-    let report = run(
-        Shape {
-            drain_timeout: Some(5),
-            ..Shape::ONE_POD
-        },
-        &[ROLL_OUT.during(Unavailable, Until::Restart)],
-    );
+    let mut world = World::start(Shape {
+        drain_timeout: Some(5),
+        ..Shape::ONE_POD
+    });
+    shows_an_outage(&world, "1", "losing data");
+    world.take(ROLL_OUT.during(Unavailable, Until::Restart));
+    let report = world.check();
     let (change, lost) = (report.last(), report.total().lost);
     assert!(change.said.waited && change.completed() && lost > 0);
     assert_eq!(change.said.rollout.records, lost);

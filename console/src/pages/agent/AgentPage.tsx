@@ -7,7 +7,7 @@ import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
 import { AgentState, DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, printable } from '../../model/format'
-import { agentStatus, enumLabel, healthStatus, isLosingData } from '../../model/status'
+import { agentStatus, enumLabel, healthStatus, isLosingData, isQueuingOnDisk } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { LinkButton } from '../../ui/Button'
@@ -89,7 +89,10 @@ export default function AgentPage() {
               )}
               <ExportsNothing agent={agent} />
               {isLosingData(agent) && !detail.collectorErrors.some(({ warning }) => !warning) && (
-                <Notice tone="bad" title="This collector is losing data">
+                <Notice
+                  tone="bad"
+                  title={`This collector is ${isQueuingOnDisk(agent) ? 'queuing its data on disk' : 'losing data'}`}
+                >
                   The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in
                   its family.
                 </Notice>

@@ -4,6 +4,7 @@ import { SelectorInput } from '../../components/SelectorInput'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { printable } from '../../model/format'
 import { canFixWithOverlay } from '../../model/search'
+import { filterLabel } from '../../model/status'
 import { CONFIG_FILTERS, paths } from '../../paths'
 import { Button, LinkButton } from '../../ui/Button'
 import { useDraft, useUrlState } from '../../ui/hooks'
@@ -127,7 +128,7 @@ function FilterBar() {
             >
               <span className="sr-only">Remove the filter</span>
               <span className="truncate">
-                {key}: <b>{printable(url.get(key))}</b>
+                {key}: <b>{printable(key === 'state' ? filterLabel(url.get(key)) : url.get(key))}</b>
               </span>
               <X aria-hidden />
             </button>

@@ -81,7 +81,7 @@ export default function FlowsPage() {
 function Legend() {
   return (
     <>
-      <Dot tone="bad" label="losing data" />
+      <Dot tone="bad" label="failing to deliver" />
       <Dot tone="warn" label="not masked" />
       <span>dashed: rate unknown</span>
     </>

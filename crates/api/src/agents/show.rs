@@ -124,6 +124,7 @@ impl Query for Describe {
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
         let losing = partition.usages().losing_component(uid, now_ms());
+        let is_on_disk = losing.is_some() && partition.is_queuing_on_disk(uid);
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
@@ -139,7 +140,7 @@ impl Query for Describe {
         let mut line = view(row, &desired, beside);
         if let Some(name) = losing.filter(|_| row.link == Link::Connected) {
             let limit = LOSING_INTERVALS.into();
-            line.add_conditions([AgentCondition::LosingData { name, limit }]);
+            line.add_conditions([AgentCondition::undelivered(name, limit, is_on_disk)]);
         }
         line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);

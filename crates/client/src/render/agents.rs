@@ -78,6 +78,7 @@ pub fn list_note(response: &api::ListAgentsResponse) -> Option<String> {
 pub fn health(agent: &api::Agent) -> (Tone, String) {
     match (agent.healthy, agent.health_status.is_empty()) {
         _ if is_disconnected(agent) => (Tone::Quiet, "unknown".to_owned()),
+        _ if queuing_on_disk(agent).is_some() => (Tone::Bad, "queuing on disk".to_owned()),
         _ if is_losing_data(agent) => (Tone::Bad, "losing data".to_owned()),
         (true, _) => (Tone::Good, "healthy".to_owned()),
         (false, true) => (Tone::Bad, "unhealthy".to_owned()),
@@ -91,6 +92,20 @@ pub fn health(agent: &api::Agent) -> (Tone, String) {
 fn is_losing_data(agent: &api::Agent) -> bool {
     let mut conditions = agent.condition_reasons.iter();
     conditions.any(|it| it.kind() == api::ReasonKind::LosingData)
+}
+
+fn queuing_on_disk(agent: &api::Agent) -> Option<&api::Reason> {
+    let mut conditions = agent.condition_reasons.iter();
+    conditions.find(|it| it.kind() == api::ReasonKind::LosingData && !it.detail.is_empty())
+}
+
+/// The server's sentence begins with `losing data` even if the data waits on disk, because released clients match that.
+pub fn conditions(agent: &api::Agent) -> Vec<String> {
+    let text = |condition: &String| match queuing_on_disk(agent) {
+        Some(it) if it.message == *condition => it.detail.clone(),
+        _ => condition.clone(),
+    };
+    agent.conditions.iter().map(text).collect()
 }
 
 fn is_disconnected(agent: &api::Agent) -> bool {
@@ -151,7 +166,7 @@ fn row(agent: &api::Agent, extra: Extra, style: &Style) -> Vec<Cell> {
             clean(&agent.uid).into(),
             or_dash(&agent.service).into(),
             or_dash(&agent.transport).into(),
-            or_dash(&agent.conditions.join(", ")).into(),
+            or_dash(&conditions(agent).join(", ")).into(),
         ]);
     }
     if extra.labels {
@@ -286,5 +301,17 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             "{note}"
         );
         assert!(note.contains("1 partition could not be queried"), "{note}");
+    }
+
+    #[test]
+    fn data_that_waits_on_disk_is_an_alarm_but_no_loss() {
+        use fleet::reasons::AgentCondition;
+        for (is_on_disk, expected) in [(true, "queuing on disk"), (false, "losing data")] {
+            let (mut agent, name) = (agent(), "exporter otlp (logs)".to_owned());
+            agent.add_conditions([AgentCondition::undelivered(name, 3, is_on_disk)]);
+            assert!(matches!(health(&agent), (Tone::Bad, text) if text == expected));
+            assert_eq!(conditions(&agent).concat().contains("losing"), !is_on_disk);
+            assert!(agent.conditions.concat().contains("losing data: exporter"));
+        }
     }
 }

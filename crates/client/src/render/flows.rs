@@ -97,7 +97,7 @@ fn row(
     );
     cells.extend(bytes);
     let notes = [
-        (traffic.losing > 0).then(|| format!("{} losing data", thousands(traffic.losing))),
+        (traffic.losing > 0).then(|| format!("{} failing to deliver", thousands(traffic.losing))),
         (traffic.failed > 0.0).then(|| format!("{}/s failed", rate(traffic.failed))),
         (traffic.unmasked > 0).then(|| format!("{} not masked", thousands(traffic.unmasked))),
         of_signal("profiles").map(|_| "has profiles".to_owned()),

@@ -52,7 +52,29 @@ pub enum AgentCondition {
     #[error("not upgraded: its role names collector {name}, but {detail}")]
     NotUpgraded { name: String, detail: String },
     #[error("losing data: {name} has failed or stalled for {limit} intervals or more")]
-    LosingData { name: String, limit: u64 },
+    LosingData {
+        name: String,
+        limit: u64,
+        /// Set only while the data waits on disk. Clients then show it in place of the released sentence.
+        detail: String,
+    },
+}
+
+impl AgentCondition {
+    /// `name` is the exporter or receiver that fails.
+    pub fn undelivered(name: String, limit: u64, is_on_disk: bool) -> Self {
+        let detail = match is_on_disk {
+            true => format!(
+                "{name} sends nothing, and its records wait on disk while the queue has room"
+            ),
+            false => String::new(),
+        };
+        Self::LosingData {
+            name,
+            limit,
+            detail,
+        }
+    }
 }
 
 impl From<Condition> for AgentCondition {

@@ -207,6 +207,15 @@ impl Losses {
     pub fn losing(&self) -> impl Iterator<Item = &Streak> {
         self.current.all.iter().filter(|it| it.is_losing())
     }
+
+    /// Whether every current fault is a stall of one of these exporters, so that nothing is being dropped or refused.
+    pub fn only_stalls(&self, exporters: &[String]) -> bool {
+        let mut open = self.current.all.iter().filter(|it| it.intervals > 0);
+        open.all(|it| {
+            let is_of = |id: &String| it.component.starts_with(&format!("exporter {id} ("));
+            it.fault == Fault::Stalls && exporters.iter().any(is_of)
+        })
+    }
 }
 
 #[cfg(test)]
@@ -228,6 +237,28 @@ mod tests {
                 losses.record(&Usage::default(), [("exporter", activity)].into_iter());
             }
             assert_eq!(losses.losing().count(), losing);
+        }
+    }
+
+    #[test]
+    fn a_stall_of_one_exporter_hides_no_other_fault() {
+        let stalled = Activity {
+            queue_fill: 0.1,
+            ..Activity::default()
+        };
+        let dropping = Activity {
+            failed: 1.0,
+            ..stalled
+        };
+        for (other, expected) in [
+            (("exporter otlp (traces)", stalled), true),
+            (("exporter otlp (traces)", dropping), false),
+            (("exporter otlp/b (logs)", stalled), false),
+        ] {
+            let mut losses = Losses::default();
+            let components = [("exporter otlp (logs)", stalled), other];
+            losses.record(&Usage::default(), components.into_iter());
+            assert_eq!(losses.only_stalls(&["otlp".to_owned()]), expected);
         }
     }
 }

@@ -23,7 +23,7 @@ pub async fn losing_data(selector: &str, client: &Client) {
     let listed = client.call("list agents", Agents::list_agents, &request);
     if let Some(total) = listed.await.ok().map(|it| it.total).filter(|it| *it > 0) {
         notice(format_args!(
-            "losing data: {}; `muster flows` shows where, and the collectors' logs show why",
+            "failing to deliver: {}; `muster flows` shows where, and the collectors' logs show why",
             plural(total, "agent")
         ));
     }
