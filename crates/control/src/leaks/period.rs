@@ -118,8 +118,13 @@ pub(super) fn located(
             extent.add_to(&mut report.graded, (Grade::of_stored(cause, 0), cause));
         }
     }
-    if request.ends_now {
-        report.graded.remove(&(Grade::Unknown, Gap::Pending as u32));
+    // As in a report without an end, counts that are on their way change neither the verdict nor the watched share.
+    if request.ends_now
+        && let Some(pending) = report.graded.remove(&(Grade::Unknown, Gap::Pending as u32))
+    {
+        report.unrecorded_s = report
+            .unrecorded_s
+            .saturating_sub(pending.to_s - pending.from_s);
     }
     if name != DEFAULT_REGION {
         report.gaps = report
@@ -142,7 +147,10 @@ pub(super) fn describe(
 ) -> api::LeakPeriod {
     let (total, graded) = (report.total(), report.all_graded());
     let (causes, gaps) = gaps(report, &total, request.limit);
-    let in_scope = causes.iter().filter(|it| *it.0 != Gap::NotSelected as u32);
+    let is_apart = |cause: u32| {
+        cause == Gap::NotSelected as u32 || request.ends_now && cause == Gap::Pending as u32
+    };
+    let in_scope = causes.iter().filter(|it| !is_apart(*it.0));
     let agent_ms = total.watched_ms + in_scope.clone().map(|it| it.1.agent_ms).sum::<u64>();
     let recorded =
         1.0 - report.unrecorded_s as f64 / (report.partitions * period.seconds()).max(1) as f64;

@@ -91,9 +91,14 @@ impl Request {
         now_ms.saturating_sub(self.times_ms(now_ms)[0])
     }
 
-    /// Whether it asks about the present: the last hour, or less.
+    /// Whether its period is the last hour, or less.
+    fn is_last_hour(&self) -> bool {
+        self.since_ms == 0 && (self.until_ms == 0 || self.ends_now) && self.period_ms <= KEPT_MS
+    }
+
+    /// Whether it asks about the present. A certificate never does, because a new exception must not clear its leaks.
     pub fn is_recent(&self) -> bool {
-        (self.since_ms, self.until_ms) == (0, 0) && self.period_ms <= KEPT_MS
+        self.until_ms == 0 && self.is_last_hour()
     }
 
     pub fn check(&self, now_ms: u64) -> Result<(), InvalidPeriod> {
@@ -108,11 +113,11 @@ impl Request {
         }
     }
 
-    /// A report on the present begins no earlier than the overlay did.
+    /// The last hour begins no earlier than the overlay did, in a report and in its certificate.
     pub(super) fn period(&self, now_ms: u64, overlay_ms: u64) -> Period {
         let ([since_ms, until_ms], now_s) = (self.times_ms(now_ms), now_ms / 1000);
         let to_s = Bucket::finest(until_ms.min(now_ms).saturating_sub(1) / 1000, now_s).end_s();
-        let earliest_s = if self.is_recent() {
+        let earliest_s = if self.is_last_hour() {
             overlay_ms / 1000
         } else {
             0
@@ -185,6 +190,26 @@ mod tests {
             ["label:team = a", "team = a"].map(selecting),
             [Ok(()), Err(InvalidPeriod::Selector)]
         );
+    }
+
+    #[test]
+    fn a_certificate_begins_where_its_report_does() {
+        let overlay_ms = NOW - 700_000;
+        let start = |request: &Request| request.period(NOW, overlay_ms).from_s;
+        for (period_ms, from_s) in [(KEPT_MS, overlay_ms / 1000), (DAY, 19_999 * 86_400)] {
+            let report = Request {
+                period_ms,
+                ..Request::default()
+            };
+            let signed = Request {
+                until_ms: NOW,
+                ends_now: true,
+                ..report.clone()
+            };
+            assert_eq!([start(&report), start(&signed)], [from_s; 2]);
+            assert!(!signed.is_recent());
+        }
+        assert_eq!(start(&between(0, NOW)), 20_000 * 86_400 - 3_600);
     }
 
     #[test]

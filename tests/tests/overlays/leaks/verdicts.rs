@@ -15,6 +15,28 @@ async fn counts_that_cover_an_outage_leave_the_fleet_protected() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_has_the_start_and_the_watched_share_of_its_report() {
+    let scene = masked().await;
+    let file = scene.server.write("period.json", "");
+    let sign = format!("leaks --certificate {}", file.display());
+    let statement = json(&scene, &sign);
+    let start = format!(
+        "agent time, from {} to",
+        statement["from"].as_str().unwrap()
+    );
+    until(&scene, "leaks -o wide", &start).await;
+    // The newest counts are always on their way.
+    for command in ["leaks -o wide", sign.as_str()] {
+        until(
+            &scene,
+            &format!("{command} --since 8s"),
+            " 100% of agent time",
+        )
+        .await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_restore_that_loses_a_leak_is_unknown_and_named() {
     let mut scene = masked().await;
     let backup = scene
