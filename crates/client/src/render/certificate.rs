@@ -171,7 +171,7 @@ pub fn period(statement: &period::Statement, style: &Style) -> String {
         .map(|(name, text)| (name, clean(&text)));
     format!(
         "{}\n{}",
-        headline(statement.protection(), &statement.headline, style),
+        headline(statement.shown_as(), &statement.headline, style),
         facts(answers)
     )
 }

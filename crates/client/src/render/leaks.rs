@@ -58,7 +58,8 @@ fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
     });
     let is_brief = is_settled(leaks) && !all && !style.wide;
     let detail = |text: String| if is_brief { String::new() } else { text };
-    let mut text = headline(stated.protection(), &stated.headline, style) + "\n";
+    let shown_as = verdict::shown_as(stated.protection(), &stated.incomplete);
+    let mut text = headline(shown_as, &stated.headline, style) + "\n";
     if !stated.incomplete.is_empty() {
         text += &format!("Incomplete: {}\n", clean(&stated.incomplete));
     }

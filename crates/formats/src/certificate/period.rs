@@ -200,9 +200,12 @@ impl Document {
 }
 
 impl Statement {
-    pub fn protection(&self) -> Protection {
+    /// See [`verdict::shown_as`].
+    pub fn shown_as(&self) -> Protection {
         let stated = self.verdict.as_ref();
-        stated.map_or(Protection::Unspecified, |it| verdict::parse(&it.protection))
+        stated.map_or(Protection::Unspecified, |it| {
+            verdict::shown_as(verdict::parse(&it.protection), &it.incomplete)
+        })
     }
 
     /// Removes the fields that a verifier before 0.5.0 refuses.
@@ -326,6 +329,7 @@ mod tests {
                 verdict: Some(Verdict {
                     from: from.into(),
                     incomplete: incomplete.into(),
+                    protection: "protected".into(),
                     ..Verdict::default()
                 }),
                 ..Statement::default()
@@ -337,11 +341,13 @@ mod tests {
             "<dl>\n<dt>Incomplete<dd><mark>in part; earlier data was not all masked or watched; 797 matching records",
             "0 of 900 examined records; 797 of those examined left unmasked",
             "<dt>Caveats<dd>the verdict is incomplete",
+            "class=\"verdict unknown\"",
         ] {
             assert!(partial.contains(text), "{text}: {partial}");
         }
         let whole = page("2026-01-01T06:30:00Z", "");
         assert!(whole.contains("<dt>Caveats<dd>none") && !whole.contains(INCOMPLETE));
+        assert!(whole.contains("class=\"verdict protected\""));
     }
 
     #[test]

@@ -24,6 +24,14 @@ const NAMES: [(Protection, &str); 5] = [
     (Protection::Exempt, "exempt"),
 ];
 
+/// The verdict whose colour a headline takes. Protection for only a part of the period is not shown as success.
+pub fn shown_as(protection: Protection, incomplete: &str) -> Protection {
+    match protection {
+        Protection::Protected if !incomplete.is_empty() => Protection::Unknown,
+        other => other,
+    }
+}
+
 /// The verdict on a period. See `muster.v1.LeakVerdict`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

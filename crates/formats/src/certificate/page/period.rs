@@ -46,7 +46,7 @@ fn summary(out: &mut String, statement: &Statement) -> fmt::Result {
     writeln!(
         out,
         "<div class=\"verdict {}\">\n<p><b>{headline}.</b></p>\n<dl>",
-        verdict::name(statement.protection())
+        verdict::name(statement.shown_as())
     )?;
     for (name, answer) in statement.answers() {
         match name {
