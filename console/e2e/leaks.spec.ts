@@ -80,6 +80,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
 
   await page.getByLabel('Period').selectOption('last year')
   await expect(card(page, 'Gaps')).toContainText('The overlay did not exist')
+  await expect(notice(page, 'ok')).toHaveCount(0)
   await expect(page.locator('.chart .gap').first()).toBeVisible()
   const [saved] = await Promise.all([page.waitForEvent('download'), button(page, 'Download Certificate').click()])
   const certificate = await page.context().newPage()
@@ -88,9 +89,12 @@ test('one page leads from where data leaks to a chart that falls to zero', async
     await expect(certificate.getByRole('term').filter({ hasText: answer })).toBeInViewport()
 
   await page.getByLabel('Period').selectOption('between dates')
-  await page.getByLabel('First day').fill('2020-02-01')
-  await page.getByLabel('Last day').fill('2020-01-01')
+  await page.getByLabel('From (UTC)').fill('2020-01-01T07:22:52')
+  await page.getByLabel('Until (UTC)').fill('2020-01-01T07:22:51')
   await expect(page.getByRole('main')).toContainText('ends before it begins')
+  await page.goto('/leaks?period=dates&first=2020-01-01&last=2020-01-31')
+  await expect(page.getByLabel('Until (UTC)')).toHaveValue(/^2020-02-01T00:00/)
+  await expect(card(page, 'Scope')).toContainText('from 2020-01-01 00:00:00 UTC to 2020-02-01 00:00:00 UTC')
 })
 
 test('a leak leads every page in red, and names its agent', async ({ page, server }) => {

@@ -1,5 +1,5 @@
 import { parseDocument } from 'yaml'
-import type { LeakCounts, OverlayLeaks } from '../gen/muster/v1/leaks_pb'
+import { Protection, type LeakCounts, type LeakVerdict, type OverlayLeaks } from '../gen/muster/v1/leaks_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../gen/muster/v1/types_pb'
 import { count, parseUtc, plural, withTimes } from './format'
@@ -28,19 +28,35 @@ export interface Period {
   untilMs?: bigint
 }
 
-/** The days count only for CUSTOM, and both are included. Without a first one, the period is a day long. */
+const isDay = (value: string) => /^\d{4}-\d\d-\d\d$/.test(value)
+
+/** The Unix time at which a period begins, or 0. The URL has a time in UTC, or a day. */
+export const startMs = (first: string) => parseUtc(isDay(first) ? `${first}T00:00` : first)
+
+/** The same for its end. A day without a time is included. */
+export const endMs = (last: string) => (isDay(last) && startMs(last) > 0n ? startMs(last) + DAY_MS : startMs(last))
+
+/** `first` and `last` count only for CUSTOM. Without a start, the period is a day long. */
 export function toPeriod(key: string, first: string, last: string, nowMs: number): Period {
   if (key !== CUSTOM) return { periodMs: PERIODS.find((period) => period.key === key)?.ms ?? HOUR_MS }
-  const [sinceMs, lastMs] = [parseUtc(`${first}T00:00`), parseUtc(`${last}T00:00`)]
-  return { periodMs: DAY_MS, sinceMs, untilMs: lastMs > 0n && lastMs + DAY_MS <= nowMs ? lastMs + DAY_MS : 0n }
+  const endsNow = isDay(last) && endMs(last) > nowMs
+  return { periodMs: DAY_MS, sinceMs: startMs(first), untilMs: endsNow ? 0n : endMs(last) }
 }
 
+/** Whether the period begins before masking only because the server widened it to the stored resolution. */
+export const isWidenedPastMasking = ({ verdict, period }: OverlayLeaks, { sinceMs = 0n }: Period) =>
+  Boolean(verdict && period && period.fromMs < verdict.fromMs && verdict.fromMs <= sinceMs)
+
 export const isRecent = ({ periodMs }: Period) => periodMs <= HOUR_MS
+
+/** Protection for only a part of the period is not shown as success. */
+const verdictTone = ({ protection, incomplete }: LeakVerdict) =>
+  protection === Protection.PROTECTED && incomplete ? 'warn' : protectionStatus(protection).tone
 
 /** The server's sentence in its colour. During an upgrade, an older leader gives none. */
 export const headline = ({ verdict }: OverlayLeaks): Status =>
   verdict
-    ? { label: withTimes(verdict.headline), tone: protectionStatus(verdict.protection).tone }
+    ? { label: withTimes(verdict.headline), tone: verdictTone(verdict) }
     : { label: 'No verdict until every server is upgraded', tone: 'muted' }
 
 /** `1 leaking, 2 clean`. */

@@ -13,7 +13,14 @@ import {
   type OverlayLeaks,
 } from '../../gen/muster/v1/leaks_pb'
 import { capitalize, count, plural, sum, timestamp } from '../../model/format'
-import { describeAgents, describeMatches, isRecent, toPeriod, type Period } from '../../model/leaks'
+import {
+  describeAgents,
+  describeMatches,
+  isRecent,
+  isWidenedPastMasking,
+  toPeriod,
+  type Period,
+} from '../../model/leaks'
 import { leakLabel, protectionStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -22,7 +29,7 @@ import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
-import { Empty } from '../../ui/Notice'
+import { Empty, Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { CertificateFiles, Gaps } from './Evidence'
 import { FirstOverlay, Outdated, StartMasking } from './LeakActions'
@@ -146,6 +153,11 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
   return (
     <>
       <Verdict leaks={leaks} action={!masks && isPresent && <StartMasking leaks={leaks} />} />
+      {period && isWidenedPastMasking(leaks, asked) && (
+        <Notice tone="info">
+          {`Older counts are stored in longer steps, so this period begins at ${timestamp(period.fromMs)}. Choose a later start to leave out the time before masking.`}
+        </Notice>
+      )}
       {leadsWithAgents && named}
       {verdict && <ExposedStarts verdict={verdict} />}
       {isPresent && <Outdated name={name} reason={leaks.outdated} />}

@@ -1,15 +1,17 @@
-import { CUSTOM, PERIODS } from '../../model/leaks'
+import { utcInput } from '../../model/format'
+import { CUSTOM, endMs, PERIODS, startMs } from '../../model/leaks'
 import { Select, TextField } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 
 /** Keeps `period`, `first` and `last` in the URL. */
 export function PeriodFilter() {
   const url = useUrlState()
-  const day = (key: string, label: string) => (
+  const time = (key: string, label: string, ms: bigint) => (
     <TextField
       label={label}
-      type="date"
-      defaultValue={url.get(key)}
+      type="datetime-local"
+      step={1}
+      defaultValue={ms > 0n ? utcInput(Number(ms)) : ''}
       onChange={(event) => url.set({ [key]: event.target.value })}
     />
   )
@@ -23,8 +25,8 @@ export function PeriodFilter() {
       />
       {url.get('period') === CUSTOM && (
         <>
-          {day('first', 'First day (UTC)')}
-          {day('last', 'Last day')}
+          {time('first', 'From (UTC)', startMs(url.get('first')))}
+          {time('last', 'Until (UTC)', endMs(url.get('last')))}
         </>
       )}
     </>
