@@ -93,7 +93,7 @@ test('one overlay takes two families from a violation to a certificate', async (
     await expect(card(page, 'Violations')).toContainText('No violations')
     await expect(page.getByRole('main')).toContainText('can show 100% while a certificate lists')
     await goTo(page, 'Overview')
-    await expect(link(card(page, 'Is it protected?'), '4 of 4 compliant')).toBeVisible()
+    await expect(link(card(page, 'Is it protected?'), '4 compliant now')).toBeVisible()
     await goTo(page, 'Agents')
     await expect(unredacted(0)).toBeVisible()
   })

@@ -131,6 +131,29 @@ spec:
   sensitive: {action: count, patterns: [email]}
 `
 
+test("a team's overview names the conditions of its own agents only", async ({ page, server }) => {
+  const label = (selector: string, set: Record<string, string>) =>
+    server.api(AgentService).labelAgents({ selector, set })
+  await server.simulate({ agent: 2 })
+  await label('host.name = agent-000000', { team: 'payments' })
+  await server.apply(
+    [plan('quick'), family().replace('role = agent', '"role = agent, label:moved != yes"')].join('---\n'),
+  )
+  await server.rollOut('logs', 'quick')
+  await label('host.name = agent-000001', { moved: 'yes' })
+  const token = await server
+    .api(AdminService)
+    .createToken({ name: 'ci', kind: 'operator', teamRole: 'viewer@payments' })
+  await page.goto('/')
+  await signIn(page, token.secret)
+  const answer = card(page, 'What runs?')
+  await expect(answer).toHaveAttribute('data-tone', 'ok')
+  await label('host.name = agent-000000', { moved: 'yes' })
+  await page.reload()
+  await expect(link(answer, '1 agent: owner changing')).toBeVisible()
+  await expect(answer).toHaveAttribute('data-tone', 'warn')
+})
+
 test("a team's editor is offered nothing that the server refuses", async ({ page, server }) => {
   const main = page.getByRole('main')
   await server.simulate({ agent: 2, gateway: 1 })

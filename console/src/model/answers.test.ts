@@ -1,6 +1,6 @@
 import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
-import { FleetSummarySchema, GroupAgentsResponseSchema } from '../gen/muster/v1/agents_pb'
+import { GroupAgentsResponseSchema } from '../gen/muster/v1/agents_pb'
 import { LeaksSchema, Protection } from '../gen/muster/v1/leaks_pb'
 import { ComplianceSchema } from '../gen/muster/v1/overlays_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
@@ -14,13 +14,7 @@ const unreadable = [{ name: 'p1' }]
 test('what runs is green unless an agent needs an operator or cannot be read', () => {
   const well = { value: 'connected', agents: 3n, connected: 3n, healthy: 3n }
   const runs = (links: MessageInitShape<typeof GroupAgentsResponseSchema>, filter = 'local config', missing = 0n) =>
-    lead(
-      whatRuns(
-        create(GroupAgentsResponseSchema, links),
-        create(FleetSummarySchema, { conditions: [{ filter, agents: 1n }] }),
-        missing,
-      ),
-    )
+    lead(whatRuns(create(GroupAgentsResponseSchema, links), [{ filter, agents: 1n }], missing))
   expect(runs({ groups: [well, { value: 'left', agents: 9n }] })).toBe('ok /agents?state=healthy')
   expect(runs({ groups: [well, { value: 'lost', agents: 1n }] })).toBe('warn /agents?state=lost')
   expect(runs({ groups: [{ ...well, healthy: 2n }] })).toBe('bad /agents?state=unhealthy')
@@ -104,6 +98,13 @@ test('the worst verdict or violation says whether it is protected', () => {
   expect(protects([PROTECTED], { compliant: 1n, violating: 1n })).toBe('bad /compliance')
   expect(protects([PROTECTED], { compliant: 1n, unknown: 1n })).toBe('warn /compliance')
   expect(protects([PROTECTED], { unreadable })).toBe('warn /agents')
+})
+
+test('a replaced pod is in the verdict on the last hour, and absent from compliance', () => {
+  const verdict = { protection: Protection.PROTECTED, headline: 'Protected: 116 collectors' }
+  const compliance = create(ComplianceSchema, { rules: ['mask'], agents: 115n, compliant: 115n, absent: 1n })
+  const claims = isProtected(create(LeaksSchema, { overlays: [{ verdict }] }), compliance)
+  expect(claims.map(({ title }) => title)).toEqual([verdict.headline, '115 compliant now, 1 absent'])
 })
 
 test('the rollout that needs an operator leads what is changing', () => {

@@ -1,11 +1,11 @@
-import type { FleetSummary, GroupAgentsResponse } from '../gen/muster/v1/agents_pb'
+import type { GroupAgentsResponse } from '../gen/muster/v1/agents_pb'
 import { Protection, type Leaks } from '../gen/muster/v1/leaks_pb'
 import type { Compliance } from '../gen/muster/v1/overlays_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState, type CollectorError } from '../gen/muster/v1/types_pb'
 import { FlowNodeKind, type FlowMap } from '../gen/muster/v1/usage_pb'
 import { paths } from '../paths'
-import { conditionItems, rolloutItem } from './attention'
+import { conditionItems, rolloutItem, type ConditionCount } from './attention'
 import { totalRate } from './flows'
 import { count, plural, printable, sum, withTimes } from './format'
 import { headline } from './leaks'
@@ -36,8 +36,8 @@ const unread = (...responses: { unreadable: unknown[] }[]) =>
   responses.some(({ unreadable }) => unreadable.length > 0) &&
   claim('warn', 'Some agents cannot be read', paths.agents())
 
-/** `links` groups the agents by connection. A team can read neither `fleet` nor what is `missing`. */
-export function whatRuns(links: GroupAgentsResponse, fleet?: FleetSummary, missing = 0n): Claim[] {
+/** `links` groups the agents by connection. A team cannot read what is `missing`. */
+export function whatRuns(links: GroupAgentsResponse, conditions: ConditionCount[], missing = 0n): Claim[] {
   const all = (field: 'connected' | 'healthy' | 'failed' | 'drifted') => sum(links.groups.map((it) => it[field]))
   const [connected, healthy] = [all('connected'), all('healthy')]
   const health = `${count(healthy)} of ${plural(connected, 'connected agent')} healthy`
@@ -56,7 +56,7 @@ export function whatRuns(links: GroupAgentsResponse, fleet?: FleetSummary, missi
     inState('warn', all('drifted'), 'drifted'),
     missing > 0n && claim('warn', `${plural(missing, 'expected collector')} missing`, '/coverage?kind=missing'),
     // The red conditions are about the flow of data.
-    ...conditionItems(fleet?.conditions ?? []).filter(({ tone }) => tone !== 'bad'),
+    ...conditionItems(conditions).filter(({ tone }) => tone !== 'bad'),
   )
 }
 
@@ -125,7 +125,9 @@ export function isProtected(leaks: Leaks, compliance: Compliance): Claim[] {
       incomplete ? claim('muted', `Incomplete: ${withTimes(incomplete)}`, '/leaks') : false,
     ]
   })
-  const { rules, agents, compliant, violating, unknown } = compliance
+  const { rules, agents, compliant, violating, unknown, absent } = compliance
+  // A verdict also counts the collectors that have left during its period.
+  const judged = `${count(agents)} compliant now${absent > 0n ? `, ${count(absent)} absent` : ''}`
   const to = paths.compliance()
   return answer(
     ...verdicts,
@@ -133,10 +135,7 @@ export function isProtected(leaks: Leaks, compliance: Compliance): Claim[] {
     violating > 0n && claim('bad', `${plural(violating, 'agent breaks', 'agents break')} a rule`, to),
     unread(leaks, compliance),
     unknown > 0n && claim('warn', `${plural(unknown, 'agent')} cannot be judged`, to),
-    rules.length > 0 &&
-      agents > 0n &&
-      compliant === agents &&
-      claim('ok', `${count(agents)} of ${count(agents)} compliant`, to),
+    rules.length > 0 && agents > 0n && compliant === agents && claim('ok', judged, to),
   )
 }
 

@@ -71,7 +71,14 @@ export function rolloutItem(rollout: Rollout): AttentionItem {
   }
 }
 
-export const conditionItems = (conditions: FleetSummary['conditions']) =>
+export const ADVISED_CONDITIONS = [...ADVICE.keys()]
+
+export interface ConditionCount {
+  filter: string
+  agents: bigint
+}
+
+export const conditionItems = (conditions: ConditionCount[]) =>
   conditions.flatMap(({ filter, agents }): AttentionItem[] => {
     const detail = ADVICE.get(filter)
     if (!detail || agents === 0n) return []

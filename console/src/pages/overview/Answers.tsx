@@ -4,10 +4,11 @@ import { Link } from 'react-router'
 import { useReadsFleet } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { errorMessage, hasCode } from '../../api/errors'
-import { fleetPoll, isLarge, POLL, useApi } from '../../api/query'
+import { fleetPoll, isLarge, POLL, useApi, usePolled } from '../../api/query'
 import { currentExportErrors, isFlowing, isProtected, whatChanges, whatRuns, type Claim } from '../../model/answers'
 import { ToneIcon } from '../../ui/Notice'
 import { OPEN_ROLLOUTS } from './cards'
+import { TEAM_CONDITIONS } from './teamConditions'
 
 const CLAIMS_SHOWN = 3
 /** The most that ListErrors returns, so that commoner errors do not hide that of an exporter. */
@@ -22,8 +23,9 @@ export function Answers() {
   const fleet = useApi(rpc.getFleetSummary, {}, { poll, enabled: readsFleet })
   const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.slow, enabled: readsFleet })
   const flows = useApi(rpc.getFlows, { limit: 1 }, { poll })
-  const ofTeam = useApi(rpc.listAgents, { state: IDLE, pageSize: 1 }, { poll, enabled: !readsFleet })
-  const idle = fleet.data?.conditions.find(({ filter }) => filter === IDLE)?.agents ?? ofTeam.data?.total ?? 0n
+  const ofTeam = usePolled(TEAM_CONDITIONS, { poll, enabled: !readsFleet })
+  const conditions = fleet.data?.conditions ?? ofTeam.data ?? []
+  const idle = conditions.find(({ filter }) => filter === IDLE)?.agents ?? 0n
   const errors = useApi(rpc.listErrors, { limit: ERRORS_MAX }, { poll })
   const failing = currentExportErrors(errors.data?.collectorErrors ?? [], errors.dataUpdatedAt)
   const backlogs = useApi(rpc.listBacklogs, {}, { poll })
@@ -37,8 +39,8 @@ export function Answers() {
     <div className="card">
       <Answer
         question="What runs?"
-        reads={[links, fleet, coverage]}
-        claims={links.data && whatRuns(links.data, fleet.data, coverage.data?.total?.missing)}
+        reads={[links, fleet, ofTeam, coverage]}
+        claims={links.data && whatRuns(links.data, conditions, coverage.data?.total?.missing)}
       />
       <Answer
         question="Is data flowing?"
