@@ -1,5 +1,5 @@
 /** The server words these remedies for the CLI. Each has a field or a page in the console. */
-const REMEDIES: [RegExp, string][] = [
+export const REMEDIES: [RegExp, string][] = [
   [/pass `--family ([^`]+)` without a selector/, 'clear the filters and the selection, and set Family to `$1`'],
   [/pass `--family /, 'set Family to `'],
   [/pass `--backend /, 'set Backend to `'],

@@ -81,21 +81,22 @@ pub fn keep_config(agents: u64) -> String {
     }
 }
 
+const NOTE_STARTS: [&str; 4] = [
+    "not tested for leaks: ",
+    "the stock engine costs ",
+    "the native engine costs ",
+    "it turns on `telemetry` in ",
+];
+
 /// Whether a finding says what holds for every such change, so that its author has nothing to fix.
 ///
 /// The API's lowest severity is a warning, and these share their kinds with real ones. A reworded message is a warning again.
 pub fn is_note(finding: &api::Finding) -> bool {
-    const STARTS: [&str; 4] = [
-        "not tested for leaks: ",
-        "the stock engine costs ",
-        "the native engine costs ",
-        "it turns on `telemetry` in ",
-    ];
     matches!(
         finding.kind(),
         api::FindingKind::LeakTest | api::FindingKind::Overlay
     ) && !is_error(finding)
-        && STARTS
+        && NOTE_STARTS
             .iter()
             .any(|start| finding.message.starts_with(*start))
 }
@@ -155,6 +156,17 @@ family/web created
 family/old pruned
 "
         );
+    }
+
+    #[test]
+    fn the_server_still_words_its_notes_this_way() {
+        let server = concat!(
+            include_str!("../../../control/src/leak_tests.rs"),
+            include_str!("../../../control/src/overlays/fit.rs")
+        );
+        for start in NOTE_STARTS {
+            assert!(server.contains(&format!("\"{start}")), "{start}");
+        }
     }
 
     #[test]
