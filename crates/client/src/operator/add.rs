@@ -252,6 +252,7 @@ async fn follow(
     let (id, family) = (clean(&started.id), clean(&started.family));
     if args.no_wait {
         out.show(&started, frame::detail)?;
+        notice(format_args!("check it: muster rollout result {family}"));
     } else {
         watch::run(started, args.until, client, out).await?;
         let result = result::read(&id, client).await?;
@@ -260,9 +261,7 @@ async fn follow(
             false => out.show(&result, recipes::result)?,
         }
     }
-    notice(format_args!(
-        "check it: muster rollout result {family}\nundo it: muster rollout undo {family}"
-    ));
+    notice(format_args!("undo it: muster rollout undo {family}"));
     Ok(())
 }
 

@@ -25,8 +25,9 @@ use crate::render::{Style, beside, frame, progress, rollout as render};
 const GONE_MAX: Duration = Duration::from_secs(60);
 /// Pause before the stream is opened again.
 const REOPEN: Duration = Duration::from_secs(1);
-/// How often piped output reports the waves that have not ended.
-const REPORT_EVERY: Duration = Duration::from_secs(30);
+/// After this much silence, piped output reports the waves that have not ended. It is longer than the default plan's soaks,
+/// and shorter than the ten minutes after which some CI systems end a silent job.
+const REPORT_EVERY: Duration = Duration::from_secs(7 * 60);
 
 /// Follows `watched` until it ends, as `until` understands it.
 pub async fn run(
@@ -86,7 +87,7 @@ async fn to_end(
         _ = tokio::signal::ctrl_c() => Err(left(&id, Code::Interrupted, "is no longer watched")),
     };
     screen.close();
-    let last = followed?;
+    let last = followed.inspect_err(|_| screen.report_unfinished())?;
     if matches!(screen, Screen::Live(..)) {
         rollout::show(&last, client, out).await?;
     }
@@ -267,6 +268,15 @@ impl Screen {
                 Ok(())
             }
             Screen::Items(out) => out.item(now),
+        }
+    }
+
+    /// Ends the log of a watch that stops early with the last known status.
+    fn report_unfinished(&self) {
+        if let Screen::Lines { before, .. } = self
+            && let Some(last) = &**before
+        {
+            progress::in_progress(last).into_iter().for_each(notice);
         }
     }
 

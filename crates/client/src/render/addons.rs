@@ -21,6 +21,15 @@ pub fn of_preview(addons: &[api::AddonPreview]) -> String {
     addons.iter().map(line).collect()
 }
 
+/// Whether a changed setting only adds what [`of_preview`] shows as new.
+pub fn lists(addons: &[api::AddonPreview], change: &api::ConfigChange) -> bool {
+    change.kind() == api::ChangeKind::Added
+        && addons.iter().filter(|it| it.changed > 0).any(|it| {
+            let all = format!("roles.{}.addons", it.role);
+            change.path == all || change.path == format!("{all}.{}", it.name)
+        })
+}
+
 pub fn of_agent(addons: &[api::AgentAddon]) -> String {
     let line = |it: &api::AgentAddon| {
         let state = if it.delivered {

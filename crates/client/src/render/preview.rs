@@ -24,7 +24,9 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
     let limit = |lines: usize| if full { usize::MAX } else { lines };
     let list = |items: &[String]| head(&lines(items), limit(LIST_LINES));
     let compared = format!("Settings, compared with r{}", preview.compared_revision);
-    let setting_changes = settings(&preview.setting_changes, style);
+    let mut setting_changes = preview.setting_changes.clone();
+    setting_changes.retain(|it| detailed || !super::addons::lists(&preview.addons, it));
+    let setting_changes = settings(&setting_changes, style);
     let change = [
         ("Returned to other families", list(&returns(preview))),
         (
