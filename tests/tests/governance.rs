@@ -922,7 +922,7 @@ async fn what_has_changed_since_is_refused_with_its_name_and_a_way_out() {
     scene.state("edge", "running").await;
     let said = scene.refused(&["reject", "edge", "--reason", "late"]);
     assert!(
-        said.contains("roll it back first with `muster rollout rollback"),
+        said.contains("roll it back first with `muster rollout undo"),
         "{said}"
     );
 }

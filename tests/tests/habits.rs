@@ -255,7 +255,8 @@ async fn a_watch_shows_a_failure_edit_warns_of_it_and_back_finds_the_previous_re
     prints("redactoin", 1);
     drop(watch);
 
-    refused(cli, "rollout back edge --yes", 4, "rollout rollback edge");
+    let undo = format!("rollout undo {id}");
+    refused(cli, "rollout back edge --yes", 4, &undo);
     ok(cli, "rollout rollback edge");
     scene.state(&id, "rolled back").await;
     assert!(ok(cli, "rollout list -o name").starts_with(&format!("{id}\n")));

@@ -86,7 +86,7 @@ const COMMANDS: &[Refusal] = &[
         args: &["rollout", "rollback", "edge"],
         says: &[
             "is completed: it cannot be rolled back",
-            "go back to the baseline with `muster rollout back edge`",
+            "undo it with `muster rollout undo ro-",
         ],
     },
     // selectors

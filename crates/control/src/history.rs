@@ -142,7 +142,7 @@ fn progress(head: &store::Family, rollout: &store::Rollout) -> (SyncState, Strin
         RolloutState::Planned | RolloutState::Running => (Progressing, "is being rolled out"),
         RolloutState::AwaitingApproval => (Progressing, "awaits approval"),
         RolloutState::Completed if head.stable == 0 => (OutOfSync, "was deactivated"),
-        RolloutState::Completed => (OutOfSync, "was undone with `muster rollout back`"),
+        RolloutState::Completed => (OutOfSync, "was undone"),
         other => {
             let (id, state) = (&rollout.id, rollout_state(other).name());
             return (OutOfSync, format!("is not stable: rollout {id} is {state}"));

@@ -76,7 +76,7 @@ pub enum NoRollbackTarget {
         state: &'static str,
     },
     #[error(
-        "family {family} has no stable revision, and revision {to} never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback {family}`"
+        "family {family} has no stable revision, and revision {to} never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout undo {family}`"
     )]
     NothingStable { family: String, to: u64 },
 }
@@ -318,7 +318,7 @@ mod tests {
         let none = rollback_target("web", None, None, RevisionNumber(1), Some(Lifecycle::Draft));
         assert_eq!(
             none.unwrap_err().to_string(),
-            "family web has no stable revision, and revision 1 never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout rollback web`"
+            "family web has no stable revision, and revision 1 never ran: start a rollout with `muster rollout start`, or roll an open one back with `muster rollout undo web`"
         );
     }
 

@@ -245,13 +245,19 @@ fn approvals(node: &Node) -> Vec<Condition> {
                         &stored,
                         "manual_check",
                         &reason,
-                        &format!("muster rollout pass {}", stored.id),
+                        &promote_check(&stored.id, &role.name, who),
                     ));
                 }
             }
         }
     }
     found
+}
+
+/// `who` is free text from a plan, so it is quoted for a shell.
+fn promote_check(id: &str, role: &str, who: &str) -> String {
+    let check = one_line(&format!("{role}/{who}")).replace('\'', r"'\''");
+    format!("muster rollout promote {id} --check '{check}'")
 }
 
 fn promotions(rollout: &store::Rollout, waiting: &[Located<Waiting>]) -> Vec<Condition> {

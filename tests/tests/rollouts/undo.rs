@@ -1,6 +1,6 @@
 //! `muster rollout undo`, and what going back from a first rollout leaves behind.
 
-use system_tests::manifest::{config, family, role};
+use system_tests::manifest::{config, family, plan, role};
 use system_tests::scene::{PATIENCE, Scene};
 use system_tests::wait::{eventually, holds};
 
@@ -80,4 +80,20 @@ async fn agents_on_the_default_baseline_are_named_until_they_export_again() {
     .await;
     scene.stable("two").await;
     assert!(!warnings().contains("nothing is exported"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undoing_an_open_undo_names_a_command_that_works() {
+    let scene = Scene::of(2).await;
+    scene.stable("one").await;
+    scene.stable("two").await;
+    scene.apply(&plan("long", &["size: 1, soak: 1h", "size: 100%"], ""));
+    scene
+        .cli
+        .ok(&["rollout", "undo", "edge", "--plan=long", "--yes"]);
+    let id = scene.state("edge", "running").await.id;
+    let said = scene.refused(&["rollout", "undo", &id, "--yes"]);
+    assert!(said.contains(&format!("rollout rollback {id}")), "{said}");
+    scene.cli.ok(&["rollout", "rollback", &id]);
+    scene.state(&id, "rolled back").await;
 }

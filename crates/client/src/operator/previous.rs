@@ -78,9 +78,10 @@ pub async fn stable(family: &str, client: &Client) -> Result<Option<u64>, Failur
     let name_one = format!("name a revision: muster rollout back {argument} REVISION");
     // The operator most likely wants to undo the open rollout, not the one before it.
     if !history.rollout.is_empty() {
-        let what = format!("{name} has an open rollout, {}", clean(&history.rollout));
+        let open = clean(&history.rollout);
+        let what = format!("{name} has an open rollout, {open}");
         return Err(Failure::new(Code::Conflict, what).hint(format!(
-            "to undo it: muster rollout rollback {argument}\nto replace it, {name_one} --supersede restart"
+            "to undo it: muster rollout undo {open}\nto replace it, {name_one} --supersede restart"
         )));
     }
     let request = api::ListRolloutsRequest {

@@ -346,8 +346,8 @@ fn advice(verb: Verb, state: State, stored: &store::Rollout) -> String {
         (Verb::RollBack, State::Completed) if stored.overlay.is_some() && stored.from == 0 => {
             format!("remove the overlay with `muster overlays delete {family}`, then roll that out")
         }
-        (Verb::RollBack, State::Completed) if stored.from == 0 => {
-            format!("go back to the baseline with `muster rollout back {family}`")
+        (Verb::RollBack, State::Completed) if !stored.back && stored.parent.is_empty() => {
+            format!("undo it with `muster rollout undo {id}`")
         }
         (Verb::RollBack, State::Completed) => {
             format!("go back to an earlier revision with `muster rollout back {family} REVISION`")
@@ -500,7 +500,7 @@ mod tests {
         };
         let advice_for = |verb, state| advice(verb, state, &stored);
         for (verb, state, command) in [
-            (Verb::RollBack, State::Completed, "back web"),
+            (Verb::RollBack, State::Completed, "undo ro-1"),
             (Verb::Resume, State::Completed, "start web"),
             (Verb::Halt, State::RolledBack, "start web"),
             (Verb::Resume, State::RollingBack, "halt ro-1"),

@@ -185,7 +185,7 @@ pub enum Refused {
              (`muster preview {}`)", revision.number, revision.family, revision.family)]
     NoAgents { revision: RevisionName, why: String },
     #[error("role {1} failed a flow, resource or leak check in rollout {0}, and this revision has the same config for it: accept \
-             the failure with `muster rollout resume {0}`, or roll back with `muster rollout rollback {0}`")]
+             the failure with `muster rollout resume {0}`, or roll back with `muster rollout undo {0}`")]
     SameRegression(String, String),
     #[error("role {1} failed with this config in rollout {0}, and has no agent to test it again: start it once one is connected")]
     FailedWithoutAgents(String, String),
@@ -244,7 +244,7 @@ pub enum Refused {
     SameOperator { actor: String, action: String, why: String },
     #[error("{} is or was active: return to an earlier revision with `muster rollout back {} REVISION`", .0, .0.family)]
     RejectActive(RevisionName),
-    #[error("{0} is being rolled out by {1}: roll it back first with `muster rollout rollback {1}`")]
+    #[error("{0} is being rolled out by {1}: roll it back first with `muster rollout undo {1}`")]
     RejectRolling(RevisionName, String),
     #[error("rollout {0} has no pending review: list those that do with `muster rollout list --unreviewed`")]
     NoPendingReview(String),
@@ -254,11 +254,13 @@ pub enum Refused {
     NothingToUndo(String),
     #[error("rollout {0} is not the last change of {1}: undo that one with `muster rollout undo {1}`")]
     NotLastChange(String, String),
+    #[error("rollout {0} is itself an undo, or part of an overlay's rollout: roll it back with `muster rollout rollback {0}`")]
+    NotAChange(String),
 
     // Baselines.
     #[error("{0} has no baseline: remove it with `muster overlays delete {0}`, then roll that out")]
     OverlayBaseline(String),
-    #[error("family {0} has no stable revision to go back from: undo an open rollout with `muster rollout rollback {0}`")]
+    #[error("family {0} has no stable revision to go back from: undo an open rollout with `muster rollout undo {0}`")]
     NoBaseline(String),
     #[error("family {0} can return only to the baseline of its stable revision, which is now {1}: run `muster rollout back \
              {0} --baseline`")]
@@ -278,7 +280,7 @@ pub enum Refused {
     #[error("rollout {0} has no open wave to promote: `muster rollout get {0}` shows what it waits for")]
     NothingToPromote(String),
     #[error("rollout {0} has a `promote` step and no manual approval: use `muster rollout promote {0}` or `muster rollout \
-             rollback {0}`")]
+             undo {0}`")]
     OnlyPromotion(String),
     #[error("rollout {0} has several pending manual checks: use --check with one of {1}")]
     SeveralChecks(String, String),

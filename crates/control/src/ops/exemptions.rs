@@ -100,7 +100,7 @@ pub(super) fn check_resume(cx: &Context, rollout: &store::Rollout) -> Result<(),
         && has_open_leak(cx, rollout);
     ends_masking(is_refused.then(|| {
         format!(
-            "rollout {0} has failed its leak check: undo it with `muster rollout rollback {0}`",
+            "rollout {0} has failed its leak check: undo it with `muster rollout undo {0}`",
             rollout.id
         )
     }))

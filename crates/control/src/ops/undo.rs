@@ -89,6 +89,11 @@ fn newest(documents: &Documents, family: &str) -> Option<Choice> {
 fn last_change(cx: &Context, request: &UndoRolloutRequest) -> Result<Choice> {
     let documents = cx.control.read().clone();
     let named = documents.rollouts.get(&request.id).map(|it| &*it.value);
+    if let Some(open) = named.filter(|it| lookup::is_open(it))
+        && (is_undo(open) || !open.parent.is_empty())
+    {
+        return Err(Refused::NotAChange(open.id.clone()).into());
+    }
     let head = lookup::head(&documents, named.map_or(&request.id, |it| &it.family))?;
     let family = head.name.as_str();
     let all = || lookup::own_rollouts(&documents, family);

@@ -31,7 +31,7 @@ pub struct PreviousRollout {
 pub enum Refused {
     /// Another rollout is open, and the request does not ask to supersede it.
     #[error(
-        "rollout {rollout} of family {family} is {state}: finish it, roll it back with `muster rollout rollback {rollout}`, or replace it with --supersede restart or --supersede continue"
+        "rollout {rollout} of family {family} is {state}: finish it, roll it back with `muster rollout undo {rollout}`, or replace it with --supersede restart or --supersede continue"
     )]
     Open {
         family: String,
@@ -146,7 +146,7 @@ mod tests {
             check("web", "ro-1", (State::Running, true), None)
                 .unwrap_err()
                 .to_string(),
-            "rollout ro-1 of family web is running: finish it, roll it back with `muster rollout rollback ro-1`, or replace it with --supersede restart or --supersede continue"
+            "rollout ro-1 of family web is running: finish it, roll it back with `muster rollout undo ro-1`, or replace it with --supersede restart or --supersede continue"
         );
         for mode in [None, Some(SupersedeMode::Restart)] {
             let refusal = check("web", "ro-1", (State::RollingBack, true), mode).unwrap_err();
