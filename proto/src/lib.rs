@@ -105,6 +105,7 @@ pub use otelconfig::telemetry;
 pub use primitives::duration;
 
 pub mod batch;
+pub mod cancel;
 pub mod cluster_id;
 pub mod credential;
 mod enums;

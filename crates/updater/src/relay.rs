@@ -2,6 +2,7 @@
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use proto::cancel;
 use proto::opamp::{AgentToServer, PackagesAvailable, ServerToAgent};
 use tokio::sync::{Notify, mpsc, watch};
 
@@ -61,10 +62,20 @@ impl Relay {
         self.replies.lock().await.recv().await
     }
 
-    /// Keeps a package offer for the updater, and passes the rest of the reply on.
+    /// Keeps a package offer or its cancellation for the updater, and passes the rest of the reply on.
     pub fn receive(&self, mut reply: ServerToAgent) {
         if reply.packages_available.is_some() || reply.remote_config.is_some() {
             self.offer.send_replace(reply.packages_available.take());
+        }
+        if let Some(request) = reply
+            .custom_message
+            .take_if(|it| it.capability == cancel::CAPABILITY)
+        {
+            reply.custom_capabilities = None;
+            self.offer.send_if_modified(|open| {
+                open.take_if(|it| request == cancel::request(&it.all_packages_hash))
+                    .is_some()
+            });
         }
         let acknowledgement = ServerToAgent {
             instance_uid: reply.instance_uid.clone(),
@@ -74,5 +85,30 @@ impl Relay {
         if reply != acknowledgement && self.reply_sender.try_send(reply).is_err() {
             eprintln!("dropped a message from Muster, because the Supervisor reads none");
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cancellation_ends_only_the_offer_that_it_names() {
+        let relay = Relay::new();
+        relay.receive(ServerToAgent {
+            packages_available: Some(PackagesAvailable {
+                all_packages_hash: vec![2],
+                ..Default::default()
+            }),
+            ..Default::default()
+        });
+        for (hash, stays) in [(1, true), (2, false)] {
+            relay.receive(ServerToAgent {
+                custom_message: Some(cancel::request(&[hash])),
+                ..Default::default()
+            });
+            assert_eq!(relay.offer.borrow().is_some(), stays);
+        }
+        assert!(relay.replies.try_lock().unwrap().is_empty());
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use proto::cancel;
 use proto::opamp::{AgentCapabilities, AgentToServer, PackageStatuses};
 
 const PACKAGES: u64 =
@@ -81,6 +82,12 @@ impl Session {
     pub fn pop(&mut self) -> Option<AgentToServer> {
         let mut message = self.queue.pop_front()?;
         message.capabilities = self.state.capabilities;
+        // Each list replaces the one before, so it has the Supervisor's capabilities too.
+        if message.package_statuses.is_some() || message.custom_capabilities.is_some() {
+            let mut custom = self.state.custom_capabilities.clone().unwrap_or_default();
+            custom.capabilities.push(cancel::CAPABILITY.to_owned());
+            message.custom_capabilities = Some(custom);
+        }
         message.sequence_num = self.sequence;
         self.sequence += 1;
         Some(message)
@@ -123,6 +130,10 @@ mod tests {
             let sent = session.pop().unwrap();
             assert_eq!((sent.sequence_num, sent.capabilities), (number, 0x19));
             assert_eq!(sent.package_statuses.is_some(), number == 1 || number == 3);
+            assert_eq!(
+                sent.custom_capabilities.is_some(),
+                sent.package_statuses.is_some()
+            );
             assert_eq!(sent.agent_disconnect.is_some(), number == 4);
         }
     }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
+use proto::cancel;
 use proto::opamp::PackageStatusEnum::{self, Downloading, InstallFailed, Installed, Installing};
 use proto::opamp::{PackageDownloadDetails, PackageStatus, PackageStatuses, PackagesAvailable};
 use reqwest::Url;
@@ -54,9 +55,10 @@ impl Updater {
                 offer = offers.wait_for(Option::is_some) => offer?.clone().unwrap_or_default(),
             };
             let prepared = tokio::select! {
+                biased;
                 error = supervisor.ended() => return Err(error),
                 // A slow download must not be installed after its rollout has gone back.
-                _ = offers.wait_for(|it| it.as_ref() != Some(&offer)) => Err(anyhow!("another offer replaced it")),
+                _ = offers.wait_for(|it| it.as_ref() != Some(&offer)) => Err(anyhow!(cancel::CONFIRMATION)),
                 prepared = Box::pin(self.prepare(&offer)) => prepared,
             };
             let outcome = match prepared {

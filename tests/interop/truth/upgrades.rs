@@ -95,6 +95,30 @@ fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and
 }
 
 #[test]
+fn a_package_that_is_undone_during_its_download_is_not_installed() {
+    for scheme in ["wss", "https"] {
+        let mut hosts = Hosts::start(scheme, &[]);
+        let (mirror, process) = (hosts.mirror.clone(), hosts.agents[0].collector());
+        let newest = hosts.newest("/trusted/new", "");
+        let pause = mirror.pause.write().unwrap();
+        hosts.begin(&newest);
+        until_half_downloaded(&hosts);
+        hosts.cli.ok(&["rollout", "undo", FAMILY, "--yes"]);
+        hosts.ends("rolled back");
+        drop(pause);
+        hosts.all_run(COLLECTOR);
+        assert_eq!(hosts.agents[0].collector(), process);
+        assert_eq!(mirror.requested(), ["/trusted/new"]);
+
+        // The package has not failed, as it would after a download that timed out, so it needs no retry.
+        hosts.begin(&newest);
+        hosts.ends("completed");
+        hosts.all_run(NEWEST);
+        hosts.lose_nothing();
+    }
+}
+
+#[test]
 fn the_first_upgrade_is_undone_while_the_mirror_is_down() {
     let mut hosts = Hosts::start("wss", &[]);
     hosts.begin(&hosts.newest("/trusted/new", ""));

@@ -157,6 +157,9 @@ impl Evaluator<'_> {
         let mut lacks_package = false;
         if let (Some((family, role)), Some(hash)) = (&desired.owner, desired.delivery) {
             if self.is_installing_another(hash) {
+                if desired.offerable && self.may_offer(&desired) {
+                    self.cancel_package();
+                }
                 return desired.offerable;
             }
             if self.forgoes_package(family, role, desired.revision) {
@@ -189,7 +192,10 @@ impl Evaluator<'_> {
 
     fn offer_decision(&mut self, desired: &Desired, lacks_package: bool) -> Decision {
         let refused = self.refused_hashes();
-        let last = self.last_offer();
+        // A cancelled package has changed nothing, so the config that the agent reports needs no new offer.
+        let last = self
+            .last_offer()
+            .filter(|it| Some(it.hash) == desired.delivery || !self.has_cancelled_package());
         let reported_now = self.agent.status.as_ref().and_then(reported);
         let owner = owner(&self.agent);
         let situation = Situation {

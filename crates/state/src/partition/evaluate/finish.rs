@@ -3,7 +3,7 @@
 use otelconfig::family::ConfigMap;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
-use proto::opamp::{AgentCapabilities, ServerToAgent, ServerToAgentFlags};
+use proto::opamp::{AgentCapabilities, CustomCapabilities, ServerToAgent, ServerToAgentFlags};
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
@@ -69,6 +69,10 @@ impl Evaluator<'_> {
                 agent_identification: identification,
                 remote_config,
                 packages_available,
+                custom_capabilities: self.cancellation.as_ref().map(|it| CustomCapabilities {
+                    capabilities: vec![it.capability.clone()],
+                }),
+                custom_message: self.cancellation.take(),
                 ..base
             });
         }

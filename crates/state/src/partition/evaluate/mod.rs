@@ -230,6 +230,8 @@ struct Evaluator<'a> {
     offer: Option<(Digest, ConfigMap)>,
     /// The offer repeats a config from which the agent has drifted.
     is_reoffer: bool,
+    /// Asks the agent not to install the package of its last offer.
+    cancellation: Option<proto::opamp::CustomMessage>,
     restart: bool,
     new_uid: Option<Uid>,
 }
@@ -265,6 +267,7 @@ impl<'a> Evaluator<'a> {
             asks_full_later: ctx.has_gap,
             offer: None,
             is_reoffer: false,
+            cancellation: None,
             restart: false,
             new_uid: None,
         }

@@ -14,6 +14,7 @@ use fleet::offer::State;
 use otelconfig::collector::{self, Collector, Need, Package};
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Version};
+use proto::cancel;
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 
@@ -98,6 +99,24 @@ impl Evaluator<'_> {
                 last.state(),
                 DeliveryState::Offered | DeliveryState::Applying
             )
+    }
+
+    /// Asks the agent to give up the install that it has begun, if it can. Each response repeats that until the install ends.
+    pub(super) fn cancel_package(&mut self) {
+        let capabilities = &self.agent.custom_capabilities;
+        if capabilities.iter().any(|it| it == cancel::CAPABILITY) {
+            self.cancellation = status_of_offer(&self.agent).map(|it| cancel::request(&it.offer));
+        }
+    }
+
+    /// Whether the agent has confirmed that it gave up the package of its last offer.
+    pub(super) fn has_cancelled_package(&self) -> bool {
+        let is_confirmed =
+            status_of_offer(&self.agent).is_some_and(|it| it.error == cancel::CONFIRMATION);
+        is_confirmed
+            && self
+                .last_offer()
+                .is_some_and(|it| it.state == State::Withdrawn)
     }
 
     /// Refuses a delivery whose package has failed on this agent as part of another one.
@@ -254,7 +273,15 @@ impl Evaluator<'_> {
             _ => {}
         }
         if reported == Some(PackageState::Failed) && self.merged.package {
-            return self.fail_package(&delivery, &status.unwrap_or_default().error);
+            let error = status.unwrap_or_default().error;
+            // A cancelled package is not at fault, so a later rollout may offer it again.
+            return match error == cancel::CONFIRMATION
+                && is_awaited
+                && delivery.offers <= OFFERS_MAX
+            {
+                true => self.set_delivery_state(State::Withdrawn, ""),
+                false => self.fail_package(&delivery, &error),
+            };
         }
         if !is_awaited {
             return;
