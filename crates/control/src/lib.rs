@@ -15,6 +15,7 @@
 //! | `leaks` | Records the collectors' counts of sensitive data on each partition's leader, and reads them for reports, the gate, compliance, certificates and notifications |
 //! | `packages`, `upgrades` | The allowlist and progress of collector packages; the stable configs for an upgrade check |
 //! | `certificate` | Signed proof of convergence, published by the entry that completes its rollout; the statement about a period |
+//! | `withheld` | The agents that a family's variables keep out of its rollouts |
 //! | `typed` | Domain values as the API's enums and messages |
 //!
 //! Functions take a `Context`: the control group's log, the partitions and the controller's shared state. `Node`
@@ -54,6 +55,7 @@ pub mod survey;
 mod time;
 pub mod typed;
 pub mod upgrades;
+mod withheld;
 
 use std::sync::Arc;
 

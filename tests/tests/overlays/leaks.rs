@@ -2,6 +2,7 @@
 //! the counts of real collectors.
 
 mod evidence;
+mod keys;
 mod verdicts;
 
 use muster_loadtest::{Behaviour, Script};

@@ -6,12 +6,13 @@ use fleet::bucket::Bucket;
 use fleet::desired_state::{Condition, RevisionNumber, Snapshot, SnapshotRole};
 use fleet::offer::Reported;
 use formats::certificate::document::{
-    Approval, Group, Kind, Line, Role, Statement, StatusCount, TREE,
+    Approval, Caveat, Group, Kind, Line, Role, Statement, StatusCount, TREE,
 };
 use formats::certificate::overlay::OverlayVersion;
 use partition::client::{Query, StoreError};
 use partition::ledger::{Fatal, Log, ProposeError, entry, now_ms, put, put_any, table};
 use partition::{Partition, chain, desired_of};
+use primitives::wording::plural;
 use proto::store::{self, Link, Write};
 use proto::uid::Uid;
 use state::control::overlays::uses;
@@ -23,6 +24,7 @@ use super::survey::Survey;
 use super::{counts, lines_key, timestamp};
 use crate::Context;
 use crate::controller::account;
+use crate::withheld::Withheld;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;
@@ -119,6 +121,7 @@ fn observe(
         restart_risks: super::restarts::risks(cx, rollout),
         ..statement(cx, rollout, &lines)
     };
+    statement.caveats.extend(withheld_caveats(&lines));
     if let Some(documents) = &documents {
         super::overlay::complete(
             cx,
@@ -129,6 +132,23 @@ fn observe(
         )?;
     }
     encode(&statement, &lines, observed_ms)
+}
+
+/// An overlay's certificate has these from each family.
+fn withheld_caveats(lines: &[Line]) -> Vec<Caveat> {
+    let caveat = |why: Withheld| {
+        let agents = lines.iter().filter(|it| it.status == why.name()).count() as u64;
+        (agents > 0).then(|| Caveat {
+            by: String::new(),
+            detail: why.remedy().to_owned(),
+            kind: super::caveats::NOT_VERIFIED.to_owned(),
+            subject: format!("{} left out", plural(agents, "agent")),
+        })
+    };
+    [Withheld::KeyChanged, Withheld::NoRow]
+        .into_iter()
+        .filter_map(caveat)
+        .collect()
 }
 
 fn encode(
@@ -335,6 +355,18 @@ impl Evidence {
             let role = roles.iter().find(|role| role.name == name);
             return Some(line(row.uid, Some(row), role, Kind::LeftOut, NOT_SELECTED));
         };
+        if row.link == Link::Connected
+            && let Some(family) = snapshot.family(&self.rollout.family)
+            && let Some(why) = Withheld::of(row, family, RevisionNumber(self.rollout.to))
+        {
+            return Some(line(
+                row.uid,
+                Some(row),
+                Some(role),
+                Kind::Exception,
+                why.name(),
+            ));
+        }
         let id = &self.rollout.id;
         let is_late = |it: &Condition| matches!(it, Condition::Late { rollout } if rollout == id);
         let conditions = || desired_of(row, None, snapshot).conditions;

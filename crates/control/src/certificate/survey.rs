@@ -160,6 +160,9 @@ impl Survey {
 }
 
 fn detail(agent: &Agent<'_>, cause: Cause, standing: &Standing) -> String {
+    if let Some(remedy) = agent.key_remedy(cause) {
+        return remedy.to_owned();
+    }
     let missing = (cause == Cause::MissingComponent).then(|| agent.missing_components());
     match (missing.flatten(), cause, standing.gap()) {
         (Some(components), ..) => format!("its build lacks {components}"),

@@ -11,6 +11,7 @@ use proto::api::Reason;
 use proto::store::{self, RevisionState};
 
 use super::{evidence, window};
+use crate::withheld::{self, CountWithheld};
 use crate::{Context, failures};
 use partition::client::rollouts::Failed;
 use partition::control::{
@@ -34,7 +35,7 @@ pub fn apply(
         stored.stopped_errors = crate::folding::error_groups(&members);
     }
     for step in steps {
-        let (action, detail) = perform(&mut stored, step, observed);
+        let (action, detail) = perform(cx, &mut stored, step, observed);
         acts.push(act("controller", action, object.clone(), detail));
     }
     cx.evidence.record(&mut stored);
@@ -113,6 +114,7 @@ pub fn ended_counts(observed: &Observed) -> Vec<store::WaveCounts> {
 
 /// Returns the action and the detail of the step's audit event.
 fn perform(
+    cx: &Context,
     stored: &mut store::Rollout,
     step: &Step,
     observed: &Observed,
@@ -129,7 +131,7 @@ fn perform(
             }
             ("role.finish", role.clone())
         }
-        Step::Complete => ("rollout.complete", complete(stored, observed)),
+        Step::Complete => ("rollout.complete", complete(cx, stored, observed)),
         Step::Stop {
             role,
             wave,
@@ -185,14 +187,16 @@ fn with_failed_installs(cause: &Cause, errors: &[store::ErrorGroup]) -> Cause {
 }
 
 /// Returns the detail of the audit event.
-fn complete(stored: &mut store::Rollout, observed: &Observed) -> String {
+fn complete(cx: &Context, stored: &mut store::Rollout, observed: &Observed) -> String {
     let (counts, revision) = (observed.total(), stored.to);
+    let left_out = CountWithheld::new(cx, stored).map_or(0, |it| it.read(cx));
     let cause = Cause::Completed {
         agents: counts.of(Bucket::Converged) + counts.of(Bucket::Unchanged),
-        total: counts.members(),
+        total: counts.members() + left_out,
         revision,
     };
     set_state(stored, State::Completed, cause);
+    withheld::add_cause(stored, left_out);
     match counts.of(Bucket::Converged) {
         0 => format!("revision {revision} is stable; no agent was updated"),
         _ => format!("revision {revision} is stable"),

@@ -18,6 +18,7 @@ use crate::controller::evidence::checks_leaks;
 use crate::controller::prepare::supersede_with;
 use crate::controller::{promote, set_state, verbs};
 use crate::preview::short_id;
+use crate::withheld::{self, CountWithheld};
 
 /// Further children start in the next pass once an entry is this large. The log accepts four times as much.
 const BATCH_BYTES: usize = 1 << 20;
@@ -346,6 +347,16 @@ fn add_child(
     ));
 }
 
+/// `None` if a partition did not respond. The next pass tries again.
+async fn count_withheld(cx: &Context, parent: &store::Rollout) -> Option<u64> {
+    let Some(query) = CountWithheld::new(cx, parent) else {
+        return Some(0);
+    };
+    let cx = cx.clone();
+    let read = partition::runtime::unblock(move || cx.current(|| query.read(&cx)).ok());
+    read.await.ok().flatten()
+}
+
 /// Ends a parent whose families have all settled.
 async fn finish(
     cx: &Context,
@@ -359,6 +370,9 @@ async fn finish(
         mark_rolled_back(&mut parent);
         "rollback.finish"
     } else {
+        let Some(left_out) = count_withheld(cx, &parent).await else {
+            return Ok(());
+        };
         change.writes = crate::certificate::record(cx, &parent, version).await?;
         // An ended rollout counts each family that it lists as done or skipped.
         let is_active = |it: &OverlayFamily| {
@@ -382,11 +396,9 @@ async fn finish(
         change
             .writes
             .extend(inactive.map(|(name, it)| unchanged(table::FAMILY, name.as_str(), it.version)));
-        set_state(
-            &mut parent,
-            State::Completed,
-            Cause::OverlayCompleted { done, total },
-        );
+        let cause = Cause::OverlayCompleted { done, total };
+        set_state(&mut parent, State::Completed, cause);
+        withheld::add_cause(&mut parent, left_out);
         "rollout.complete"
     };
     if let Some(head) = documents.overlays.get(&parent.family) {

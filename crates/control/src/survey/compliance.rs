@@ -329,7 +329,10 @@ impl Compliance {
             if self.request.skip_pending && agent.awaits_fix(at, cause) {
                 continue;
             }
-            let gap = (at, cause, short(detail).to_owned());
+            let gap = match agent.key_remedy(cause) {
+                Some(remedy) => (at, cause, short(&format!("{remedy} ({detail})")).to_owned()),
+                None => (at, cause, short(detail).to_owned()),
+            };
             match gaps
                 .last_mut()
                 .filter(|(at, ..)| self.scope.checks[*at].rule == check.rule)

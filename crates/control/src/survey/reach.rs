@@ -33,6 +33,7 @@ use super::verdicts::Judge;
 use super::{Groups, short};
 use crate::Context;
 use crate::restart_risks::Hosts;
+use crate::withheld::Withheld;
 
 /// Distinct configs that a partition names for one role. It is more than a preview reads.
 const RESTARTS_MAX: usize = 256;
@@ -427,8 +428,8 @@ impl Query for Survey {
 fn other_row(row: &Row, snapshot: &Snapshot) -> Option<&'static str> {
     let conditions = desired_of(row, None, snapshot).conditions;
     conditions.iter().find_map(|it| match it {
-        Condition::NoRow { .. } => Some("its family's variables have no row for it"),
-        Condition::KeyChanged { .. } => Some("its key has changed, and awaits a decision"),
+        Condition::NoRow { .. } => Some(Withheld::NoRow.remedy()),
+        Condition::KeyChanged { .. } => Some(Withheld::KeyChanged.remedy()),
         _ => None,
     })
 }

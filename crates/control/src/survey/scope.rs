@@ -26,6 +26,7 @@ use state::control::{config_map, files};
 use state::inventory::Row;
 
 use super::verdicts::Judge;
+use crate::withheld::Withheld;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Scope {
@@ -554,6 +555,13 @@ impl Agent<'_> {
         ) && self
             .family
             .is_some_and(|it| it.awaits_overlay || it.configs.iter().any(fixes))
+    }
+
+    /// How to close a gap with this cause, if the family's variables keep the stable revision from the agent.
+    pub(crate) fn key_remedy(&self, cause: Cause) -> Option<&'static str> {
+        (cause == Cause::NotApplied).then_some(())?;
+        let family = self.snapshot.family(&self.owner.family)?;
+        Withheld::of(self.row, family, family.stable?).map(Withheld::remedy)
     }
 
     pub(crate) fn missing_components(&self) -> Option<String> {

@@ -73,6 +73,12 @@ pub enum Cause {
         total: u64,
         revision: u64,
     },
+    /// Follows the cause of a completed rollout.
+    #[error(
+        "{} left out by a variables key that changed or has no row. Restore the key, add a row, or accept the change of owner",
+        count_verb(agents, "was", "were")
+    )]
+    LeftOutByKey { agents: u64 },
     #[error("{}", rollback_finished(agents, unreachable, failed))]
     RollbackFinished {
         agents: u64,

@@ -19,6 +19,7 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
         RolloutState::Paused | RolloutState::Halted => {
             [&rollout.causes[..], &[kind(Kind::Decision)]].concat()
         }
+        RolloutState::Completed => rollout.causes.clone(),
         _ => vec![],
     };
     let mut lines = Vec::new();
@@ -85,6 +86,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
             ("approve", format!("rollout promote {id} --check {name}")),
             ("refuse", format!("rollout fail {id} --check {name}")),
         ],
+        Kind::LeftOutByKey => vec![("accept a key", "agents owner AGENT --accept".to_owned())],
         Kind::Promotion => vec![("promote", format!("rollout promote {id}")), roll_back],
         Kind::Decision => vec![("resume", format!("rollout resume {lead}")), roll_back],
         Kind::FamilyStopped => vec![

@@ -304,7 +304,10 @@ fn why_uncounted(agent: &Counted<'_>) -> String {
                 agent.scoped.missing_components().unwrap_or_default()
             );
         }
-        Standing::Lacks(Cause::NotApplied, _) => "it does not run its family's stable revision",
+        Standing::Lacks(Cause::NotApplied, _) => agent
+            .scoped
+            .key_remedy(Cause::NotApplied)
+            .unwrap_or("it does not run its family's stable revision"),
         Standing::Lacks(_, detail) | Standing::Unknown(detail) => detail,
         _ => uncounted(agent.verdicts),
     };

@@ -18,6 +18,7 @@ use crate::Context;
 use crate::ops::ownership::{self, Overrides};
 use crate::ops::transaction::with_reason;
 use crate::ops::{Caller, Result, pins};
+use crate::withheld::Withheld;
 
 /// `unreadable` is the result of [`ownership::sync`], which must have run before the agents were selected.
 pub async fn resolve(
@@ -72,6 +73,14 @@ pub(super) fn waiting_change(row: &Row, snapshot: &Snapshot) -> Option<String> {
         .any(|it| agent.awaits_key_decision(family, it) && it.delivery_for(row).is_some())
     {
         "the change of variables, and every rollout,"
+    } else if roles
+        .clone()
+        .any(|it| agent.awaits_key_decision(family, it))
+    {
+        return Some(format!(
+            "rollouts leave it out, because {}",
+            Withheld::NoRow.remedy()
+        ));
     } else if roles.any(|it| agent.awaits_addon_decision(family, it)) {
         "the change of add-ons"
     } else {
