@@ -122,3 +122,12 @@ test('the rollout that needs an operator leads what is changing', () => {
   expect(changes([RUNNING, PAUSED])).toBe('warn /rollouts/1')
   expect(changes([RUNNING, PAUSED, HALTED])).toBe('bad /rollouts/2')
 })
+
+test('the overview claims a loss only if records fail', () => {
+  const titles = (failed: number) => {
+    const nodes = [{ kind: FlowNodeKind.ROLE, traffic: { losing: 2n, failed } }]
+    return isFlowing(create(FlowMapSchema, { nodes }), 0n).map(({ title }) => title)
+  }
+  expect(titles(0)).toEqual(['2 agents failing to deliver', 'No export is measured'])
+  expect(titles(5)[1]).toContain('Records fail at')
+})

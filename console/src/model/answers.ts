@@ -10,7 +10,7 @@ import { totalRate } from './flows'
 import { count, plural, printable, sum, withTimes } from './format'
 import { headline } from './leaks'
 import { done, failed, needsOperator, rolloutTitle } from './rollout'
-import { rolloutStatus, type Tone } from './status'
+import { filterLabel, rolloutStatus, type Tone } from './status'
 import { rate } from './usage'
 
 /** One statement of an answer, with the page that lists its agents. */
@@ -29,7 +29,7 @@ const answer = (...claims: (Claim | false)[]) =>
 
 const claim = (tone: Tone, title: string, to: string): Claim => ({ tone, title, to })
 
-const inState = (tone: Tone, agents: bigint, state: string, words = state) =>
+const inState = (tone: Tone, agents: bigint, state: string, words = filterLabel(state)) =>
   agents > 0n && claim(tone, `${plural(agents, 'agent')} ${words}`, paths.agents({ state }))
 
 const unread = (...responses: { unreadable: unknown[] }[]) =>
@@ -105,7 +105,7 @@ export function isFlowing(map: FlowMap, idle: bigint, errors: CollectorError[] =
     undelivered && claim('warn', `Records are received at ${rate(received)}, but none are delivered`, '/flows'),
     ...failingExporters(errors),
     backlogged > 0n && claim('warn', `${plural(backlogged, 'agent has', 'agents have')} a backlog`, BY_QUEUE),
-    failing > 0 && losing === 0n && claim('warn', `Records fail at ${rate(failing)}`, '/flows'),
+    failing > 0 && claim('warn', `Records fail at ${rate(failing)}`, '/flows'),
     unmeasured > 0n && claim('info', `${plural(unmeasured, 'agent')} not measured`, paths.usage()),
     exported > 0 &&
       errors.length === 0 &&

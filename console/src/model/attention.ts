@@ -5,7 +5,7 @@ import { paths } from '../paths'
 import { plural, revision, sum } from './format'
 import { describeCause, describeWaiting } from './reasons'
 import { needsOperator } from './rollout'
-import { agentStatus, rolloutStatus, type Tone } from './status'
+import { agentStatus, filterLabel, rolloutStatus, type Tone } from './status'
 
 export interface AttentionItem {
   tone: Tone
@@ -83,7 +83,14 @@ export const conditionItems = (conditions: ConditionCount[]) =>
     const detail = ADVICE.get(filter)
     if (!detail || agents === 0n) return []
     const tone = filter === 'losing data' || filter === 'exports nothing' ? 'bad' : 'warn'
-    return [{ tone, title: `${plural(agents, 'agent')}: ${filter}`, detail, to: paths.agents({ state: filter }) }]
+    return [
+      {
+        tone,
+        title: `${plural(agents, 'agent')}: ${filterLabel(filter)}`,
+        detail,
+        to: paths.agents({ state: filter }),
+      },
+    ]
   })
 
 interface Observations {
