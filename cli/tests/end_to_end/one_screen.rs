@@ -42,6 +42,19 @@ async fn masked_fleet() -> Scene {
     scene
 }
 
+/// A change to every role, and a new source.
+fn assert_changes_fit(scene: &Scene) {
+    scene.apply(&FAMILY.replace("limit_percentage: 80", "limit_percentage: 75"));
+    let add = "add log-file --set path=/var/log/shop.log -l role=agent --plan demo --yes";
+    for command in [start("kubernetes").as_str(), add] {
+        let text = printed(&scene.cli, command);
+        let is_diff = |line: &str| line.trim_start().starts_with(['+', '-', '~']);
+        let lines = text.lines().filter(|it| !is_diff(it)).count();
+        assert!(lines <= LINES_MAX, "too long: muster {command}\n{text}");
+        assert!(text.contains("agent wave 2 passed"), "{text}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn the_commonest_commands_answer_within_a_screen_and_without_a_warning() {
     let scene = masked_fleet().await;
@@ -90,4 +103,5 @@ async fn the_commonest_commands_answer_within_a_screen_and_without_a_warning() {
             );
         }
     }
+    assert_changes_fit(&scene);
 }

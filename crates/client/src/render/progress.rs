@@ -44,6 +44,9 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
 /// The waves or families that are still being updated, for a regular report.
 pub fn in_progress(now: &Rollout) -> Vec<String> {
     let mut lines = waves(now, |_, wave| is_open(wave));
+    let reasons = waits(now);
+    let metrics = reasons.iter().filter(|it| it.kind() == ReasonKind::Metrics);
+    lines.extend(metrics.map(|it| clean(&it.sentence())));
     lines.extend(now.overlay.iter().flat_map(overlays::progress::running));
     lines.extend(now.packages.as_ref().map(upgrade::progress));
     lines
@@ -54,7 +57,9 @@ fn notes(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> 
     let mut lines = Vec::new();
     // Only at the end, since these figures change with every agent.
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
-        lines.extend(now.window.as_ref().and_then(|took| window(took, style)));
+        // Where every agent converged, the timestamps of the waves already say when.
+        let took = now.window.as_ref().filter(|it| style.wide || it.open > 0);
+        lines.extend(took.and_then(|took| window(took, style)));
         lines.extend(delivery::lines(now, style));
         lines.extend(unconfirmed(now));
         lines.extend(now.packages.as_ref().map(upgrade::progress));
@@ -68,10 +73,10 @@ fn notes(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> 
     let key = |it: &Reason| (it.kind, it.role.clone(), it.wave, it.name.clone());
     let known: Vec<_> = before.map(waits).iter().flatten().map(key).collect();
     let is_progress = |it: &Reason| {
-        use ReasonKind::{Converging, EarlierRole, EarlierWave, Families, Soak};
+        use ReasonKind::{Converging, EarlierRole, EarlierWave, Families, Metrics, Soak};
         matches!(
             it.kind(),
-            Converging | Soak | Families | EarlierRole | EarlierWave
+            Converging | Metrics | Soak | Families | EarlierRole | EarlierWave
         )
     };
     let new = waits(now)
@@ -164,6 +169,19 @@ mod tests {
     }
 
     #[test]
+    fn a_wait_for_metrics_is_only_in_the_regular_report() {
+        let waiting = Rollout {
+            waiting_reasons: waiting_for([Located::role("agent", Waiting::Metrics { agents: 1 })]),
+            ..running()
+        };
+        assert!(lines(Some(&running()), &waiting, &Style::default()).is_empty());
+        assert_eq!(
+            in_progress(&waiting)[1],
+            "role agent: Waiting for metrics from 1 agent"
+        );
+    }
+
+    #[test]
     fn countdown_is_no_news() {
         let waits = |reason| Rollout {
             waiting_reasons: waiting_for([Located::role("agent", reason)]),
@@ -240,6 +258,14 @@ mod tests {
         };
         assert_eq!(
             lines(Some(&running()), &ended, &Style::default()),
+            ["pii r3 → r4 completed"]
+        );
+        let wide = Style {
+            wide: true,
+            ..Style::default()
+        };
+        assert_eq!(
+            lines(Some(&running()), &ended, &wide),
             [
                 "converged after: p50 1 s, p99 2 s, last agent 3 s",
                 "pii r3 → r4 completed",
