@@ -128,6 +128,7 @@ fn causes() -> Vec<Reason> {
         Completed { agents: 28, total: 30, revision: 2 };
         Completed { agents: 1, total: 1, revision: 2 };
         Completed { agents: 0, total: 0, revision: 2 };
+        LeftOutByKey { agents: 2 };
         RollbackFinished { agents: 1, unreachable: 0, failed: 0 };
         RollbackFinished { agents: 27, unreachable: 2, failed: 1 };
         RollbackFinished { agents: 0, unreachable: 0, failed: 0 };

@@ -129,6 +129,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.NO_PROGRESS]: (r) => `Paused after ${time(r.durationMs)} without progress`,
   [Kind.DEADLINE_MISSED]: (r) => `Did not pass within its deadline of ${time(r.durationMs)}`,
   [Kind.COMPLETED]: completed,
+  [Kind.LEFT_OUT_BY_KEY]: (r) =>
+    `${plural(r.agents, 'agent was', 'agents were')} left out by a variables key that changed or has no row. Restore the key, add a row, or accept the change of owner`,
   [Kind.ROLLBACK_FINISHED]: rollbackFinished,
   [Kind.RESTORED]: () => 'Restored from a backup',
   [Kind.CANARIES_LOST]: () => 'All its canaries were in an abandoned region',
