@@ -19,7 +19,7 @@ fn condition(owner: &str, losing: &Losing) -> Condition {
     Condition {
         key: key(&[owner]),
         text: format!(
-            "{}: {} losing data, such as {}",
+            "{}: {} failing to deliver data, such as {}",
             if owner.is_empty() { "no family" } else { owner },
             plural(losing.agents, "agent"),
             examples.join(", ")
