@@ -256,14 +256,18 @@ impl Transport for SimTransport {
             let held = self.at_leader(QUOTA_MS, partition, move |_, replica| async move {
                 Some(replica.suspend_quotas(count))
             });
-            match held.await {
+            let held = match self.process.watch.loses_count() {
+                true => None,
+                false => held.await,
+            };
+            match held {
                 Some(counted) => counted.map_err(|_| Uncounted::Older),
                 None if self.process.watch.fault() == Some(Fault::GivenForgotten) => {
                     let group = GroupId::of_partition(partition);
-                    let replica = self
-                        .local(partition)
-                        .or_else(|| self.route(group)?.partition(group));
-                    Ok(replica
+                    // Counting on the leader would suspend its quota, which hides the bug.
+                    let mut replicas = self.cluster.servers().filter_map(|it| it.partition(group));
+                    Ok(replicas
+                        .find(|it| !it.leads())
                         .ok_or(Uncounted::Unreachable)?
                         .count_on_replica(&BTreeMap::new()))
                 }

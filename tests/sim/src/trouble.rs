@@ -111,6 +111,8 @@ pub enum Theme {
     Islands,
     /// Planned changes on a healthy cluster.
     Maintenance,
+    /// Half of the controller's requests for a count are lost, so a partition keeps a quota that was to be withdrawn.
+    LostCounts,
     /// Nothing at all, but for messages that agents lose.
     Calm,
     Everything,
@@ -169,7 +171,7 @@ impl Theme {
             Theme::Links => LINKS.to_vec(),
             Theme::Islands => vec![Island, LeadMoves, GatewayRestarts, Delay],
             Theme::Maintenance => vec![Restart, Restart, Resize, Replace, LeadMoves],
-            Theme::Calm => vec![],
+            Theme::Calm | Theme::LostCounts => vec![],
             Theme::Leaders => vec![
                 LeadersApart,
                 LeadersApart,

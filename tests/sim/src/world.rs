@@ -68,6 +68,7 @@ struct Inner {
     overlay: bool,
     approvals: bool,
     in_work: u64,
+    loses_counts_until_ms: u64,
     chance: Arc<Mutex<Chance>>,
     book: Mutex<Book>,
 }
@@ -148,6 +149,10 @@ impl Watch {
             overlay: plan.overlay,
             approvals: plan.approvals,
             in_work: plan.in_work,
+            loses_counts_until_ms: match plan.theme {
+                Theme::LostCounts => plan.trouble_ms,
+                _ => 0,
+            },
             chance: Arc::new(Mutex::new(Chance::new(plan.seed))),
             book: Mutex::default(),
         }))
@@ -177,6 +182,11 @@ impl Watch {
     /// Agents of one zone that may update at once; 0: no limit.
     pub fn budget(&self) -> u64 {
         self.0.in_work
+    }
+
+    /// Decides whether the controller's next request for a count is lost.
+    pub fn loses_count(&self) -> bool {
+        now_ms() < self.0.loses_counts_until_ms && self.chance().one_in(2)
     }
 
     pub fn approvals(&self) -> u32 {

@@ -157,15 +157,15 @@ fn a_word_that_does_not_go_before_older_lists_is_caught() {
 
 #[test]
 fn a_controller_that_forgets_what_it_gave_is_caught() {
-    // It shows in one world of a hundred, early, while everybody waits for room: many short worlds.
+    // It needs a partition that misses a count while it holds an unused quota, which a broken link rarely causes.
     let limited = |seed| Plan {
-        trouble_ms: 15_000,
+        trouble_ms: 45_000,
         settle_ms: 0,
         in_work: 2,
-        theme: Theme::Leaders,
+        theme: Theme::LostCounts,
         ..Plan::of(seed)
     };
-    is_caught_in(4 * SEEDS, limited, Fault::GivenForgotten, Invariant::Budget);
+    is_caught_in(SEEDS, limited, Fault::GivenForgotten, Invariant::Budget);
 }
 
 #[test]
