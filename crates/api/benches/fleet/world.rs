@@ -197,21 +197,11 @@ pub async fn family(node: &Node) {
         precedence: 100,
         ..store::Family::default()
     };
-    let writes = vec![
-        put(table::FAMILY, FAMILY, 0, &stored),
-        put(
-            table::REVISION,
-            control::revision_key(FAMILY, 1),
-            0,
-            &revision(1),
-        ),
-        put(
-            table::REVISION,
-            control::revision_key(FAMILY, 2),
-            0,
-            &revision(2),
-        ),
-    ];
+    let mut writes = vec![put(table::FAMILY, FAMILY, 0, &stored)];
+    for number in [1, 2] {
+        let documents = node.control.read();
+        documents.put_revision(revision(number), &mut writes);
+    }
     let stored = node.control_ledger.propose(entry(writes, vec![])).await;
     stored.expect("a family");
 }
