@@ -23,6 +23,8 @@ pub struct Queue {
     pub fill: f32,
     /// Nothing has left it for a whole interval.
     pub is_stalled: bool,
+    /// It turns records away. On a full disk, it does so far below its capacity.
+    pub is_overflowing: bool,
     /// How much longer these figures stand if the queue shrinks, but is not seen empty.
     pub lasts_seconds: f64,
 }
@@ -131,8 +133,10 @@ impl Exporters {
     }
 
     /// Whether this persistent queue is so full that data may wait in memory before it, where no counter sees its loss.
+    /// On a full disk, it also discards stored requests without counting them.
     pub fn is_full_on_disk(&self, queue: &Queue) -> bool {
-        f64::from(queue.fill) >= QUEUE_FULL && self.persistent().any(|id| id == queue.exporter)
+        (queue.is_overflowing || f64::from(queue.fill) >= QUEUE_FULL)
+            && self.persistent().any(|id| id == queue.exporter)
     }
 
     /// Whether this persistent queue has a backlog. A restart interrupts its requests, and some may have arrived in part.

@@ -66,6 +66,7 @@ enum Meaning {
 enum Field {
     Passed,
     Other,
+    NotQueued,
     QueueSize,
     QueueCapacity,
 }
@@ -99,7 +100,8 @@ impl Meaning {
             b"processor_outgoing_items" => (PROCESSOR, Field::Passed),
             b"processor_incoming_items" => (PROCESSOR, Field::Other),
             b"exporter_sent" => (EXPORTER, Field::Passed),
-            b"exporter_send_failed" | b"exporter_enqueue_failed" => (EXPORTER, Field::Other),
+            b"exporter_send_failed" => (EXPORTER, Field::Other),
+            b"exporter_enqueue_failed" => (EXPORTER, Field::NotQueued),
             b"exporter_queue_size" => (EXPORTER, Field::QueueSize),
             b"exporter_queue_capacity" => (EXPORTER, Field::QueueCapacity),
             _ => return None,
@@ -120,7 +122,7 @@ struct Totals<'a> {
     counts: Counts,
     sizes: Sizes<'a>,
     /// Indexed by [`Field`].
-    components: BTreeMap<ComponentKey<'a>, [u64; 4]>,
+    components: BTreeMap<ComponentKey<'a>, [u64; 5]>,
 }
 
 impl<'a> Totals<'a> {
@@ -187,7 +189,7 @@ impl<'a> Totals<'a> {
                     (RECEIVER, Field::Passed) => Some(&mut sample.accepted),
                     (RECEIVER, Field::Other) => Some(&mut sample.refused),
                     (EXPORTER, Field::Passed) => Some(&mut sample.sent),
-                    (EXPORTER, Field::Other) => Some(&mut sample.failed),
+                    (EXPORTER, Field::Other | Field::NotQueued) => Some(&mut sample.failed),
                     _ => None,
                 };
                 if let Some(total) = total {
@@ -214,7 +216,8 @@ impl<'a> Totals<'a> {
         // Over the limit, processors are left out first.
         let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
         let mut processors_left = COMPONENTS_MAX.saturating_sub(others.count());
-        for (&(kind, id, signal), &[passed, other, size, capacity]) in &self.components {
+        for (&(kind, id, signal), &[passed, other, not_queued, size, capacity]) in &self.components
+        {
             let queue_fill = match capacity {
                 0 => 0.0,
                 _ => (size as f32 / capacity as f32).min(1.0),
@@ -234,7 +237,8 @@ impl<'a> Totals<'a> {
                 id: id.to_owned(),
                 signal: signal as u32,
                 passed,
-                other,
+                other: other.saturating_add(not_queued),
+                has_overflowed: not_queued > 0,
                 queue_fill,
                 queue_size: size,
                 bytes: if kind == EXPORTER {
@@ -333,6 +337,7 @@ mod tests {
         ];
         assert_eq!(components, expected);
         assert!(!sample.without_queues);
+        assert!(!sample.components.iter().any(|it| it.has_overflowed));
     }
 
     #[test]

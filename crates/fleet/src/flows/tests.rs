@@ -30,6 +30,7 @@ fn agent(role: &str, exporters: &str, rate: Option<u64>) -> Cohort {
         other: 0,
         queue_fill: 0.0,
         queue_size: 0,
+        has_overflowed: false,
         bytes: 0,
     };
     let exporters = ids.into_iter().map(|id| (Kind::Exporter, id));

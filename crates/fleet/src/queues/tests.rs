@@ -28,6 +28,7 @@ fn queue(size: u64, is_stalled: bool) -> Queue {
         size,
         fill: size as f32 / 1000.0,
         is_stalled,
+        is_overflowing: false,
         lasts_seconds: 0.0,
     }
 }
@@ -47,6 +48,11 @@ fn only_a_used_exporter_with_a_backend_and_no_storage_has_a_memory_queue() {
     );
     assert!(!stored.has_backlog(&plain, &queue(800, true)));
     assert!(stored.has_backlog(&plain, &queue(1000, true)), "it is full");
+    let on_full_disk = Queue {
+        is_overflowing: true,
+        ..queue(30, true)
+    };
+    assert!(stored.is_full_on_disk(&on_full_disk));
 }
 
 #[test]

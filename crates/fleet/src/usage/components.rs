@@ -95,6 +95,8 @@ pub struct Counters {
     pub other: u64,
     pub queue_fill: f32,
     pub queue_size: u64,
+    /// `other` includes records that the exporter could not queue.
+    pub has_overflowed: bool,
     /// That reached an exporter, of all its signals together. 0 if they are not counted.
     pub bytes: u64,
 }
@@ -325,11 +327,16 @@ impl Components {
         // A backend that refuses every request at once leaves one in flight, and no backlog.
         let is_refused = slot.rates[1] > 0.0 && now.queued_requests() == 1;
         let is_stalled = now.queue_fill > 0.0 && slot.rates[0] == 0.0 && !is_refused && was_busy();
+        // A sender that was turned away pauses, so an interval without failures does not show that there is room.
+        let is_overflowing = now.has_overflowed && slot.rates[1] > 0.0
+            || (self.queues.iter())
+                .any(|it| it.exporter == now.key.id && it.is_overflowing && is_stalled);
         let found = (is_stalled || now.queued_requests() > IN_FLIGHT_DEFAULT).then(|| Queue {
             exporter: now.key.id.clone(),
             size: now.queue_size,
             fill: now.queue_fill,
             is_stalled,
+            is_overflowing,
             // The backend may recover at the very end of the next interval.
             lasts_seconds: BACKOFF_SECONDS + seconds,
         });

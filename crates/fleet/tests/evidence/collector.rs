@@ -47,6 +47,7 @@ impl Reporter {
                 other: 0,
                 queue_fill: 0.0,
                 queue_size: 0,
+                has_overflowed: false,
                 bytes: 0,
             });
         }

@@ -42,6 +42,7 @@ impl Collector {
             other: 0,
             queue_fill: 0.0,
             queue_size: 0,
+            has_overflowed: false,
             bytes: 0,
         };
         self.components = keys.map(counters).into();
@@ -301,6 +302,25 @@ fn the_last_export_says_what_a_restart_dropped_however_soon_it_comes() {
             (Cause::Stopped(Before::Waiting), 12_100)
         ]
     );
+}
+
+#[test]
+fn a_queue_overflows_from_its_first_refusal_until_it_sends_again() {
+    let mut collector = Collector::default();
+    collector.run(["+", "+", "."]);
+    let mut export = |sent, not_sent: u64, not_queued: u64| {
+        let logs = &mut collector.components[1];
+        logs.passed += sent;
+        logs.other += not_sent + not_queued;
+        logs.has_overflowed |= not_queued > 0;
+        (logs.queue_size, logs.queue_fill) = (30, 0.03);
+        collector.export(10_000, false);
+        collector.series.queues(0)[0].is_overflowing
+    };
+    assert!(!export(0, 10, 0));
+    assert!(export(0, 0, 10));
+    assert!(export(0, 0, 0));
+    assert!(!export(100, 0, 0));
 }
 
 #[test]

@@ -119,6 +119,7 @@ mod tests {
             other: 0,
             queue_fill: 0.0,
             queue_size: 0,
+            has_overflowed: false,
             bytes: 0,
         };
         let export = Export {

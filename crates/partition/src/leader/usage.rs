@@ -327,6 +327,7 @@ fn counters(component: ComponentSample) -> Option<Counters> {
         other: component.other,
         queue_fill: component.queue_fill,
         queue_size: component.queue_size,
+        has_overflowed: component.has_overflowed,
         bytes: component.bytes,
     })
 }

@@ -209,8 +209,8 @@ fn a_restart_with_a_full_disk_does_not_state_zero() {
     };
     wait_at_most(ARRIVAL, || lost() == 0);
     println!("| {} never arrived", lost());
-    // The collector counts each refused attempt of a sender as a drop, so the number has no upper bound here.
-    assert!(outcome.stated.unknown_agents == 1 || outcome.stated.records >= lost().max(1));
+    // The collector counts each refused attempt of a sender as a drop, but not the stored requests that it discards.
+    assert_eq!(outcome.stated.unknown_agents, 1);
     assert!(!printed(&host, &outcome).contains("no data lost"));
 }
 

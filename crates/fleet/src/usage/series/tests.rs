@@ -55,6 +55,7 @@ fn counters(kind: Kind, id: &str, passed: u64, other: u64) -> Counters {
         other,
         queue_fill: 0.0,
         queue_size: 0,
+        has_overflowed: false,
         bytes: 0,
     }
 }
