@@ -21,6 +21,21 @@ fn the_rules_hold_for_stored_evidence() {
 }
 
 #[test]
+fn lost_and_late_exports_leave_no_leak_in_clean_time() {
+    for (seed, case) in [
+        (
+            25,
+            "a collector starts and ends during the first of two failovers",
+        ),
+        (39, "a killed pod is forgotten before a failover"),
+        (44, "the export before a leak is delayed"),
+        (180, "a collector's only export is lost"),
+    ] {
+        run(Plan::of(seed)).unwrap_or_else(|what| panic!("{case}: {what}"));
+    }
+}
+
+#[test]
 fn planted_bugs_in_stored_evidence_are_caught() {
     for (fault, symptom) in [
         (Fault::MatchesLeaveWithAgent, "stored matches"),

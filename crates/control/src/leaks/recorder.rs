@@ -157,6 +157,7 @@ impl Recorder {
         let mut batch = Batch::new(&*partition.ledger, &self.checkpoint, now_s);
         for tracker in self.trackers.values_mut() {
             tracker.follow_agents(&partition, self.pass);
+            tracker.recall_forgotten(&partition)?;
         }
         while !batch.is_full()
             && let Some((uid, export)) = self.exports.next()

@@ -206,7 +206,10 @@ impl Series {
         let from_ms = process.map_or(counted_ms.max(earliest_ms), |_| earliest_ms);
         let started_ms = process.map_or(from_ms, |process| process.started_ms);
         let times = [started_ms, from_ms, to_ms];
-        let steps = self.count(&export.readings, times, from_zero, layouts);
+        // If the previous export was delayed, a match in this one can be from before that arrived.
+        let delayed_ms = from_ms.saturating_sub(REORDERED_MS).max(started_ms);
+        let examined = [started_ms, counted_ms.max(delayed_ms).min(from_ms), to_ms];
+        let steps = self.count(&export.readings, examined, from_zero, layouts);
         self.record_losses(&export, times);
         let is_adjacent = process.is_some() && (!now.delta || now.start_ms == last.time_ms);
         let has_stopped = export.without_queues && self.had_queues && process.is_some();

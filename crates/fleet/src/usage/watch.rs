@@ -11,8 +11,10 @@ use otelconfig::sensitive::gap::Gap;
 
 /// After a clean stop, a collector that starts within this time is taken to be the next one.
 const RESTART_MS: u64 = 30_000;
+/// The same during an outage of Muster, which would hide a whole collector between the two.
+const UNSEEN_RESTART_MS: u64 = 2_000;
 /// How long a collector can outlive its Supervisor's goodbye.
-const GOODBYE_MS: u64 = 3_000;
+pub const GOODBYE_MS: u64 = 3_000;
 /// How long a collector can take to stop. Meanwhile it still exports, and leaves out each queue that it has closed.
 const STOP_MS: u64 = 30_000;
 /// A request can wait 45 s for its retry while newer ones pass.
@@ -80,6 +82,10 @@ pub struct Watch {
     may_have_stopped: bool,
     /// When a collector was seen to start that has sent no export yet.
     awaited_ms: Option<u64>,
+    /// The start, on the agent's clock, of the first such collector that became healthy.
+    running_ms: Option<u64>,
+    /// From when to when no leader stored what happened to it.
+    unseen_ms: [u64; 2],
     /// Set if its queues can have records from a gap, or with a match.
     holding: Option<Grade>,
     /// Its persistent queues can have records of an earlier agent.
@@ -126,11 +132,22 @@ impl Watch {
             has_stopped: position.has_stopped,
             may_have_stopped: false,
             awaited_ms: position.awaits_export.then_some(position.until_ms),
+            running_ms: None,
+            unseen_ms: [0; 2],
             holding: position.holding,
             may_inherit: position.awaits_export,
             unknown_ms: 0,
             changed_ms: position.until_ms,
             period_ms: u64::MAX,
+        }
+    }
+
+    /// For a resumed watch: the previous leader stored nothing after this time.
+    #[must_use]
+    pub fn unseen_since(self, stored_ms: u64) -> Self {
+        Watch {
+            unseen_ms: [stored_ms, self.counted_ms],
+            ..self
         }
     }
 
@@ -143,7 +160,8 @@ impl Watch {
         let is_exempt = self.setup == Setup::Exempt;
         (is_needed && self.setup != Setup::Undecided).then_some(Position {
             until_ms: if is_exempt { now_ms } else { self.until_ms },
-            has_stopped: self.has_stopped || is_exempt,
+            // The next leader would not know that an outage followed the stop.
+            has_stopped: self.has_stopped && self.until_ms >= self.unseen_ms[1] || is_exempt,
             awaits_export: self.awaited_ms.is_some() || is_exempt,
             holding: self.holding,
         })
@@ -210,6 +228,14 @@ impl Watch {
         (self.awaited_ms, self.changed_ms) = (Some(now_ms), now_ms);
     }
 
+    /// The collector with this start is healthy, so it may have passed records on.
+    pub fn note_running(&mut self, started_ms: u64) {
+        if self.awaited_ms.is_some() && matches!(self.setup, Setup::Counter(_)) {
+            let mut starts = self.running_ms.into_iter().chain([started_ms]);
+            self.running_ms = starts.find(|it| *it >= self.until_ms);
+        }
+    }
+
     /// A collector has crashed or failed to start, and may have run without any export.
     pub fn note_crash(&mut self) {
         (self.has_stopped, self.may_have_stopped) = (false, false);
@@ -270,7 +296,7 @@ impl Watch {
         };
         if self.has_stopped_before(from_ms)
             && lacking.is_none()
-            && from_ms <= self.until_ms + RESTART_MS
+            && self.is_next_collector(export, from_ms)
         {
             self.until_ms = self.until_ms.max(from_ms);
         }
@@ -297,6 +323,7 @@ impl Watch {
         self.may_have_stopped = export.is_first && export.without_queues;
         self.awaited_ms
             .take_if(|it| export.is_first || export.to_ms > *it + LATE_MS);
+        self.running_ms = self.awaited_ms.and(self.running_ms);
         if self.has_stopped || export.is_first {
             self.changed_ms = self.changed_ms.max(if self.has_stopped {
                 export.to_ms
@@ -314,6 +341,21 @@ impl Watch {
     /// Whether the latest export was its collector's last, given when the agent was gone or its next collector began.
     fn has_stopped_before(&self, next_ms: u64) -> bool {
         self.has_stopped || self.may_have_stopped && next_ms <= self.until_ms + GOODBYE_MS + LATE_MS
+    }
+
+    /// Whether no other collector ran between `until_ms` and the one of this export, which began at `from_ms`.
+    fn is_next_collector(&self, export: &Interval, from_ms: u64) -> bool {
+        let is_earlier = |it: u64| it >= self.until_ms && it + JITTER_MS < export.process;
+        let has_missed_one =
+            export.totals_from_ms.is_some() && self.running_ms.is_some_and(is_earlier);
+        let [down_ms, up_ms] = self.unseen_ms;
+        let is_unseen = down_ms < from_ms && self.until_ms < up_ms;
+        let longest_ms = if is_unseen {
+            UNSEEN_RESTART_MS
+        } else {
+            RESTART_MS
+        };
+        !has_missed_one && from_ms <= self.until_ms + longest_ms
     }
 
     fn unexplained(&self) -> Lapse {

@@ -25,6 +25,16 @@ impl Partition {
         idempotency_key: String,
     ) -> Result<(), ProposeError> {
         let at_ms = event.at_ms;
+        let gone_ms = match agent.link() {
+            store::Link::Connected => at_ms,
+            _ => agent.link_since_ms,
+        };
+        // Its last seconds can still become a gap in its family's evidence.
+        let owner = agent.delivery.map(|it| store::Delivery {
+            family: it.family,
+            role: it.role,
+            ..store::Delivery::default()
+        });
         let tombstone = store::Agent {
             uid: agent.uid,
             attributes: agent.attributes,
@@ -32,6 +42,8 @@ impl Partition {
             token_labels: agent.token_labels,
             refused: agent.refused,
             last_seen_ms: at_ms,
+            delivery: owner,
+            link_since_ms: gone_ms,
             ..store::Agent::default()
         };
         let transition = merge::transition(at_ms, "forgotten", "", "", &event.actor);

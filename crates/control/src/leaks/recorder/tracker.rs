@@ -40,10 +40,14 @@ pub(super) struct Tracker {
     /// Earlier time is accounted for, unless an agent has a stored position or has registered since.
     from_ms: u64,
     stored: BTreeMap<Uid, Position>,
+    /// When those positions were stored.
+    stored_ms: u64,
     /// The recorder has seen every export since then.
     counted_ms: u64,
     /// Why the recorder has not seen the time from `from_ms` to `counted_ms`.
     interruption: Gap,
+    /// It continues a recording, and has not looked for the agents that were forgotten meanwhile.
+    must_recall: bool,
     pub has_ended: bool,
 }
 
@@ -141,8 +145,10 @@ impl Tracker {
             } else {
                 stored_positions(recording)
             },
+            stored_ms: stored_s * 1000,
             counted_ms,
             interruption: lapse.gap,
+            must_recall: !begins,
             has_ended: false,
         }
     }
@@ -221,7 +227,11 @@ impl Tracker {
                         && agent.watch.open_since_ms().is_some() => {}
                     None => self.names.end(*uid),
                 }
-                let is_kept = agent.watch.open_since_ms().is_some() || !agent.is_forgotten;
+                // The position of a forgotten agent tells the next leader that its time is accounted for.
+                let position = || agent.watch.position(recording.complete_s * 1000, now_ms);
+                let is_kept = !agent.is_forgotten
+                    || agent.watch.open_since_ms().is_some()
+                    || position().is_some();
                 if !is_kept {
                     self.names.end(*uid);
                 }

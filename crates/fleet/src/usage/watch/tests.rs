@@ -32,6 +32,7 @@ impl Agent {
             to_ms: to_s * 1000,
             is_first,
             queued,
+            process: from_s * 1000,
             totals_from_ms: is_first.then_some(from_s * 1000),
             ..Interval::default()
         };
@@ -63,6 +64,43 @@ fn a_clean_restart_leaves_no_gap_and_a_kill_does() {
             "250-310 watched"
         ]
     );
+}
+
+#[test]
+fn a_collector_whose_only_export_is_lost_leaves_a_gap() {
+    for (starts_s, expected) in [
+        (&[180][..], "180-240 watched"),
+        (&[171, 180], "170-180 no counts"),
+    ] {
+        let mut agent = Agent::new();
+        agent.export([100, 170], true, Queued::Stopped);
+        for start_s in starts_s {
+            agent.0.note_start(start_s * 1000);
+            agent.0.note_running(start_s * 1000);
+        }
+        agent.export([180, 240], true, Queued::Flowing);
+        assert_eq!(agent.1[1], expected);
+    }
+}
+
+#[test]
+fn a_long_pause_between_collectors_is_a_gap_only_during_an_outage() {
+    let stopped = Position {
+        until_ms: 100_000,
+        has_stopped: true,
+        ..Position::default()
+    };
+    for (down_s, start_s, expected) in [
+        (100, 101, "101-170 watched"),
+        (100, 110, "100-110 outage"),
+        (115, 110, "110-170 watched"),
+    ] {
+        let watch = Watch::resume(stopped, Gap::Outage, 120_000).unseen_since(down_s * 1000);
+        let mut agent = Agent::of(watch);
+        agent.2.recovers_matches = true;
+        agent.export([start_s, 170], true, Queued::Flowing);
+        assert_eq!(agent.1[0], expected);
+    }
 }
 
 #[test]

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use fleet::desired_state::Snapshot;
 use fleet::offer::Reported;
 use fleet::protection::Setup;
-use fleet::usage::watch::{Position, Watch};
+use fleet::usage::watch::{GOODBYE_MS, Position, Watch};
 use otelconfig::gaps::Verdict;
 use partition::Partition;
 use partition::client::configs;
-use partition::ledger::table;
+use partition::ledger::{Fatal, table};
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use state::inventory::Row;
+use state::inventory::{Interner, Row};
 
 use super::{Tracked, Tracker};
 use crate::leaks::examiner::Examined;
@@ -39,6 +39,18 @@ impl Tracked {
             _ => self.watch.disconnect(row.link_since_ms),
         }
         self.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+    }
+
+    fn follow_collector(&mut self, row: &Row, has_restarted: bool, now_ms: u64) {
+        if has_restarted {
+            self.watch.note_start(now_ms);
+        }
+        if row.healthy {
+            self.watch.note_running(row.started_ms);
+        }
+        if row.crashed().is_some() || matches!(row.reported, Some((_, Reported::Failed))) {
+            self.watch.note_crash();
+        }
     }
 
     /// A new agent's `first` config can last less than a pass, so it comes from its record.
@@ -102,6 +114,30 @@ impl Tracker {
         }
     }
 
+    /// Follows the agents that were forgotten before the previous leader had stored the end of their time.
+    pub fn recall_forgotten(&mut self, partition: &Partition) -> Result<(), Fatal> {
+        if !std::mem::take(&mut self.must_recall) {
+            return Ok(());
+        }
+        let (view, snapshot) = (partition.ledger.view()?, partition.snapshot());
+        let unreported = vec![Verdict::unreported(); self.rules.demands().0.len()];
+        for tombstone in view.scan::<store::Agent>(table::TOMBSTONE, &[]) {
+            let (_, version, record) = tombstone?;
+            let Ok(uid) = Uid::from_wire(&record.uid) else {
+                continue;
+            };
+            let accounted_ms = self.stored.get(&uid).map_or(self.from_ms, |it| it.until_ms);
+            if record.link_since_ms + GOODBYE_MS <= accounted_ms || self.agents.contains_key(&uid) {
+                continue;
+            }
+            let mut row = Row::new(uid, version, &record, &mut Interner::default());
+            row.link = Link::Connected;
+            self.follow((partition, &snapshot), &row, &unreported, accounted_ms);
+            self.mark_forgotten(uid, record.link_since_ms);
+        }
+        Ok(())
+    }
+
     fn follow(
         &mut self,
         (partition, snapshot): (&Partition, &Snapshot),
@@ -140,12 +176,7 @@ impl Tracker {
         if has_changed && let Some(ended) = agent.watch.set(setup, since_ms, now_ms) {
             self.add(row.uid, &agent, ended, 0);
         }
-        if has_restarted {
-            agent.watch.note_start(now_ms);
-        }
-        if row.crashed().is_some() || matches!(row.reported, Some((_, Reported::Failed))) {
-            agent.watch.note_crash();
-        }
+        agent.follow_collector(row, has_restarted, now_ms);
         agent.detail = judgement.standing.gap().map_or("", |it| short(it.1)).into();
         (agent.group, agent.is_forgotten) = (group, false);
 
@@ -190,7 +221,7 @@ impl Tracker {
                 ..Position::default()
             });
             position.awaits_export |= row.started_ms > position.until_ms;
-            Watch::resume(position, self.interruption, self.counted_ms)
+            Watch::resume(position, self.interruption, self.counted_ms).unseen_since(self.stored_ms)
         };
         Tracked {
             watch,
@@ -222,8 +253,12 @@ impl Tracker {
                 previous_ms,
             );
         }
+        self.mark_forgotten(uid, self.now_ms);
+    }
+
+    fn mark_forgotten(&mut self, uid: Uid, gone_ms: u64) {
         if let Some(agent) = self.agents.get_mut(&uid) {
-            agent.watch.disconnect(self.now_ms);
+            agent.watch.disconnect(gone_ms);
             agent.is_forgotten = true;
         }
     }
