@@ -82,6 +82,7 @@ fn waiting() -> Vec<Reason> {
         SharedRegression { agents: 1, peers: 20, total: 27 };
         Backlog { agents: 2, duration_ms: 240_000 };
         Undelivered { agents: 1 };
+        Difference { detail: "Source file_log/app fell from 24 to 3.0 logs/s on 1 of 1 updated agent" };
         CheckPending { name: "promql `up == 1`", duration_ms: 0 };
         CheckPending { name: "promql `up == 1`", duration_ms: 600_000 };
         CheckInconclusive { name: "promql `up == 1`", detail: "no response within 5 s" };
@@ -124,6 +125,7 @@ fn causes() -> Vec<Reason> {
         Started { agents: 30 };
         NoProgress { duration_ms: 900_000 };
         DeadlineMissed { duration_ms: 7_200_000 };
+        Unexplained { detail: "Source file_log/app fell from 24 to 3.0 logs/s on 1 of 1 updated agent" };
         Completed { agents: 30, total: 30, revision: 2 };
         Completed { agents: 28, total: 30, revision: 2 };
         Completed { agents: 1, total: 1, revision: 2 };

@@ -93,6 +93,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `Waiting up to ${time(r.durationMs)} for ${agents(r.agents)} to send a backlog, which a restart would drop`,
   [Kind.UNDELIVERED]: (r) =>
     `${are(r.agents)} not delivering all data since the update. Wait, roll back, or halt and resume to accept that`,
+  [Kind.DIFFERENCE]: (r) => r.message,
   [Kind.CHECK_PENDING]: (r) =>
     `Waiting for a result from check ${r.name}${r.durationMs > 0n ? ` (the last is ${time(r.durationMs)} old)` : ''}`,
   [Kind.CHECK_INCONCLUSIVE]: (r) => `Check ${r.name} is undecided and will be retried${aside(r.detail)}`,
@@ -128,6 +129,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.STARTED]: (r) => `Started on ${agents(r.agents)}`,
   [Kind.NO_PROGRESS]: (r) => `Paused after ${time(r.durationMs)} without progress`,
   [Kind.DEADLINE_MISSED]: (r) => `Did not pass within its deadline of ${time(r.durationMs)}`,
+  [Kind.UNEXPLAINED]: (r) => r.message,
   [Kind.COMPLETED]: completed,
   [Kind.LEFT_OUT_BY_KEY]: (r) =>
     `${plural(r.agents, 'agent was', 'agents were')} left out by a variables key that changed or has no row. Restore the key, add a row, or accept the change of owner`,

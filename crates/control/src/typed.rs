@@ -183,6 +183,7 @@ pub fn waiting_kind(waiting: &Waiting) -> api::WaitingKind {
         Waiting::FailuresRemain { .. }
         | Waiting::ManualApproval { .. }
         | Waiting::Promotion
+        | Waiting::Difference { .. }
         | Waiting::Approvals { .. }
         | Waiting::LacksOverlay { .. }
         | Waiting::Decision

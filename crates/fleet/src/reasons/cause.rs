@@ -67,6 +67,8 @@ pub enum Cause {
         time(duration_ms)
     )]
     DeadlineMissed { duration_ms: u64 },
+    #[error("{detail}. Paused, because the change does not explain that")]
+    Unexplained { detail: String },
     #[error("{} r{revision}", completed(agents, total))]
     Completed {
         agents: u64,

@@ -140,6 +140,8 @@ pub enum Waiting {
         count_verb(agents, "is", "are")
     )]
     Undelivered { agents: u64 },
+    #[error("{detail}. Waiting for an operator to accept that or to undo the change")]
+    Difference { detail: String },
     /// `duration_ms` is the age of the last result, if there was one.
     #[error("Waiting for a result from check {name}{}", clause(duration_ms, format!(" (the last is {} old)", time(duration_ms))))]
     CheckPending { name: String, duration_ms: u64 },

@@ -220,6 +220,7 @@ impl Measured {
                 evidence::resources,
                 sample.resources_accepted,
             ),
+            comparison: None,
             cost: view::cost(wave.cost()),
             volumes: view::changes(&wave),
             leaks: leaks.map(|it| view::check(it.report(), sample.leaks_accepted)),

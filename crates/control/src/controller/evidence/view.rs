@@ -29,6 +29,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         _ => api::Outcome::Pass,
     };
     api::CheckEvidence {
+        asks: false,
         errors: vec![],
         errors_not_collected: false,
         missing_agents: missing.len() as u32,
