@@ -25,6 +25,18 @@ pub(crate) fn share(declared: &BTreeMap<String, u32>, keys: &[&str]) -> f64 {
     })
 }
 
+/// The role and the component's ID, if this key of a family's shares names a component.
+pub(crate) fn component(key: &str) -> Option<(&str, &str)> {
+    key.split_once('/').filter(|(_, id)| !SIGNALS.contains(id))
+}
+
+/// Whether the processor with this ID is a filter or a sampler.
+pub fn is_filter(id: &str) -> bool {
+    FILTERS
+        .iter()
+        .any(|it| is_same_type(Kind::Processor, it, type_of(id)))
+}
+
 /// The signal and ID of each filter or sampler that a change puts in the way of data that was exported before.
 pub fn new_filters<'a>(before: &Value, after: &'a Value) -> BTreeSet<(&'a str, &'a str)> {
     let (before, after) = (Config::of(before), Config::of(after));
@@ -82,12 +94,8 @@ fn predecessor<'a>(
 }
 
 fn filters(pipeline: Pipeline<'_>) -> impl Iterator<Item = &str> {
-    let is_filter = |id: &&str| {
-        FILTERS
-            .iter()
-            .any(|it| is_same_type(Kind::Processor, it, type_of(id)))
-    };
-    pipeline.stage(Kind::Processor).visible().filter(is_filter)
+    let processors = pipeline.stage(Kind::Processor).visible();
+    processors.filter(|id| is_filter(id))
 }
 
 #[cfg(test)]
