@@ -9,7 +9,7 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 7] = [
+pub const SUBSCRIBABLE: [EventType; 8] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
@@ -17,6 +17,7 @@ pub const SUBSCRIBABLE: [EventType; 7] = [
     EventType::CoverageGap,
     EventType::PolicyViolated,
     EventType::DataLost,
+    EventType::SourceStopped,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -29,6 +30,7 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::CoverageGap => "coverage.gap",
         EventType::PolicyViolated => "policy.violated",
         EventType::DataLost => "data.lost",
+        EventType::SourceStopped => "source.stopped",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

@@ -175,6 +175,8 @@ fn conditions() -> Vec<Reason> {
         Upgrading { name: "0.160.0", detail: "downloading (40%)" };
         NotUpgraded { name: "0.160.0", detail: "it reports 0.158.0 and does not accept packages" };
         LosingData { name: "exporter otlp (logs)", limit: 3, detail: "" };
+        Backlogged { name: "exporter otlp (logs)", detail: "exporter otlp has 20,050 logs queued" };
+        SourceStopped { name: "receiver file_log (logs)", detail: "receiver file_log has taken no logs for 5m" };
     }
 }
 

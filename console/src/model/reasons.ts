@@ -172,6 +172,8 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.LOSING_DATA]: (r) =>
     capitalize(r.detail) ||
     `Losing data: ${r.name || 'an exporter'} has failed or stalled for ${count(r.limit)} intervals or more`,
+  [Kind.BACKLOGGED]: (r) => capitalize(r.message),
+  [Kind.SOURCE_STOPPED]: (r) => capitalize(r.message),
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */

@@ -16,6 +16,7 @@ export const EVENTS = [
   EventType.COVERAGE_GAP,
   EventType.POLICY_VIOLATED,
   EventType.DATA_LOST,
+  EventType.SOURCE_STOPPED,
 ]
 
 export function AddWebhook({ onSecret }: { onSecret: (issued: Issued) => void }) {

@@ -93,6 +93,8 @@ enum Event {
     Violation,
     #[value(name = "data.lost")]
     DataLost,
+    #[value(name = "source.stopped")]
+    SourceStopped,
 }
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
@@ -159,6 +161,7 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Event::Gap => EventType::CoverageGap,
         Event::Violation => EventType::PolicyViolated,
         Event::DataLost => EventType::DataLost,
+        Event::SourceStopped => EventType::SourceStopped,
     });
     let request = api::AddWebhookRequest {
         name: args.name,

@@ -58,6 +58,10 @@ pub enum AgentCondition {
         /// Set only while the data waits on disk. Clients then show it in place of the released sentence.
         detail: String,
     },
+    #[error("backlog: {detail}")]
+    Backlogged { name: String, detail: String },
+    #[error("source stopped: {detail}")]
+    SourceStopped { name: String, detail: String },
 }
 
 impl AgentCondition {
