@@ -112,4 +112,10 @@ impl store::Rollout {
         let decode = |bytes: &Vec<u8>| Reason::decode(bytes.as_slice()).ok();
         self.causes.iter().filter_map(decode).collect()
     }
+
+    /// The difference for which it has paused, if it has.
+    pub fn question(&self) -> Option<Reason> {
+        let reasons = (self.state() == store::RolloutState::Paused).then(|| self.reasons())?;
+        (reasons.into_iter()).find(|it| it.kind() == ReasonKind::Unexplained)
+    }
 }

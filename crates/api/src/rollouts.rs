@@ -110,6 +110,11 @@ impl Api {
         let is_parent = stored.overlay.is_some();
         let mut waiting = self.node.waiting.of(&stored.id);
         waiting.extend(self.manual_checks_of_children(stored));
+        waiting.extend(self.question_of_children(stored));
+        if stored.question().is_some() {
+            // Its cause already asks, and a resume is no answer.
+            waiting.retain(|it| it.reason != fleet::reasons::Waiting::Decision);
+        }
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());
         let waiting_reasons: Vec<_> = waiting.map(typed::waiting).collect();
         let mut shown = api::Rollout {

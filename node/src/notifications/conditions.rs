@@ -213,6 +213,10 @@ fn approvals(node: &Node) -> Vec<Condition> {
                     }))
                 }
                 RolloutState::Running => running.push((stored.clone(), documents.domain(stored))),
+                RolloutState::Paused => {
+                    let parent = documents.rollouts.get(&stored.parent);
+                    found.extend(difference(stored, parent.map(|it| &*it.value)));
+                }
                 _ => {}
             }
         }
@@ -265,6 +269,19 @@ fn promotions(rollout: &store::Rollout, waiting: &[Located<Waiting>]) -> Vec<Con
     let due = waiting.iter().filter(|it| it.reason == Waiting::Promotion);
     due.map(|it| approval(rollout, "promotion", &it.to_string(), &command))
         .collect()
+}
+
+/// A family that an overlay's rollout has started asks through that `parent`.
+fn difference(paused: &store::Rollout, parent: Option<&store::Rollout>) -> Option<Condition> {
+    let question = paused.question()?.sentence();
+    let reason = match parent {
+        Some(_) => format!("family {}, {question}", paused.family),
+        None => question,
+    };
+
+    let asking = parent.unwrap_or(paused);
+    let command = format!("muster rollout promote {}", asking.id);
+    Some(approval(asking, "difference", &reason, &command))
 }
 
 fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -> Condition {
@@ -375,5 +392,33 @@ fn violation(of: &GroupKey, group: &Group) -> Condition {
             "examples": examples,
             "detail": one_line(&group.detail),
         }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_difference_is_announced_with_the_command_that_accepts_it() {
+        let rollout = |id: &str, family: &str| store::Rollout {
+            id: id.into(),
+            family: family.into(),
+            state: RolloutState::Paused.into(),
+            ..Default::default()
+        };
+        let (mut paused, parent) = (rollout("r1", "web"), rollout("r0", "overlay/mask"));
+        assert!(difference(&paused, None).is_none());
+
+        let detail = "Source otlp fell".to_owned();
+        paused.set_reasons([fleet::reasons::Cause::Unexplained { detail }.into()]);
+        for (parent, command, start) in [
+            (None, "muster rollout promote r1", "Source otlp fell"),
+            (Some(&parent), "muster rollout promote r0", "family web, "),
+        ] {
+            let data = difference(&paused, parent).unwrap().data;
+            assert_eq!([&data["kind"], &data["command"]], ["difference", command]);
+            assert!(data["reason"].as_str().unwrap().starts_with(start));
+        }
     }
 }

@@ -33,6 +33,14 @@ impl Api {
         checks
     }
 
+    /// The difference for which one of a parent's children has paused. `None` for any other rollout.
+    pub(super) fn question_of_children(&self, parent: &store::Rollout) -> Option<Located<Waiting>> {
+        let documents = self.node.control.read();
+        let children = listed(parent).iter();
+        let children = children.filter_map(|it| documents.rollouts.get(&it.child));
+        question(children.map(|it| &*it.value)).map(Into::into)
+    }
+
     /// The fields of a parent that come from its families.
     pub(super) fn count_families(
         &self,
@@ -92,6 +100,20 @@ impl Api {
             ..api::Rollout::default()
         }
     }
+}
+
+/// One promotion answers all children, so only the first is quoted.
+fn question<'a>(children: impl Iterator<Item = &'a store::Rollout>) -> Option<Waiting> {
+    let mut asking = children.filter_map(|it| Some((&it.family, it.question()?)));
+    let (family, first) = asking.next()?;
+    let others = match asking.count() {
+        0 => String::new(),
+        1 => ", and 1 other family has paused too".to_owned(),
+        others => format!(", and {others} other families have paused too"),
+    };
+
+    let detail = format!("{} in family {family}{others}", first.detail);
+    Some(Waiting::Difference { detail })
 }
 
 fn add_counts(view: &mut api::FamilyProgress, child: &store::Rollout, counts: &Counts) {
@@ -177,7 +199,39 @@ fn family_view(
 
 #[cfg(test)]
 mod tests {
+    use fleet::reasons::Cause;
+
     use super::*;
+
+    #[test]
+    fn a_parent_asks_for_the_children_that_have_paused_for_a_difference() {
+        let child = |family: &str, state: store::RolloutState, cause: &Cause| {
+            let mut child = store::Rollout {
+                family: family.into(),
+                state: state.into(),
+                ..Default::default()
+            };
+            child.set_reasons([cause.clone().into()]);
+            child
+        };
+        let unexplained = Cause::Unexplained {
+            detail: "Source otlp fell".into(),
+        };
+        let stuck = Cause::NoProgress { duration_ms: 1 };
+        let children = [
+            child("db", store::RolloutState::Paused, &stuck),
+            child("edge", store::RolloutState::Halted, &unexplained),
+            child("web", store::RolloutState::Paused, &unexplained),
+            child("shop", store::RolloutState::Paused, &unexplained),
+        ];
+
+        assert_eq!(question(children[..2].iter()), None);
+        let detail = "Source otlp fell in family web, and 1 other family has paused too".into();
+        assert_eq!(
+            question(children.iter()),
+            Some(Waiting::Difference { detail })
+        );
+    }
 
     #[test]
     fn a_family_that_was_open_at_the_rollback_shows_the_revision_that_it_runs() {

@@ -17,7 +17,7 @@ pub struct Until {
     /// Stop waiting and exit with 7 after this long, e.g. 90s or 2h; the rollout continues
     #[arg(long, value_name = "DURATION", value_parser = proto::duration::parse)]
     pub timeout: Option<Duration>,
-    /// Keep watching if the rollout halts
+    /// Keep watching if the rollout halts, or pauses for a difference
     #[arg(long)]
     pub follow: bool,
 }

@@ -103,9 +103,9 @@ pub enum Command {
         after_help = "A family whose rollout has begun is rolled back. The certificate lists each skipped family with the\nreason, and `muster compliance` lists its agents.\n\nExample:\n  muster rollout skip overlay/personal-data legacy --reason 'frozen until the audit ends'"
     )]
     Skip(SkipArgs),
-    /// Let a rollout go on past a `promote` step or a manual approval
+    /// Let a rollout go on past a `promote` step, a manual approval or an unexplained difference
     #[command(
-        after_help = "You can promote a rollout that you started. A wave that is promoted early still has to soak and\npass its other checks.\n\nExamples:\n  muster rollout promote pii-redaction --reason 'staging looks good'\n  muster rollout promote pii-redaction --wait\n  muster rollout promote pii-redaction --check sre-on-call"
+        after_help = "You can promote a rollout that you started. A wave that is promoted early still has to soak and\npass its other checks.\n\nIf the rollout has paused for a difference that the change does not explain, this accepts the\ndifference for its later waves too. `muster rollout get` shows the figures.\n\nExamples:\n  muster rollout promote pii-redaction --reason 'staging looks good'\n  muster rollout promote pii-redaction --wait\n  muster rollout promote pii-redaction --check sre-on-call"
     )]
     Promote(PromoteArgs),
     /// Pass a manual approval check so that the rollout can continue

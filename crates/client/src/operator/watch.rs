@@ -17,7 +17,7 @@ use crate::operator::diagnose::http_status;
 use crate::operator::names;
 use crate::operator::rollout::{self, Until};
 use crate::output::{Output, notice, now_ms};
-use crate::render::beside::commands::{controlled_by, undo};
+use crate::render::beside::commands::{asks, controlled_by, undo};
 use crate::render::text::{clean, timestamp};
 use crate::render::{Style, beside, frame, progress, rollout as render};
 
@@ -298,12 +298,13 @@ impl Screen {
     }
 }
 
-/// Whether nothing more will happen: it ended, or it halted and is not rolling back by itself.
+/// Whether nothing more will happen: it ended, it asks, or it halted and is not rolling back by itself.
 fn is_over(rollout: &Rollout, through_halts: bool) -> bool {
     use RolloutState::{Aborted, Completed, Halted, RolledBack, Superseded};
     match rollout_state(rollout) {
         Completed | RolledBack | Aborted | Superseded => true,
         Halted => !through_halts && rollout.rolling_back.is_empty(),
+        _ if asks(rollout) => !through_halts,
         // A newer server may have other final states.
         _ => rollout.ended_ms != 0,
     }
@@ -314,6 +315,16 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
         return Ok(());
     }
     let (id, family) = (clean(&last.id), clean(&last.family));
+    if asks(last) {
+        let undo = clean(&undo(last));
+        let message = format!(
+            "rollout {id} of {family} has paused for a difference that the change does not explain"
+        );
+        return Err(Failure::new(Code::NotCompleted, message).hint(format!(
+            "go on: muster rollout promote {id}\nundo:  muster {undo}"
+        )));
+    }
+
     let failure = Failure::new(
         Code::NotCompleted,
         format!(
@@ -358,6 +369,17 @@ mod tests {
             state: state.into(),
             ..Default::default()
         }
+    }
+
+    #[test]
+    fn a_question_ends_a_wait_and_another_pause_does_not() {
+        let mut paused = rollout("paused");
+        assert!(!is_over(&paused, false));
+
+        let detail = "Source otlp fell".to_owned();
+        paused.causes = vec![fleet::reasons::Cause::Unexplained { detail }.into()];
+        assert!(is_over(&paused, false) && !is_over(&paused, true));
+        assert_eq!(verdict(&paused).unwrap_err().code(), Code::NotCompleted);
     }
 
     #[test]

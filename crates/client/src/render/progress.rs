@@ -52,15 +52,15 @@ pub fn in_progress(now: &Rollout) -> Vec<String> {
     lines
 }
 
-/// New errors, obstacles and commands.
+/// New differences, errors, obstacles and commands.
 fn notes(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = delivery::new_differences(before, now, style);
     // Only at the end, since these figures change with every agent.
     if now.ended_ms != 0 && before.is_none_or(|before| before.ended_ms == 0) {
         // Where every agent converged, the timestamps of the waves already say when.
         let took = now.window.as_ref().filter(|it| style.wide || it.open > 0);
         lines.extend(took.and_then(|took| window(took, style)));
-        lines.extend(delivery::lines(now, style));
+        lines.extend(delivery::totals(now, style));
         lines.extend(unconfirmed(now));
         lines.extend(now.packages.as_ref().map(upgrade::progress));
     }

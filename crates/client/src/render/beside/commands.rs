@@ -16,6 +16,7 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
     // The state is known before the controller has found out what the rollout waits for.
     let by_state = match rollout_state(rollout) {
         RolloutState::AwaitingApproval => vec![kind(Kind::Approvals)],
+        RolloutState::Paused if asks(rollout) => vec![kind(Kind::Difference)],
         RolloutState::Paused | RolloutState::Halted => {
             [&rollout.causes[..], &[kind(Kind::Decision)]].concat()
         }
@@ -33,6 +34,18 @@ pub fn commands(rollout: &Rollout) -> Vec<String> {
     }
     lines.extend(for_overlay(rollout).map(|line| clean(&line)));
     lines
+}
+
+/// Whether it, or one of an overlay's families, has paused for a difference that the change does not explain.
+pub fn asks(rollout: &Rollout) -> bool {
+    let has = |reasons: &[Reason], kind| reasons.iter().any(|it| it.kind() == kind);
+    match rollout.overlay {
+        Some(_) => has(&waits(rollout), Kind::Difference),
+        None => {
+            rollout_state(rollout) == RolloutState::Paused
+                && has(&rollout.causes, Kind::Unexplained)
+        }
+    }
 }
 
 /// How to get past a family that waits for something else, and what follows the rollout of an overlay.
@@ -88,6 +101,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         ],
         Kind::LeftOutByKey => vec![("accept a key", "agents owner AGENT --accept".to_owned())],
         Kind::Promotion => vec![("promote", format!("rollout promote {id}")), roll_back],
+        Kind::Difference => vec![("go on", format!("rollout promote {id}")), roll_back],
         Kind::Decision => vec![("resume", format!("rollout resume {lead}")), roll_back],
         Kind::FamilyStopped => vec![
             ("see why", format!("rollout get {}", reason.family)),
@@ -160,8 +174,11 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
         Kind::LosingData => Some(format!(
-            "the cause is under \"Logged\" if its family sets `telemetry.errors`; `muster agents usage {uid}` names the exporter"
+            "the cause is under \"Logged\" if its family sets `telemetry.errors`; `muster agents usage {uid}` shows each component"
         )),
+        Kind::SourceStopped => Some(
+            "check that the source still has data and that the collector may read it".to_owned(),
+        ),
         _ => None,
     }
 }
@@ -196,6 +213,34 @@ mod tests {
             ]
         );
         assert_eq!(commands(&running()), [""; 0]);
+    }
+
+    #[test]
+    fn a_question_has_one_command_to_go_on_and_one_to_undo() {
+        let detail = || "Source otlp fell".to_owned();
+        let unexplained = Cause::Unexplained { detail: detail() };
+        let paused = Rollout {
+            causes: vec![Located::wave("agent", 0, unexplained).into()],
+            waiting_reasons: vec![],
+            ..in_state(RolloutState::Paused)
+        };
+        let parent = Rollout {
+            overlay: Some(Default::default()),
+            waiting_reasons: waiting_for([Waiting::Difference { detail: detail() }.into()]),
+            ..running()
+        };
+
+        for rollout in [paused, parent] {
+            assert!(asks(&rollout));
+            assert_eq!(
+                commands(&rollout),
+                [
+                    "to go on: muster rollout promote r1",
+                    "to undo: muster rollout undo r1"
+                ]
+            );
+        }
+        assert!(!asks(&in_state(RolloutState::Paused)));
     }
 
     #[test]

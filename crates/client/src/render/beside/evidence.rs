@@ -35,6 +35,7 @@ pub fn check(
     let observed = specs.any(|spec| spec.kind() == kind && spec.observe);
     let (tone, outcome) = match evidence.outcome() {
         _ if evidence.accepted => (Tone::InProgress, "overridden by an operator"),
+        _ if evidence.asks => (Tone::InProgress, "needs a decision"),
         Outcome::Pass if evidence.passed == 0 => (Tone::InProgress, "skipped"),
         Outcome::Pass => (Tone::Good, "passed"),
         Outcome::Fail => (
