@@ -2,7 +2,7 @@
 
 use proto::api;
 
-use crate::render::agents::{conditions, health, last_seen};
+use crate::render::agents::{delivery, health, last_seen};
 use crate::render::beside::commands::for_condition;
 use crate::render::health::{problems, tree};
 use crate::render::table::{facts, table};
@@ -137,7 +137,14 @@ fn head(agent: &api::Agent, response: &api::AgentDetail, style: &Style) -> Strin
         ("State", style.state(&agent.state)),
         ("Health", style.paint(tone, &health)),
         ("Error", style.paint(Tone::Bad, &clean(&agent.error))),
-        ("Conditions", clean(&conditions(agent).join("; "))),
+        (
+            "Delivery",
+            delivery::describe(agent.delivery_status.as_ref(), style),
+        ),
+        (
+            "Conditions",
+            clean(&delivery::other_conditions(agent).join("; ")),
+        ),
         ("To fix", clean(&fixes.collect::<Vec<_>>().join("; "))),
         ("Last seen", last_seen(agent)),
         (

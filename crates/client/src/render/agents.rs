@@ -1,5 +1,6 @@
 //! The output of `muster agents list`.
 
+pub mod delivery;
 pub mod usage;
 
 use comfy_table::Cell;
@@ -76,36 +77,28 @@ pub fn list_note(response: &api::ListAgentsResponse) -> Option<String> {
 
 /// A disconnected agent's last health report is outdated, so its health is shown as unknown.
 pub fn health(agent: &api::Agent) -> (Tone, String) {
-    match (agent.healthy, agent.health_status.is_empty()) {
-        _ if is_disconnected(agent) => (Tone::Quiet, "unknown".to_owned()),
-        _ if queuing_on_disk(agent).is_some() => (Tone::Bad, "queuing on disk".to_owned()),
-        _ if is_losing_data(agent) => (Tone::Bad, "losing data".to_owned()),
-        (true, _) => (Tone::Good, "healthy".to_owned()),
-        (false, true) => (Tone::Bad, "unhealthy".to_owned()),
-        (false, false) => (
+    if is_disconnected(agent) {
+        return (Tone::Quiet, "unknown".to_owned());
+    }
+
+    // A collector's own bad report says more than a warning about delivery.
+    let alarm = delivery::alarm(agent).filter(|it| agent.healthy || matches!(it.0, Tone::Bad));
+    match (alarm, agent.healthy, agent.health_status.is_empty()) {
+        (Some((tone, label)), ..) => (tone, label.to_owned()),
+        (None, true, _) => (Tone::Good, "healthy".to_owned()),
+        (None, false, true) => (Tone::Bad, "unhealthy".to_owned()),
+        (None, false, false) => (
             Tone::Bad,
             format!("unhealthy ({})", clean(&agent.health_status)),
         ),
     }
 }
 
-fn is_losing_data(agent: &api::Agent) -> bool {
-    let mut conditions = agent.condition_reasons.iter();
-    conditions.any(|it| it.kind() == api::ReasonKind::LosingData)
-}
-
-fn queuing_on_disk(agent: &api::Agent) -> Option<&api::Reason> {
-    let mut conditions = agent.condition_reasons.iter();
-    conditions.find(|it| it.kind() == api::ReasonKind::LosingData && !it.detail.is_empty())
-}
-
-/// The server's sentence begins with `losing data` even if the data waits on disk, because released clients match that.
-pub fn conditions(agent: &api::Agent) -> Vec<String> {
-    let text = |condition: &String| match queuing_on_disk(agent) {
-        Some(it) if it.message == *condition => it.detail.clone(),
-        _ => condition.clone(),
-    };
-    agent.conditions.iter().map(text).collect()
+/// The problems with delivery, then the other conditions.
+fn conditions(agent: &api::Agent) -> Vec<String> {
+    let problems = agent.delivery_status.iter().flat_map(|it| &it.problems);
+    let problems = problems.map(|it| it.summary.clone());
+    problems.chain(delivery::other_conditions(agent)).collect()
 }
 
 fn is_disconnected(agent: &api::Agent) -> bool {
@@ -301,17 +294,5 @@ db-2    0.160.0   linux/amd64   -              unassigned   unhealthy (StatusFat
             "{note}"
         );
         assert!(note.contains("1 partition could not be queried"), "{note}");
-    }
-
-    #[test]
-    fn data_that_waits_on_disk_is_an_alarm_but_no_loss() {
-        use fleet::reasons::AgentCondition;
-        for (is_on_disk, expected) in [(true, "queuing on disk"), (false, "losing data")] {
-            let (mut agent, name) = (agent(), "exporter otlp (logs)".to_owned());
-            agent.add_conditions([AgentCondition::undelivered(name, 3, is_on_disk)]);
-            assert!(matches!(health(&agent), (Tone::Bad, text) if text == expected));
-            assert_eq!(conditions(&agent).concat().contains("losing"), !is_on_disk);
-            assert!(agent.conditions.concat().contains("losing data: exporter"));
-        }
     }
 }

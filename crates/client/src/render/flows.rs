@@ -98,6 +98,13 @@ fn row(
     cells.extend(bytes);
     let notes = [
         (traffic.losing > 0).then(|| format!("{} failing to deliver", thousands(traffic.losing))),
+        (traffic.backlog > 0).then(|| format!("{} with a backlog", thousands(traffic.backlog))),
+        (traffic.source_stopped > 0).then(|| {
+            format!(
+                "{} with a stopped source",
+                thousands(traffic.source_stopped)
+            )
+        }),
         (traffic.failed > 0.0).then(|| format!("{}/s failed", rate(traffic.failed))),
         (traffic.unmasked > 0).then(|| format!("{} not masked", thousands(traffic.unmasked))),
         of_signal("profiles").map(|_| "has profiles".to_owned()),

@@ -3,6 +3,7 @@
 pub use primitives::wording::{byte_rate, rate};
 use proto::api::{self, UsageComponentKind, UsageInterval, UsageMetric};
 
+use crate::render::agents::delivery;
 use crate::render::table::{facts, table};
 use crate::render::text::{age, assignment, clean, plural, thousands, timestamp};
 use crate::render::{Style, Tone};
@@ -34,6 +35,9 @@ pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, style: &Style
     let has_bytes = has_bytes_column(response, by);
     headers.extend(has_bytes.then_some(">BYTES/S"));
     headers.push("TREND");
+    // A server before 0.6.0 sends no status.
+    let has_status = (response.agents.iter()).any(|it| it.delivery_status.is_some());
+    headers.extend(has_status.then_some("DELIVERY"));
     headers.extend(style.wide.then_some("UID"));
     let row = |agent: &api::AgentUsage| {
         let now = agent.current.unwrap_or_default();
@@ -49,6 +53,8 @@ pub fn top(response: &api::ListTopAgentsResponse, by: UsageMetric, style: &Style
         ];
         row.extend(has_bytes.then(|| byte_rate(now.bytes)));
         row.push(sparkline(&agent.history, |interval| value(interval, by)));
+        let status = agent.delivery_status.as_ref();
+        row.extend(has_status.then(|| status.map_or("-", |it| delivery::label(it).1).to_owned()));
         row.extend(style.wide.then(|| clean(&agent.uid)));
         row
     };
@@ -133,6 +139,10 @@ fn metrics(response: &api::AgentUsageDetail, style: &Style) -> String {
         format!("{line}  {}/s", byte_rate(now.bytes))
     });
     let mut text = facts([
+        (
+            "Delivery",
+            delivery::describe(usage.delivery_status.as_ref(), style),
+        ),
         ("CPU", line(|i| i.cpu_cores, cores, "")),
         ("Memory", line(|i| i.rss_bytes as f64, bytes, "")),
         ("Accepted", line(|i| i.accepted, rate, "/s")),
