@@ -13,7 +13,7 @@ export MUSTER_COLLECTOR := $(CARGO_TARGET_DIR)/otelcol-muster
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 # The releases whose API and stored data must keep working. A rolling upgrade starts from the last.
-RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9
+RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 

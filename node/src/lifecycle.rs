@@ -105,9 +105,7 @@ impl Node {
         };
         let control_ledger = start_group(&store, 0, "control", control.mirror(), &settings).await?;
         if let Some(cluster) = &config.cluster {
-            let documents = control.read();
-            cluster.learn(&documents);
-            cluster.releases().assume(&documents);
+            cluster.learn(&control.read());
         }
         let (notices, _) = broadcast::channel(NOTICE_BATCHES_MAX);
         let first = store.holding(GroupId(1));

@@ -1,41 +1,18 @@
 //! The versions of what the processes of a cluster say to each other: in `Caller` between nodes, in `Hello` of gateways.
 //!
 //! A rolling upgrade starts from the previous release. Each release therefore has a version of its own, and also speaks the
-//! one before. All releases up to 0.4.0 speak version 1, so nodes tell those apart with [`check_release`].
+//! one before. All releases up to 0.4.0 speak version 1.
 
 use std::fmt;
 
-use primitives::selector::Version;
-
 /// The oldest release that can share a cluster with this one.
-pub const PREVIOUS_RELEASE: &str = "0.4.0";
+pub const PREVIOUS_RELEASE: &str = "0.5.0";
 
 /// The version of [`PREVIOUS_RELEASE`].
-pub const LOWEST: u32 = 1;
+pub const LOWEST: u32 = 2;
 
 /// The version of this release.
-pub const HIGHEST: u32 = 2;
-
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{who} runs {release}, and a rolling upgrade starts from {PREVIOUS_RELEASE}: upgrade the cluster to {PREVIOUS_RELEASE} first, \
-     or stop all nodes and gateways and upgrade them together"
-)]
-pub struct Outdated {
-    who: String,
-    release: String,
-}
-
-/// Refuses a release before [`PREVIOUS_RELEASE`].
-pub fn check_release(who: impl fmt::Display, release: &str) -> Result<(), Outdated> {
-    match Version::parse(release) < Version::parse(PREVIOUS_RELEASE) {
-        true => Err(Outdated {
-            who: who.to_string(),
-            release: release.to_owned(),
-        }),
-        false => Ok(()),
-    }
-}
+pub const HIGHEST: u32 = 3;
 
 /// What one side speaks, and understands: all versions between two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,14 +23,21 @@ pub struct Spoken {
 
 /// The other end speaks nothing that is understood here.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "{who} speaks {spoken} of the cluster's protocol and {here} {own}: upgrade the older one first, one release at a time"
-)]
-pub struct Incompatible {
-    who: String,
-    spoken: Spoken,
-    here: String,
-    own: Spoken,
+pub enum Incompatible {
+    #[error(
+        "{who} runs a release before {PREVIOUS_RELEASE}, where a rolling upgrade starts: upgrade the cluster to {PREVIOUS_RELEASE} \
+         first, or stop all nodes and gateways and upgrade them together"
+    )]
+    Older { who: String },
+    #[error(
+        "{who} speaks {spoken} of the cluster's protocol and {here} {}: upgrade the older one first, one release at a time",
+        Spoken::OWN
+    )]
+    Newer {
+        who: String,
+        spoken: Spoken,
+        here: String,
+    },
 }
 
 // === impl Spoken ===
@@ -74,10 +58,6 @@ impl Spoken {
             highest: highest.max(lowest),
         }
     }
-
-    fn meets(self, other: Spoken) -> bool {
-        self.lowest <= other.highest && other.lowest <= self.highest
-    }
 }
 
 impl fmt::Display for Spoken {
@@ -91,19 +71,19 @@ impl fmt::Display for Spoken {
 
 /// Can what `who` says be understood `here`, by this software?
 pub fn check(who: &str, spoken: Spoken, here: &str) -> Result<(), Incompatible> {
-    understood(who, spoken, here, Spoken::OWN)
-}
-
-fn understood(who: &str, spoken: Spoken, here: &str, own: Spoken) -> Result<(), Incompatible> {
-    if spoken.meets(own) {
-        return Ok(());
+    if spoken.highest < LOWEST {
+        return Err(Incompatible::Older {
+            who: who.to_owned(),
+        });
     }
-    Err(Incompatible {
-        who: who.to_owned(),
-        spoken,
-        here: here.to_owned(),
-        own,
-    })
+    if spoken.lowest > HIGHEST {
+        return Err(Incompatible::Newer {
+            who: who.to_owned(),
+            spoken,
+            here: here.to_owned(),
+        });
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -112,44 +92,34 @@ mod tests {
 
     #[test]
     fn a_release_before_the_previous_one_is_refused_with_both_ways_to_upgrade() {
-        for release in ["0.4.0", "0.4.0+gfadbeff9", "0.5.0", "0.10.0"] {
-            assert_eq!(check_release("n2", release), Ok(()));
+        for (lowest, highest) in [(0, 0), (1, 0), (1, 1)] {
+            let refused = check("n2", Spoken::of(lowest, highest), "n1").unwrap_err();
+            assert_eq!(
+                refused.to_string(),
+                "n2 runs a release before 0.5.0, where a rolling upgrade starts: upgrade the cluster to 0.5.0 first, or stop all \
+                 nodes and gateways and upgrade them together"
+            );
         }
+    }
+
+    #[test]
+    fn the_previous_release_and_the_next_one_are_understood() {
+        for (lowest, highest) in [(1, 2), (2, 2), (2, 3), (3, 4)] {
+            assert_eq!(check("n2", Spoken::of(lowest, highest), "n1"), Ok(()));
+        }
+    }
+
+    #[test]
+    fn a_release_after_the_next_one_is_refused_with_what_to_do() {
+        let refused = check("n2", Spoken::of(4, 5), "n1").unwrap_err();
         assert_eq!(
-            check_release("n2", "0.3.0").unwrap_err().to_string(),
-            "n2 runs 0.3.0, and a rolling upgrade starts from 0.4.0: upgrade the cluster to 0.4.0 first, or stop all nodes and \
-             gateways and upgrade them together"
+            refused.to_string(),
+            "n2 speaks versions 4 to 5 of the cluster's protocol and n1 versions 2 to 3: upgrade the older one first, one release at a time"
         );
     }
 
     #[test]
-    fn who_says_nothing_is_of_the_first_version_and_another_version_is_refused_with_what_to_do() {
-        assert_eq!(
-            LOWEST, 1,
-            "0 is the first version, and all that software without ranges knows"
-        );
-        assert_eq!(check("n2", Spoken::of(0, 0), "n1"), Ok(()));
-        assert_eq!(check("n2", Spoken::of(1, 0), "n1"), Ok(()));
-        let refused = check("n2", Spoken::of(3, 0), "n1").unwrap_err().to_string();
-        assert_eq!(
-            refused,
-            "n2 speaks version 3 of the cluster's protocol and n1 versions 1 to 2: upgrade the older one first, one release at a time"
-        );
-    }
-
-    #[test]
-    fn who_speaks_the_version_before_as_well_is_understood_and_who_does_not_any_more_is_refused() {
-        assert_eq!(check("n2", Spoken::of(1, 2), "n1"), Ok(()));
-        let between = |spoken, own| understood("n2", spoken, "n1", own).is_ok();
-        let (first, second, third) = (Spoken::of(1, 1), Spoken::of(1, 2), Spoken::of(2, 3));
-        for (one, other) in [(first, second), (second, third), (second, second)] {
-            assert!(between(one, other) && between(other, one));
-        }
-        assert!(!between(first, third) && !between(third, first));
-        let refused = understood("n2", third, "n1", first).unwrap_err();
-        let said = refused.to_string();
-        assert!(said.starts_with("n2 speaks versions 2 to 3 "), "{said}");
-        // Nonsense is the lowest alone.
+    fn an_inverted_range_is_its_lowest_version_alone() {
         assert_eq!(Spoken::of(3, 2), Spoken::of(3, 3));
     }
 }

@@ -372,6 +372,7 @@ async fn a_node_joins_with_the_certificate_of_any_unused_id() {
         let caller = Some(Caller {
             cluster: "sealed".to_owned(),
             from: says,
+            protocol: proto::protocol::HIGHEST,
             ..Caller::default()
         });
         let greeted = peer.hello(HelloRequest { caller }).await;

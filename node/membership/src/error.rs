@@ -76,8 +76,6 @@ pub enum RegistryError {
     Removed(NodeId),
     #[error("--peer-cert does not name an unused node ID: issue a certificate with `muster certs issue --node {}`", .0.0)]
     Uncertified(NodeId),
-    #[error(transparent)]
-    Outdated(#[from] proto::protocol::Outdated),
     #[error("there is no node {}: list them with `muster cluster status`", .0.0)]
     Unknown(NodeId),
     #[error("node {} has left the cluster already", .0.0)]

@@ -35,7 +35,6 @@ pub async fn register(
     preferred: Option<NodeId>,
     is_certified: impl Fn(NodeId) -> bool + Send + Sync,
 ) -> Result<NodeId, RegistryError> {
-    proto::protocol::check_release("the node that wants to join", &request.version)?;
     let (local, caller) = (peers.local(), request.caller.clone().unwrap_or_default());
     for _ in 0..ATTEMPTS_MAX {
         let (voters, layout) = (control_voters(peers).into_iter(), local.layout());

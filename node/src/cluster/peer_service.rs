@@ -19,7 +19,7 @@ use proto::cluster::{
     ReadIndexReply, ReadIndexRequest, RegisterReply, RegisterRequest, RegisteredNode, SnapshotPart,
 };
 use proto::cluster_id::{self, ClusterId, Foreign};
-use proto::protocol::{self, Spoken};
+use proto::protocol::{self, Incompatible, Spoken};
 use raft::{GroupId, NodeId, ReceiveError, Store};
 use tonic::{Request, Response, Status, Streaming};
 
@@ -114,7 +114,8 @@ impl PeerService {
                 own.node, own.name, caller.cluster
             )));
         }
-        check_protocol(caller, own.node)?;
+        check_protocol(caller, own.node)
+            .map_err(|why| self.cluster.refuse(caller.from, why.to_string()))?;
         if let Err(foreign) = self.is_ours(caller) {
             return Err(self.cluster.refuse(caller.from, foreign.to_string()));
         }
@@ -137,8 +138,6 @@ impl PeerService {
         if !caller.cluster_id.is_empty() && caller.to == own.node.0 {
             self.cluster.was_contacted.store(true, Ordering::Relaxed);
         }
-        let admitted = self.cluster.releases().admit(caller);
-        admitted.map_err(|why| self.cluster.refuse(caller.from, why.to_string()))?;
         Ok(NodeId(caller.from))
     }
 
@@ -199,14 +198,13 @@ pub(crate) fn certificate<T>(request: &Request<T>) -> tls::Peer {
     tls::Peer::of(request.peer_certs().as_deref().map(Vec::as_slice))
 }
 
-fn check_protocol(caller: &Caller, own: NodeId) -> Result<(), Status> {
+fn check_protocol(caller: &Caller, own: NodeId) -> Result<(), Incompatible> {
     let who = match caller.from {
         0 => "the node that wants to join".to_owned(),
         node => NodeId(node).to_string(),
     };
     let spoken = Spoken::of(caller.protocol, caller.protocol_highest);
     protocol::check(&who, spoken, &own.to_string())
-        .map_err(|refused| Status::permission_denied(refused.to_string()))
 }
 
 fn no_group() -> Status {
@@ -236,7 +234,8 @@ impl Peer for PeerService {
         match request.caller.as_ref() {
             // A new node has no ID yet. The registry checks its certificate against the ID that it assigns.
             Some(caller) if caller.from == 0 && caller.cluster == self.cluster.config.name => {
-                check_protocol(caller, self.cluster.config.node)?;
+                check_protocol(caller, self.cluster.config.node)
+                    .map_err(|why| Status::permission_denied(why.to_string()))?;
                 if !is_certified(tls::Name::AnyNode) {
                     let why = "the client certificate does not belong to a node";
                     return Err(Status::permission_denied(why));
@@ -479,6 +478,7 @@ mod tests {
                 cluster: "prod".to_owned(),
                 from: 2,
                 to: 1,
+                protocol: protocol::HIGHEST,
                 ..Caller::default()
             };
             let caller = Some(caller);
@@ -503,6 +503,7 @@ mod tests {
                 cluster: "prod".to_owned(),
                 from: 2,
                 to: 1,
+                protocol: protocol::HIGHEST,
                 cluster_id: id.into(),
                 incarnation,
                 ..Caller::default()
@@ -540,6 +541,7 @@ mod tests {
                 cluster: cluster.to_owned(),
                 from: 2,
                 to,
+                protocol: protocol::HIGHEST,
                 ..Caller::default()
             };
             let refused = service.check(&tls::Peer::of(None), Some(&caller));
@@ -611,21 +613,23 @@ mod tests {
             protocol,
             ..Caller::default()
         };
-        for protocol in [0, 1] {
-            assert!(check_protocol(&speaks(2, protocol), NodeId(1)).is_ok());
-        }
-        let ranges = Caller {
+        let previous = Caller {
             protocol_highest: 2,
             ..speaks(2, 1)
         };
-        assert!(check_protocol(&ranges, NodeId(1)).is_ok());
-        let refused = check_protocol(&speaks(2, 7), NodeId(1)).unwrap_err();
-        assert_eq!(refused.code(), tonic::Code::PermissionDenied);
-        let message = refused.message();
-        assert!(
-            message.starts_with("n2 speaks version 7") && message.contains("n1 versions 1 to 2")
-        );
-        let joins = check_protocol(&speaks(0, 7), NodeId(1)).unwrap_err();
-        assert!(joins.message().starts_with("the node that wants to join"));
+        assert!(check_protocol(&previous, NodeId(1)).is_ok());
+
+        for (caller, expected) in [
+            (speaks(2, 0), "n2 runs a release before 0.5.0"),
+            (speaks(2, 1), "n2 runs a release before 0.5.0"),
+            (
+                speaks(2, 7),
+                "n2 speaks version 7 of the cluster's protocol and n1 versions 2 to 3",
+            ),
+            (speaks(0, 7), "the node that wants to join"),
+        ] {
+            let refused = check_protocol(&caller, NodeId(1)).unwrap_err().to_string();
+            assert!(refused.starts_with(expected), "{refused}");
+        }
     }
 }

@@ -13,14 +13,11 @@ use tokio_util::sync::CancellationToken;
 use super::{replicas, watchdog};
 use crate::cluster::{compare, follow_addresses};
 use crate::local::Node;
-use crate::peers::Cluster;
 use crate::replicas::lock;
 use crate::{denials, idempotency};
 
 const TICK: Duration = Duration::from_secs(1);
 const PRUNE_EVERY: Duration = Duration::from_secs(600);
-
-const VERIFY_RELEASES_EVERY: Duration = Duration::from_secs(1);
 
 /// A replica counts as stale after 5 s. While the controller keeps its pace, none gets older than this.
 const REFRESH_AFTER_MS: u64 = 2_000;
@@ -35,10 +32,7 @@ impl Node {
             "clock",
             every(partition::clock::FOLLOW, stop(), (), follow_clock),
         );
-        if let Some(cluster) = &self.cluster {
-            let verify = Cluster::verify_releases;
-            let verifying = every(VERIFY_RELEASES_EVERY, stop(), cluster.clone(), verify);
-            self.spawn("releases", verifying);
+        if self.cluster.is_some() {
             self.spawn("replicas", replicas::supervise(node(), store, stop()));
             self.spawn("addresses", follow_addresses(node(), stop()));
             self.spawn("membership", run_membership(node(), stop()));

@@ -7,12 +7,11 @@ mod channels;
 pub(crate) mod group;
 pub(crate) mod quotas;
 pub(crate) mod raft;
-mod releases;
 mod remote;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use ::raft::NodeId;
@@ -23,7 +22,6 @@ use tonic::Status;
 
 pub use self::raft::RaftTransport;
 pub use channels::Channels;
-use releases::Releases;
 
 /// Fits a Raft append of 1 MiB or one entry of 4 MiB, with their envelopes.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
@@ -66,7 +64,6 @@ pub struct Cluster {
     pub(crate) refusals: LogOnce,
     /// The reasons for which this node has refused others.
     refused: LogOnce,
-    releases: Mutex<Releases>,
     /// Limits the rate at which this node sends snapshots.
     limiter: raft::RateLimiter,
     /// Whether the cluster uses mutual TLS.
@@ -93,7 +90,6 @@ impl Cluster {
             was_contacted: AtomicBool::new(false),
             refusals: LogOnce::default(),
             refused: LogOnce::default(),
-            releases: Mutex::default(),
             limiter: raft::RateLimiter::default(),
             secured,
         }
@@ -120,10 +116,6 @@ impl Cluster {
         Status::permission_denied(why)
     }
 
-    pub(crate) fn releases(&self) -> MutexGuard<'_, Releases> {
-        self.releases.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether the peer's certificate proves this identity. Always true without TLS.
     pub fn accepts_identity(&self, peer: &tls::Peer, name: tls::Name) -> bool {
         !self.secured || peer.is(name, &self.config.name)
@@ -137,7 +129,7 @@ impl Cluster {
             from: self.config.node.0,
             to: to.0,
             from_disk: self.config.disk.to_vec().into(),
-            protocol: self.releases().lowest_for(to),
+            protocol: proto::protocol::LOWEST,
             protocol_highest: proto::protocol::HIGHEST,
             cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
             incarnation: id.map_or(0, ClusterId::incarnation),

@@ -2,7 +2,6 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +10,7 @@ use partition::ledger::ReadMark;
 use proto::cluster::change_request::Change;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{
-    Caller, ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
+    ChangeRequest, DescribeRequest, DigestRequest, Held, HelloReply, HelloRequest,
     HoldRoomsRequest, NodeDescription, OpenRoomsRequest, PartitionSummary, ProposeRequest,
     PushSummariesRequest, RaiseFloorRequest, ReadIndexRequest,
 };
@@ -62,31 +61,17 @@ impl Cluster {
         self.client(to)?.change(request).await.map(drop)
     }
 
-    /// Fetches the status of a node and its Raft groups. Fails if its release is outdated.
+    /// Fetches the status of a node and its Raft groups.
     pub async fn describe(&self, to: NodeId) -> Result<NodeDescription, Status> {
         let request = DescribeRequest {
-            // Every release must respond, or an upgrade to the previous one would go unnoticed.
-            caller: self.caller(to).map(|it| Caller {
-                protocol: proto::protocol::LOWEST,
-                ..it
-            }),
+            caller: self.caller(to),
         };
         let mut client = self.client(to)?;
         // A gRPC deadline does not cover connecting, and an operator may be waiting for the cluster's status.
         let described = tokio::time::timeout(DESCRIBE_TIMEOUT, client.describe(request)).await;
         let described = described.map_err(|_| Status::deadline_exceeded("it does not answer"))?;
         let described = described.inspect_err(|status| self.log_refusal(to, status));
-        let described = described?.into_inner();
-        let learned = self.releases().learn(to, &described.version);
-        learned
-            .map(|()| described)
-            .map_err(|why| self.refuse(to.0, why.to_string()))
-    }
-
-    /// Asks the nodes that may be outdated for their release.
-    pub(crate) async fn verify_releases(self: Arc<Self>) {
-        let due = self.releases().take_due();
-        futures::future::join_all(due.into_iter().map(|node| self.describe(node))).await;
+        Ok(described?.into_inner())
     }
 
     /// A hash of a remote replica's state at a log index. `None` if it is already past that index, or does not reach it

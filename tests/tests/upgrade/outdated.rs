@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use prost::Message;
 use proto::cluster::peer_client::PeerClient;
 use proto::cluster::{Caller, HelloRequest, ProposeRequest, RegisterRequest};
+use proto::protocol::HIGHEST;
 use proto::store::{ClusterNode, Entry, Write};
 use tonic::transport::Channel;
 
 use super::*;
 
 const NAME: &str = "outdated";
-const ADVICE: &str = "runs 0.3.0, and a rolling upgrade starts from 0.4.0: upgrade the cluster to 0.4.0 first, or stop all";
+const ADVICE: &str = "runs a release before 0.5.0, where a rolling upgrade starts: upgrade the cluster to 0.5.0 first, or stop all";
 const NODE_TABLE: u32 = 31;
 /// A node without a record is admitted as one that has just joined.
 const NEW_NODE: u64 = 9;
@@ -21,13 +22,13 @@ async fn peer(address: SocketAddr) -> PeerClient<Channel> {
     PeerClient::new(endpoint.connect().await.unwrap())
 }
 
-/// As every release up to 0.4.0 identifies itself.
-fn caller(from: u64) -> Option<Caller> {
+/// As a node that speaks the protocol's versions up to `protocol_highest` identifies itself.
+fn caller(from: u64, protocol_highest: u32) -> Option<Caller> {
     Some(Caller {
         cluster: NAME.to_owned(),
         from,
         protocol: 1,
-        protocol_highest: 1,
+        protocol_highest,
         ..Caller::default()
     })
 }
@@ -43,7 +44,7 @@ async fn backdate(cluster: &ByHand) {
         let hello = peer(address)
             .await
             .hello(HelloRequest {
-                caller: caller(NEW_NODE),
+                caller: caller(NEW_NODE, HIGHEST),
             })
             .await;
         let record = ClusterNode {
@@ -63,7 +64,7 @@ async fn backdate(cluster: &ByHand) {
         });
     }
     let request = ProposeRequest {
-        caller: caller(NEW_NODE),
+        caller: caller(NEW_NODE, HIGHEST),
         group: 0,
         entry: entry.encode_to_vec().into(),
     };
@@ -112,15 +113,20 @@ async fn upgrade_with_a_full_stop(last: &Path) {
     await_events(&crowd, "node.move", 2).await;
 
     let mut first = peer(cluster.first()).await;
-    let returning = first.hello(HelloRequest { caller: caller(3) }).await;
+    let returning = first
+        .hello(HelloRequest {
+            caller: caller(3, 1),
+        })
+        .await;
     let joining = first
         .register(RegisterRequest {
-            caller: caller(0),
+            caller: caller(0, 1),
             version: "0.3.0".to_owned(),
             ..RegisterRequest::default()
         })
         .await;
     for refusal in [returning.unwrap_err(), joining.unwrap_err()] {
+        assert_eq!(refusal.code(), tonic::Code::PermissionDenied);
         assert!(refusal.message().contains(ADVICE), "{refusal}");
     }
     cluster.has_logged(&node(1), PATIENCE, &["n3", ADVICE]);
@@ -130,11 +136,6 @@ async fn upgrade_with_a_full_stop(last: &Path) {
     crowd.cluster_is_whole().await;
     let id = crowd.api.start("edge", "quick").await.unwrap().id;
     crowd.completes(&id).await;
-    // The previous release does not report its flags, so it holds the switch back.
-    if last != binary().as_path() {
-        cluster.stop(&node(3));
-        cluster.again(&node(3), &binary());
-    }
     await_events(&crowd, "storage.upgrade", 1).await;
     crowd.fleet.stop().await;
 }
