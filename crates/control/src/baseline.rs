@@ -72,10 +72,6 @@ fn revision(
 
 /// The active families that this one has taken agents from, and those to which they have given way since.
 fn earlier_families(documents: &Documents, family: &str) -> Vec<String> {
-    // An older node would send the baseline to agents that the preview shows as returning.
-    if documents.node_before("0.5.0").is_some() {
-        return vec![];
-    }
     let opened = lookup::own_rollouts(documents, family).filter(|it| it.prepared);
     let stable = opened
         .flat_map(|it| &it.takes_from)

@@ -134,7 +134,6 @@ fn read(
         scope: Scope::new(documents, vec![check]),
         versions: versions::forms(documents, name, numbers),
         expected,
-        in_history: vec![],
         intervals_ms: intervals(documents),
         request: Request {
             period_ms: request.age_ms(now_ms),

@@ -66,7 +66,7 @@ pub(crate) struct CountWithheld {
 partition::client::register!(CountWithheld, "withheld");
 
 impl CountWithheld {
-    /// `None` if no revision uses variables, or a node of 0.4.0 would not know this query.
+    /// `None` if no revision uses variables.
     pub(crate) fn new(cx: &Context, rollout: &store::Rollout) -> Option<Self> {
         let snapshot = cx.snapshot();
         let documents = cx.control.read();
@@ -84,8 +84,7 @@ impl CountWithheld {
                 roles.iter().any(|it| it.rows().is_some())
             })
         });
-        let is_needed = !revisions.is_empty() && documents.node_before("0.5.0").is_none();
-        is_needed.then(|| CountWithheld {
+        (!revisions.is_empty()).then(|| CountWithheld {
             rollout: rollout.id.clone(),
             revisions,
         })

@@ -9,8 +9,7 @@
 //! leader only, and a change with an unknown outcome is not resent.
 //!
 //! - **Bundles.** The calls that are due for one node share one RPC, after a wait of 1 to 8 ms. Each partition confirms
-//!   its quorum once for all of them. A call above 256 KiB goes alone, and so does one that a node of 0.4.0 has refused
-//!   in a bundle.
+//!   its quorum once for all of them. A call above 256 KiB goes alone.
 //! - **Routes.** A node learns leaders from the other nodes' `Describe`, and asks again when a call is refused. A node
 //!   that failed to respond is probed in the background and not waited for, so only the first read after an outage
 //!   takes a timeout (3 s for each of at most two nodes).

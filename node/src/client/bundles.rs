@@ -41,7 +41,7 @@ struct Outbox {
 }
 
 impl Bundles {
-    /// The response as the call would have it alone. A node of release 0.4.0 fails it with `Unimplemented`.
+    /// The response as the call would have it alone.
     pub(super) fn call(
         self: &Arc<Self>,
         cluster: &Arc<Cluster>,

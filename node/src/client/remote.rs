@@ -189,10 +189,7 @@ impl Remote {
             allow_stale: !target.leads,
         };
         if call.method != Method::Export && call.body.len() <= bundles::BYTES_MAX {
-            match Opened::of(self.bundles.call(&self.cluster, target.node, request())).await {
-                Err(status) if status.code() == Code::Unimplemented => {}
-                opened => return opened,
-            }
+            return Opened::of(self.bundles.call(&self.cluster, target.node, request())).await;
         }
         Box::pin(self.send_alone(target, call.method, request())).await
     }

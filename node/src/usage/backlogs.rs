@@ -17,7 +17,6 @@ use crate::local::Node;
 
 const LISTED_MAX: usize = 100;
 
-/// A node of 0.4.0 does not know this query.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct ListBacklogs {
     pub scope: Scope,

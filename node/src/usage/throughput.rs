@@ -13,7 +13,6 @@ use proto::store::Link;
 use super::queries::{Scope, live_series};
 use crate::local::Node;
 
-/// A node of 0.4.0 does not know this query.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct Measure {
     pub scope: Scope,

@@ -136,7 +136,7 @@ impl Api {
         Ok(api::ListErrorsResponse {
             groups,
             collector_errors,
-            not_collected: self.uncollected(filter),
+            not_collected: Some(self.uncollected(filter)),
             unreadable: vec![],
         })
     }

@@ -51,11 +51,7 @@ impl Query for ErrorSources {
 }
 
 impl Api {
-    /// `None` while the cluster has a node of 0.4.0, which does not know the query.
-    pub(super) fn uncollected(&self, filter: Filter) -> Option<u64> {
-        if self.node.control.read().node_before("0.5.0").is_some() {
-            return None;
-        }
+    pub(super) fn uncollected(&self, filter: Filter) -> u64 {
         let mut total = 0;
         for (revision, agents) in self.node.gather(&ErrorSources(filter)).flatten() {
             if !revision.is_some_and(|(family, number)| self.node.collects_errors(&family, number))
@@ -63,6 +59,6 @@ impl Api {
                 total += agents;
             }
         }
-        Some(total)
+        total
     }
 }

@@ -26,7 +26,6 @@ pub(super) struct Target {
     pub held: Held,
 }
 
-/// A node of 0.4.0 does not know this query.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Survey {
     scope: Scope,

@@ -112,12 +112,6 @@ pub(super) fn located(
         None => (name, u64::MAX),
     };
     let mut report = reply.unwrap_or_else(|| Report::missing(period, request, until_s));
-    if !report.has_grades {
-        let whole = report.gaps.iter().map(|(key, it)| (key.0, *it));
-        for (cause, extent) in whole.chain(report.total().gaps) {
-            extent.add_to(&mut report.graded, (Grade::of_stored(cause, 0), cause));
-        }
-    }
     // As in a report without an end, counts that are on their way change neither the verdict nor the watched share.
     if request.ends_now
         && let Some(pending) = report.graded.remove(&(Grade::Unknown, Gap::Pending as u32))

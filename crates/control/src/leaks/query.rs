@@ -38,9 +38,6 @@ pub(super) struct Count {
     pub versions: Vec<Overlay>,
     /// The counters of the versions that agents should run. Empty if the overlay was removed.
     pub expected: Vec<u32>,
-    /// Empty. A node of 0.4.0 cannot decode the query without it.
-    #[serde(default)]
-    pub in_history: Vec<u32>,
     pub intervals_ms: BTreeMap<String, u64>,
     pub request: Request,
     pub now_ms: u64,

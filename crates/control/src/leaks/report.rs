@@ -29,8 +29,6 @@ pub struct Report {
     pub(super) last: Option<Agent>,
     pub absent: u64,
     #[serde(default)]
-    pub(super) history: History,
-    #[serde(default)]
     pub(super) sources: Sources,
     #[serde(default)]
     pub(super) timeline: Timeline,
@@ -45,7 +43,7 @@ pub struct Report {
     /// Counts for the time after this are still to arrive.
     #[serde(default)]
     pub(super) complete_s: Option<u64>,
-    /// False from a node of 0.4.0, which sets none of the fields below.
+    /// Always true. Without it, a node of 0.5.0 would grade the gaps a second time.
     #[serde(default)]
     pub(super) has_grades: bool,
     /// The gaps of whole partitions.
@@ -89,13 +87,6 @@ pub(super) struct NamedGap {
     pub detail: String,
     pub from_s: u64,
     pub to_s: u64,
-}
-
-/// Empty. A node of 0.4.0 cannot decode a report without it.
-#[derive(Default, Serialize, Deserialize)]
-pub(super) struct History {
-    from_s: u64,
-    changes: Vec<[i64; 2]>,
 }
 
 #[derive(Clone, Serialize, Deserialize)]

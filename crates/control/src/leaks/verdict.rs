@@ -347,7 +347,7 @@ fn exposed_starts(
                 .contains_key(&(Grade::Exposed, Gap::Starting as u32))
         })
     };
-    let all = query.exposed(cx, documents, &leaks.overlay, |family| {
+    let all = query.exposed(cx, &leaks.overlay, |family| {
         documents.stable_revision(family)
     });
     all.into_iter()

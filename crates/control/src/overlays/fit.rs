@@ -330,18 +330,17 @@ pub(super) fn unmasked(
 ) -> impl Iterator<Item = Finding> + use<> {
     ends_masking(documents, overlay)
         .into_iter()
-        .chain(exposed_starts(cx, documents, overlay, revisions))
+        .chain(exposed_starts(cx, overlay, revisions))
 }
 
 /// Names the roles whose new agents export unmasked data until their first offer.
 fn exposed_starts(
     cx: &Context,
-    documents: &Documents,
     overlay: &Overlay,
     revisions: &BTreeMap<String, store::Revision>,
 ) -> Option<Finding> {
     const NAMED_MAX: usize = 10;
-    let all = Starts::of("").exposed(cx, documents, overlay, |family| revisions.get(family));
+    let all = Starts::of("").exposed(cx, overlay, |family| revisions.get(family));
     let mut roles = Vec::from_iter(
         all.iter()
             .take(NAMED_MAX)

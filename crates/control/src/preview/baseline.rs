@@ -38,7 +38,7 @@ impl Inputs<'_> {
             .into_iter()
             .filter(|it| !self.revision.returns_to.contains(it));
         found.extend(staying.map(|family| {
-            let message = format!("agents that were taken from family {family} get the baseline too: they return only to an active family, and once every node runs 0.5.0");
+            let message = format!("agents that were taken from family {family} get the baseline too: they return only to an active family");
             warning(FindingKind::Agents, "", message)
         }));
         found

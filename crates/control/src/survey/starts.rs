@@ -101,25 +101,19 @@ impl Starts {
         }
     }
 
-    /// Blocks like any read of the partitions. A node of 0.4.0 does not know this query.
-    fn read(&self, cx: &Context, documents: &Documents) -> Vec<Start> {
-        match documents.node_before("0.5.0") {
-            None => cx.gather(self).flatten().collect(),
-            Some(_) => vec![],
-        }
+    /// Blocks like any read of the partitions.
+    fn read(&self, cx: &Context) -> Vec<Start> {
+        cx.gather(self).flatten().collect()
     }
 
     /// The roles whose newest agent started without this overlay's masking. `revision` is that of a family.
     pub fn exposed<'r>(
         &self,
         cx: &Context,
-        documents: &Documents,
         overlay: &Overlay,
         revision: impl Fn(&str) -> Option<&'r store::Revision>,
     ) -> Vec<Start> {
-        let mut all = overlay
-            .masking()
-            .map_or(vec![], |_| self.read(cx, documents));
+        let mut all = overlay.masking().map_or(vec![], |_| self.read(cx));
         all.sort_by(|a, b| {
             (&a.family, &a.role, b.newest_ms).cmp(&(&b.family, &b.role, a.newest_ms))
         });
@@ -149,7 +143,7 @@ fn masking(documents: &Documents, revision: &store::Revision) -> Vec<Overlay> {
 pub(crate) fn without_family(cx: &Context, documents: &Documents, family: &str) -> Option<String> {
     let stable = documents.stable_revision(family)?;
     let overlays = Some(masking(documents, stable)).filter(|it| !it.is_empty())?;
-    let starts = Starts::of(family).read(cx, documents);
+    let starts = Starts::of(family).read(cx);
     let newest_ms = starts.iter().map(|it| it.newest_ms).max()?;
     let current = starts
         .iter()
@@ -182,7 +176,7 @@ pub(crate) fn ends_masking(
     families.find_map(|family| {
         let stable = documents.stable_revision(family)?;
         masking(documents, stable).iter().find_map(|overlay| {
-            let mut starts = Starts::of(family).read(cx, documents);
+            let mut starts = Starts::of(family).read(cx);
             starts.retain(|it| {
                 it.connected > 0 && it.must_have(overlay, stable) && it.is_exposed(overlay)
             });

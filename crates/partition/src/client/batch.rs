@@ -28,8 +28,6 @@ pub struct Batch {
     withheld: RefCell<BTreeMap<Subject, Vec<Withheld>>>,
     /// This node's replicas, by partition.
     local: OnceCell<Vec<Option<Local>>>,
-    /// A node of release 0.4.0 cannot say which subjects it has.
-    may_withhold: OnceCell<bool>,
     missing: Vec<String>,
 }
 
@@ -128,14 +126,11 @@ impl Batch {
         expected: &[u64],
         query: Q,
     ) -> impl FnOnce() -> Vec<Option<Q::Reply>> + use<'a, Q> {
-        let may_withhold = self
-            .may_withhold
-            .get_or_init(|| partitions.control.read().node_before("0.5.0").is_none());
         self.ask(
             partitions,
             partitions.layout().partitions().collect(),
             query,
-            may_withhold.then_some(subject),
+            Some(subject),
             expected,
         )
     }
