@@ -1,13 +1,13 @@
-import type { GroupAgentsResponse } from '../gen/muster/v1/agents_pb'
+import type { FleetSummary, GroupAgentsResponse } from '../gen/muster/v1/agents_pb'
 import { Protection, type Leaks } from '../gen/muster/v1/leaks_pb'
 import type { Compliance } from '../gen/muster/v1/overlays_pb'
 import type { Rollout } from '../gen/muster/v1/rollouts_pb'
-import { RolloutState, type CollectorError } from '../gen/muster/v1/types_pb'
+import { DeliveryState, RolloutState } from '../gen/muster/v1/types_pb'
 import { FlowNodeKind, type FlowMap } from '../gen/muster/v1/usage_pb'
 import { paths } from '../paths'
 import { conditionItems, rolloutItem, type ConditionCount } from './attention'
 import { totalRate } from './flows'
-import { count, plural, printable, sum, withTimes } from './format'
+import { count, plural, sum, withTimes } from './format'
 import { headline } from './leaks'
 import { done, failed, needsOperator, rolloutTitle } from './rollout'
 import { filterLabel, rolloutStatus, type Tone } from './status'
@@ -36,6 +36,14 @@ const unread = (...responses: { unreadable: unknown[] }[]) =>
   responses.some(({ unreadable }) => unreadable.length > 0) &&
   claim('warn', 'Some agents cannot be read', paths.agents())
 
+/** The conditions that answer whether data flows, by their filter in the API. */
+const FLOW_CONDITIONS = new Map<string, [Tone, string]>([
+  ['losing data', ['bad', 'failing to deliver']],
+  ['exports nothing', ['bad', 'exporting nothing']],
+  ['backlog', ['warn', 'with a backlog']],
+  ['source stopped', ['warn', 'with a stopped source']],
+])
+
 /** `links` groups the agents by connection. A team cannot read what is `missing`. */
 export function whatRuns(links: GroupAgentsResponse, conditions: ConditionCount[], missing = 0n): Claim[] {
   const all = (field: 'connected' | 'healthy' | 'failed' | 'drifted') => sum(links.groups.map((it) => it[field]))
@@ -55,63 +63,34 @@ export function whatRuns(links: GroupAgentsResponse, conditions: ConditionCount[
     inState('warn', links.groups.find(({ value }) => value === 'lost')?.agents ?? 0n, 'lost'),
     inState('warn', all('drifted'), 'drifted'),
     missing > 0n && claim('warn', `${plural(missing, 'expected collector')} missing`, '/coverage?kind=missing'),
-    // The red conditions are about the flow of data.
-    ...conditionItems(conditions).filter(({ tone }) => tone !== 'bad'),
+    ...conditionItems(conditions.filter(({ filter }) => !FLOW_CONDITIONS.has(filter))),
   )
 }
 
-/** An exporter pauses for up to 45 s between retries, and its error takes up to 30 s to arrive. */
-const ERROR_CURRENT_MS = 75_000
-
-/** The server lists an error for 5 minutes, which is long after a backend has recovered. */
-export const currentExportErrors = (errors: CollectorError[], nowMs: number) =>
-  errors.filter(
-    ({ kind, warning, lastMs }) => kind === 'exporter' && !warning && nowMs - Number(lastMs) <= ERROR_CURRENT_MS,
+/** The server judges each agent. `map` has one node of each kind. */
+export function isFlowing(fleet: FleetSummary, map: FlowMap): Claim[] {
+  const problems = [...FLOW_CONDITIONS].map(([state, [tone, words]]) =>
+    inState(tone, fleet.conditions.find(({ filter }) => filter === state)?.agents ?? 0n, state, words),
   )
+  const flowing = fleet.delivery.find(({ state }) => state === DeliveryState.FLOWING)?.agents ?? 0n
 
-/** One for each exporter, which can log several messages about one outage. The first has the most agents. */
-const failingExporters = (errors: CollectorError[]) =>
-  errors
-    .filter((error) => error === errors.find(({ component }) => component === error.component))
-    .map(({ component, cause, agents, examples: [uid] }) =>
-      claim(
-        'warn',
-        printable(`Exporter ${component} fails on ${plural(agents, 'agent')}${cause && ` (${cause})`}`),
-        uid ? paths.agent(uid) : '/flows',
-      ),
-    )
+  const traffic = (wanted: FlowNodeKind) => map.nodes.find(({ kind }) => kind === wanted)?.traffic
+  const exported = totalRate(traffic(FlowNodeKind.DESTINATION))
+  // The summary's unknown agents include those without a receiver, which have nothing to measure.
+  const sources = traffic(FlowNodeKind.SOURCE)
+  const unknown = sources ? sources.agents - sources.measured : 0n
 
-const BY_QUEUE = '/agents?columns=family,throughput,queue&sort=-usage:queue'
-
-/**
- * `map` has one node of each kind. `idle` counts the managed agents that export nothing.
- * Rates lag, and count no failure while an exporter retries, so `errors` and `backlogged` agents show an outage first.
- */
-export function isFlowing(map: FlowMap, idle: bigint, errors: CollectorError[] = [], backlogged = 0n): Claim[] {
-  const [sources, roles, destinations] = [FlowNodeKind.SOURCE, FlowNodeKind.ROLE, FlowNodeKind.DESTINATION].map(
-    (kind) => map.nodes.find((node) => node.kind === kind)?.traffic,
-  )
-  const exported = totalRate(destinations)
-  const received = totalRate(sources)
-  const undelivered = received > 0 && exported === 0 && destinations?.measured === destinations?.agents
-  const losing = roles?.losing ?? 0n
-  // An agent without a receiver has nothing to measure.
-  const unmeasured = sources ? sources.agents - sources.measured : 0n
-  const failing = (sources?.failed ?? 0) + (roles?.failed ?? 0)
   return answer(
-    inState('bad', losing, 'losing data'),
-    inState('bad', idle, 'exports nothing', 'exporting nothing'),
-    unread(map),
-    undelivered && claim('warn', `Records are received at ${rate(received)}, but none are delivered`, '/flows'),
-    ...failingExporters(errors),
-    backlogged > 0n && claim('warn', `${plural(backlogged, 'agent has', 'agents have')} a backlog`, BY_QUEUE),
-    failing > 0 && claim('warn', `Records fail at ${rate(failing)}`, '/flows'),
-    unmeasured > 0n && claim('info', `${plural(unmeasured, 'agent')} not measured`, paths.usage()),
-    exported > 0 &&
-      errors.length === 0 &&
-      backlogged === 0n &&
-      claim('ok', `Records reach their destinations at ${rate(exported)}`, '/flows'),
-    exported === 0 && !undelivered && unmeasured === 0n && claim('info', 'No export is measured', '/flows'),
+    ...problems,
+    unread(fleet, map),
+    unknown > 0n && claim('info', `${plural(unknown, 'agent')} not measured`, paths.usage()),
+    flowing > 0n &&
+      claim(
+        'ok',
+        `${plural(flowing, 'agent delivers', 'agents deliver')} data${exported > 0 ? `, and destinations get ${rate(exported)}` : ''}`,
+        '/flows',
+      ),
+    flowing + unknown === 0n && !problems.some(Boolean) && claim('info', 'No export is measured', '/flows'),
   )
 }
 

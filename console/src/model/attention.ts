@@ -18,13 +18,15 @@ export interface AttentionItem {
 const ADVICE = new Map([
   ['owner changing', 'Restore the labels, or resolve the owner.'],
   ['ambiguous role', 'Two roles match. Change the labels or a selector.'],
+  ['backlog', 'Records wait in a queue. Check the backend.'],
   ['conflict', 'Changed since the restored backup.'],
   ['duplicate uid', 'Several hosts share a uid and receive no configs.'],
   ['exports nothing', 'The config has no exporter in use. Undo the last change, or roll out one that exports.'],
   ['lacks components', 'The collector build cannot run the config.'],
   ['left behind', 'On an old config until the next rollout.'],
-  ['losing data', 'An exporter keeps failing or is stalled, whatever the health says.'],
+  ['losing data', 'Records were lost in the last 5 minutes, or an exporter is stalled.'],
   ['restart loop', 'The collector keeps restarting.'],
+  ['source stopped', 'A steady source has fallen silent. Check that the collector can still read it.'],
 ])
 
 /** An agent that has failed and is unhealthy is one problem, so it counts only as failed. */
@@ -70,8 +72,6 @@ export function rolloutItem(rollout: Rollout): AttentionItem {
     to: paths.rollout(rollout.id),
   }
 }
-
-export const ADVISED_CONDITIONS = [...ADVICE.keys()]
 
 export interface ConditionCount {
   filter: string

@@ -1,7 +1,7 @@
-import type { QueueLoss, Rollout } from '../gen/muster/v1/rollouts_pb'
+import { DifferenceResult, type QueueLoss, type Rollout } from '../gen/muster/v1/rollouts_pb'
 import type { ListBacklogsResponse } from '../gen/muster/v1/usage_pb'
-import { plural } from './format'
-import type { Status } from './status'
+import { capitalize, plural, printable } from './format'
+import type { Status, Tone } from './status'
 
 const BACKLOGS_NAMED = 5
 
@@ -21,6 +21,25 @@ export function describeLoss(loss: QueueLoss): Status | undefined {
   if (loss.records + loss.estimatedRecords > 0n) return { label: `Data lost: ${text}`, tone: 'bad' }
   if (loss.unknownAgents > 0n) return { label: `Data loss unknown: ${text}`, tone: 'info' }
   return { label: text, tone: 'muted' }
+}
+
+const RESULTS: Partial<Record<DifferenceResult, [string, Tone]>> = {
+  [DifferenceResult.ACCEPTED]: [', accepted', 'info'],
+  [DifferenceResult.ASKS]: [', not explained', 'warn'],
+  [DifferenceResult.FAILS]: [', fails the check', 'bad'],
+}
+
+/** A rollout of an earlier release has only volumes. */
+export function describeDifferences({ comparison, volumeChanges, roles }: Rollout): Status[] {
+  const line = (text: string, tone: Tone): Status => ({ label: printable(capitalize(text)), tone })
+  if (!comparison) return volumeChanges.map(({ summary }) => line(summary, 'info'))
+  if (comparison.summary) return [line(comparison.summary, 'muted')]
+
+  return comparison.differences.map(({ summary, agents, role, result }) => {
+    const [note, tone] = RESULTS[result] ?? ['', 'info']
+    const ofRole = role && roles.length > 1 ? ` of role ${role}` : ''
+    return line(`${summary} (${plural(agents, 'agent')}${ofRole}${note})`, tone)
+  })
 }
 
 /** A backlog is never empty, so 0 means that its size is unknown. */

@@ -44,12 +44,18 @@ export const lacksBytes = (flow: Flow) =>
 
 /** The worst comes first. */
 export function marks(traffic?: FlowTraffic): (Status & { filter: AgentFilter })[] {
-  const { losing = 0n, unmasked = 0n } = traffic ?? {}
+  const { losing = 0n, backlog = 0n, sourceStopped = 0n, unmasked = 0n } = traffic ?? {}
   return [
     losing > 0n && {
       label: `${count(losing)} failing to deliver`,
       tone: 'bad' as const,
       filter: { state: 'losing data' },
+    },
+    backlog > 0n && { label: `${count(backlog)} with a backlog`, tone: 'warn' as const, filter: { state: 'backlog' } },
+    sourceStopped > 0n && {
+      label: `${count(sourceStopped)} with a stopped source`,
+      tone: 'warn' as const,
+      filter: { state: 'source stopped' },
     },
     unmasked > 0n && { label: `${count(unmasked)} not masked`, tone: 'warn' as const, filter: { lacks: 'mask:*' } },
   ].filter((it) => it !== false)

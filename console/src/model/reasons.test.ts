@@ -2,7 +2,14 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { AgentSchema } from '../gen/muster/v1/agents_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import { Connection, MemberStatus, ReasonKind, ReasonKindSchema, ReasonSchema } from '../gen/muster/v1/types_pb'
+import {
+  Connection,
+  DeliveryState,
+  MemberStatus,
+  ReasonKind,
+  ReasonKindSchema,
+  ReasonSchema,
+} from '../gen/muster/v1/types_pb'
 import { describe, describeCause, describeConditions } from './reasons'
 import { healthStatus } from './status'
 
@@ -44,12 +51,34 @@ test('a failed flow check is told by its own detail', () => {
   expect(text({ kind: ReasonKind.FLOW_REGRESSION, detail })).toBe(detail)
 })
 
-test.each([
-  ['its records wait on disk', 'queuing on disk', 'Its records wait on disk'],
-  ['', 'losing data', 'Losing data: '],
-])('undelivered data with the detail "%s" is the alarm "%s"', (detail, label, sentence) => {
-  const reason = { kind: ReasonKind.LOSING_DATA, detail }
-  const agent = { connection: Connection.CONNECTED, healthy: true, conditionReasons: [reason] }
-  expect(healthStatus(agent)).toEqual({ label, tone: 'bad' })
-  expect(text(reason)).toContain(sentence)
+test('health names the worst problem that the server states', () => {
+  const { LOSING, BACKLOG, SOURCE_STOPPED, FLOWING } = DeliveryState
+  const health = (fields: MessageInitShape<typeof AgentSchema>) => {
+    const agent = create(AgentSchema, fields)
+    const { tone, label } = healthStatus({ ...agent, connection: Connection.CONNECTED })
+    return `${tone} ${label}`
+  }
+  const having = (state: DeliveryState, failing = false, onDisk = false, healthy = true) =>
+    health({ healthy, deliveryStatus: { state, problems: [{ state, failing, onDisk }] } })
+
+  expect(health({ healthy: true, deliveryStatus: { state: FLOWING } })).toBe('ok healthy')
+  expect(having(LOSING, true)).toBe('bad losing data')
+  expect(having(BACKLOG, true)).toBe('bad losing data')
+  expect(having(BACKLOG, true, true)).toBe('bad queuing on disk')
+  expect(having(BACKLOG)).toBe('warn backlog')
+  expect(having(SOURCE_STOPPED)).toBe('warn source stopped')
+  expect(having(SOURCE_STOPPED, false, false, false)).toBe('bad unhealthy')
+  expect(health({ healthy: true, conditionReasons: [{ kind: ReasonKind.LOSING_DATA }] })).toBe('bad losing data')
+})
+
+test('a problem with delivery is shown once, with its amount', () => {
+  const conditionReasons = [{ kind: ReasonKind.LOSING_DATA, name: 'exporter otlp' }]
+  const shown = (deliveryStatus?: { problems: { summary: string }[] }) =>
+    describeConditions(create(AgentSchema, { conditions: ['losing data'], conditionReasons, deliveryStatus }))
+
+  expect(shown({ problems: [{ summary: 'exporter otlp dropped 31 records' }] })).toEqual([
+    'Exporter otlp dropped 31 records',
+  ])
+  expect(shown()).toEqual(['Losing data at exporter otlp'])
+  expect(text({ kind: ReasonKind.LOSING_DATA, detail: 'its records wait on disk' })).toBe('Its records wait on disk')
 })

@@ -93,7 +93,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
     `Waiting up to ${time(r.durationMs)} for ${agents(r.agents)} to send a backlog, which a restart would drop`,
   [Kind.UNDELIVERED]: (r) =>
     `${are(r.agents)} not delivering all data since the update. Wait, roll back, or halt and resume to accept that`,
-  [Kind.DIFFERENCE]: (r) => r.message,
+  [Kind.DIFFERENCE]: (r) => `${r.detail}. Accept that, or undo the change`,
   [Kind.CHECK_PENDING]: (r) =>
     `Waiting for a result from check ${r.name}${r.durationMs > 0n ? ` (the last is ${time(r.durationMs)} old)` : ''}`,
   [Kind.CHECK_INCONCLUSIVE]: (r) => `Check ${r.name} is undecided and will be retried${aside(r.detail)}`,
@@ -129,7 +129,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.STARTED]: (r) => `Started on ${agents(r.agents)}`,
   [Kind.NO_PROGRESS]: (r) => `Paused after ${time(r.durationMs)} without progress`,
   [Kind.DEADLINE_MISSED]: (r) => `Did not pass within its deadline of ${time(r.durationMs)}`,
-  [Kind.UNEXPLAINED]: (r) => r.message,
+  [Kind.UNEXPLAINED]: (r) => `${r.detail}. The change does not explain that`,
   [Kind.COMPLETED]: completed,
   [Kind.LEFT_OUT_BY_KEY]: (r) =>
     `${plural(r.agents, 'agent was', 'agents were')} left out by a variables key that changed or has no row. Restore the key, add a row, or accept the change of owner`,
@@ -169,11 +169,9 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.UNVALIDATED_VERSION]: (r) => `Its collector version was not validated with ${revision(r.revision)}`,
   [Kind.UPGRADING]: (r) => `The package of collector ${r.name} is ${r.detail}`,
   [Kind.NOT_UPGRADED]: (r) => `Its role names collector ${r.name}, but ${r.detail}`,
-  [Kind.LOSING_DATA]: (r) =>
-    capitalize(r.detail) ||
-    `Losing data: ${r.name || 'an exporter'} has failed or stalled for ${count(r.limit)} intervals or more`,
-  [Kind.BACKLOGGED]: (r) => capitalize(r.message),
-  [Kind.SOURCE_STOPPED]: (r) => capitalize(r.message),
+  [Kind.LOSING_DATA]: (r) => capitalize(r.detail) || `Losing data at ${r.name || 'an exporter'}`,
+  [Kind.BACKLOGGED]: (r) => capitalize(r.detail),
+  [Kind.SOURCE_STOPPED]: (r) => capitalize(r.detail),
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */
@@ -197,6 +195,14 @@ export const describeCause = ({ causes, cause }: Rollout) => causes.map(describe
 export const describeWaiting = ({ why, message }: Rollout['waitingReasons'][number]) =>
   why ? describeLocated(why) : message
 
-/** During an upgrade, a node of an older release contributes only text. */
-export const describeConditions = ({ conditions, conditionReasons }: Agent) =>
-  conditionReasons.length === conditions.length ? conditionReasons.map(describe) : conditions
+/** The server repeats the problems of the delivery status as these conditions. */
+const OF_DELIVERY = [Kind.LOSING_DATA, Kind.BACKLOGGED, Kind.SOURCE_STOPPED]
+
+/** During an upgrade, a node of an older release contributes only text, and no delivery status. */
+export function describeConditions({ conditions, conditionReasons, deliveryStatus }: Agent): string[] {
+  if (conditionReasons.length !== conditions.length) return conditions
+  if (!deliveryStatus) return conditionReasons.map(describe)
+
+  const others = conditionReasons.filter(({ kind }) => !OF_DELIVERY.includes(kind))
+  return [...deliveryStatus.problems.map(({ summary }) => capitalize(summary)), ...others.map(describe)]
+}

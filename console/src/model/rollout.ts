@@ -1,5 +1,5 @@
 import type { Counts, Rollout } from '../gen/muster/v1/rollouts_pb'
-import { CheckKind, RolloutState, WaitingKind, WaveState } from '../gen/muster/v1/types_pb'
+import { CheckKind, ReasonKind, RolloutState, WaitingKind, WaveState } from '../gen/muster/v1/types_pb'
 import { count, percent, plural, revision, sum } from './format'
 import { rolloutStatus, type Tone } from './status'
 
@@ -116,6 +116,10 @@ export function undoneBy(change: Rollout, rollouts: Rollout[]): Rollout | undefi
 
 export const takesAnswers = (rollout: Rollout) => [RUNNING, PAUSED].includes(rollout.rolloutState)
 
+/** The cause of a rollout that has paused for a difference that the change does not explain. */
+export const questionOf = ({ rolloutState, causes }: Rollout) =>
+  rolloutState === PAUSED ? causes.find(({ kind }) => kind === ReasonKind.UNEXPLAINED) : undefined
+
 /** Follows `can_move_to` in the server's rollout state machine. */
 const ALLOWED_IN = {
   pause: [RUNNING],
@@ -145,6 +149,8 @@ export function verbsOf(rollout: Rollout): Verb[] {
   if (rollout.parent || state === AWAITING_APPROVAL) return ['halt']
   // Both stop the offers, so Halt is there only when Pause cannot act.
   const halts = ALLOWED_IN.halt.includes(state) && !ALLOWED_IN.pause.includes(state)
+  // Only Promote and Undo answer a question.
+  if (questionOf(rollout)) return ['halt', 'rollback']
   return (Object.keys(VERB_LABELS) as Verb[]).filter((verb) => verb !== 'halt' || halts)
 }
 

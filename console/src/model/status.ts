@@ -5,6 +5,7 @@ import { FamilyStatus, GapCause, TestOutcome } from '../gen/muster/v1/overlay_ty
 import {
   AgentState,
   Connection,
+  DeliveryState,
   Outcome,
   ReasonKind,
   RevisionState,
@@ -60,17 +61,45 @@ const triedStatus = statusOf<Readiness>(Readiness, {
 export const readinessStatus = (readiness: Readiness): Status =>
   readiness === Readiness.UNSPECIFIED ? { label: 'not tried', tone: 'muted' } : triedStatus(readiness)
 
+interface Problem {
+  state: DeliveryState
+  failing: boolean
+  onDisk: boolean
+}
+
 interface HasHealth {
   connection: Connection
   healthy: boolean
-  conditionReasons?: { kind: ReasonKind; detail?: string }[]
+  conditionReasons?: { kind: ReasonKind }[]
+  deliveryStatus?: { state: DeliveryState; problems: Problem[] }
 }
 
-export const isLosingData = (agent: HasHealth) =>
-  agent.conditionReasons?.some(({ kind }) => kind === ReasonKind.LOSING_DATA) ?? false
+const deliveryState = statusOf<DeliveryState>(
+  DeliveryState,
+  {
+    ok: [DeliveryState.FLOWING],
+    warn: [DeliveryState.SOURCE_STOPPED, DeliveryState.BACKLOG],
+    bad: [DeliveryState.LOSING],
+  },
+  { losing: 'losing data' },
+)
 
-export const isQueuingOnDisk = (agent: HasHealth) =>
-  agent.conditionReasons?.some(({ kind, detail }) => kind === ReasonKind.LOSING_DATA && Boolean(detail)) ?? false
+export function problemStatus({ state, failing, onDisk }: Problem): Status {
+  if (failing && onDisk) return { label: 'queuing on disk', tone: 'bad' }
+  return deliveryState(failing ? DeliveryState.LOSING : state)
+}
+
+export function dataStatus(status: HasHealth['deliveryStatus']): Status {
+  const failing = status?.problems.find((problem) => problem.failing)
+  return failing ? problemStatus(failing) : deliveryState(status?.state ?? DeliveryState.UNKNOWN)
+}
+
+/** For an agent that has a problem. A node before 0.6.0 sends only a condition. */
+function deliveryAlarm({ deliveryStatus: status, conditionReasons = [] }: HasHealth): Status | undefined {
+  if (status) return status.problems.length > 0 ? dataStatus(status) : undefined
+  const isLosing = conditionReasons.some(({ kind }) => kind === ReasonKind.LOSING_DATA)
+  return isLosing ? deliveryState(DeliveryState.LOSING) : undefined
+}
 
 /** The filter `losing data` also finds the agents whose data waits on disk. */
 export const filterLabel = (state: string) => (state === 'losing data' ? 'failing to deliver' : state)
@@ -78,8 +107,10 @@ export const filterLabel = (state: string) => (state === 'losing data' ? 'failin
 export function healthStatus(agent: HasHealth): Status {
   if (agent.connection !== Connection.CONNECTED)
     return { label: enumLabel(Connection, agent.connection), tone: 'muted' }
-  if (isQueuingOnDisk(agent)) return { label: 'queuing on disk', tone: 'bad' }
-  if (isLosingData(agent)) return { label: 'losing data', tone: 'bad' }
+
+  // A collector's own bad report says more than a warning about delivery.
+  const alarm = deliveryAlarm(agent)
+  if (alarm && (agent.healthy || alarm.tone === 'bad')) return alarm
   return agent.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
 }
 

@@ -7,7 +7,7 @@ import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
 import { AgentState, DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
 import { capitalize, printable } from '../../model/format'
-import { agentStatus, enumLabel, healthStatus, isLosingData, isQueuingOnDisk } from '../../model/status'
+import { agentStatus, enumLabel, healthStatus, problemStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { LinkButton } from '../../ui/Button'
@@ -88,15 +88,20 @@ export default function AgentPage() {
                 </Notice>
               )}
               <ExportsNothing agent={agent} />
-              {isLosingData(agent) && !detail.collectorErrors.some(({ warning }) => !warning) && (
-                <Notice
-                  tone="bad"
-                  title={`This collector is ${isQueuingOnDisk(agent) ? 'queuing its data on disk' : 'losing data'}`}
-                >
-                  The Usage tab names the exporter. To see the cause, set <code>telemetry: {'{errors: true}'}</code> in
-                  its family.
-                </Notice>
-              )}
+              {agent.deliveryStatus?.problems.map((problem, index) => {
+                const { label, tone } = problemStatus(problem)
+                return (
+                  <Notice key={index} tone={tone} title={capitalize(label)}>
+                    <span>{printable(capitalize(problem.summary))}.</span>{' '}
+                    {index === 0 && !detail.collectorErrors.some(({ warning }) => !warning) && (
+                      <>
+                        The cause may be in the collector's log, which <code>telemetry: {'{errors: true}'}</code> in its
+                        family collects.
+                      </>
+                    )}
+                  </Notice>
+                )
+              })}
               {detail.collectorErrors.length > 0 && (
                 <Card title="From the collector's log">
                   <CollectorErrors errors={detail.collectorErrors} />

@@ -82,7 +82,7 @@ function Legend() {
   return (
     <>
       <Dot tone="bad" label="failing to deliver" />
-      <Dot tone="warn" label="not masked" />
+      <Dot tone="warn" label="backlog, stopped source or not masked" />
       <span>dashed: rate unknown</span>
     </>
   )

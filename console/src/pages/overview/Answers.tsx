@@ -1,37 +1,23 @@
-import { Code } from '@connectrpc/connect'
 import { useId } from 'react'
 import { Link } from 'react-router'
 import { useReadsFleet } from '../../api/caller'
 import { rpc } from '../../api/client'
-import { errorMessage, hasCode } from '../../api/errors'
-import { fleetPoll, isLarge, POLL, useApi, usePolled } from '../../api/query'
-import { currentExportErrors, isFlowing, isProtected, whatChanges, whatRuns, type Claim } from '../../model/answers'
+import { errorMessage } from '../../api/errors'
+import { fleetPoll, isLarge, POLL, useApi } from '../../api/query'
+import { isFlowing, isProtected, whatChanges, whatRuns, type Claim } from '../../model/answers'
 import { ToneIcon } from '../../ui/Notice'
 import { OPEN_ROLLOUTS } from './cards'
-import { TEAM_CONDITIONS } from './teamConditions'
 
 const CLAIMS_SHOWN = 3
-/** The most that ListErrors returns, so that commoner errors do not hide that of an exporter. */
-const ERRORS_MAX = 200
-const IDLE = 'exports nothing'
 
 /** The four questions. For a team, the server narrows each call to its agents. */
 export function Answers() {
   const readsFleet = useReadsFleet()
   const links = useApi(rpc.groupAgents, { by: 'link' }, { poll: (data) => fleetPoll(data?.total) })
   const poll = isLarge(links.data?.total) ? POLL.slow : POLL.normal
-  const fleet = useApi(rpc.getFleetSummary, {}, { poll, enabled: readsFleet })
+  const fleet = useApi(rpc.getFleetSummary, {}, { poll })
   const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.slow, enabled: readsFleet })
   const flows = useApi(rpc.getFlows, { limit: 1 }, { poll })
-  const ofTeam = usePolled(TEAM_CONDITIONS, { poll, enabled: !readsFleet })
-  const conditions = fleet.data?.conditions ?? ofTeam.data ?? []
-  const idle = conditions.find(({ filter }) => filter === IDLE)?.agents ?? 0n
-  const errors = useApi(rpc.listErrors, { limit: ERRORS_MAX }, { poll })
-  const failing = currentExportErrors(errors.data?.collectorErrors ?? [], errors.dataUpdatedAt)
-  const backlogs = useApi(rpc.listBacklogs, {}, { poll })
-  // Backlogs cannot be listed until every node is upgraded.
-  const isTooOld = hasCode(backlogs.error, Code.Unimplemented, Code.FailedPrecondition)
-  const backlogsRead = { error: isTooOld ? null : backlogs.error, isLoading: !backlogs.isFetched }
   const leaks = useApi(rpc.getLeaks, { limit: 1 }, { poll })
   const compliance = useApi(rpc.getCompliance, { pageSize: 1 }, { poll })
   const open = useApi(rpc.listRollouts, OPEN_ROLLOUTS)
@@ -39,13 +25,13 @@ export function Answers() {
     <div className="card">
       <Answer
         question="What runs?"
-        reads={[links, fleet, ofTeam, coverage]}
-        claims={links.data && whatRuns(links.data, conditions, coverage.data?.total?.missing)}
+        reads={[links, fleet, coverage]}
+        claims={links.data && whatRuns(links.data, fleet.data?.conditions ?? [], coverage.data?.total?.missing)}
       />
       <Answer
         question="Is data flowing?"
-        reads={[flows, fleet, ofTeam, errors, backlogsRead]}
-        claims={flows.data && isFlowing(flows.data, idle, failing, backlogs.data?.agents)}
+        reads={[flows, fleet]}
+        claims={fleet.data && flows.data && isFlowing(fleet.data, flows.data)}
       />
       <Answer
         question="Is it protected?"

@@ -11,7 +11,7 @@ import { Errors, Rollouts } from './cards'
 
 const FAMILIES_SHOWN = 8
 
-/** A team cannot read the fleet's summary, so this is made of calls that the server narrows to its agents. */
+/** Made only of calls that the server narrows to a team's agents. */
 export function TeamOverview({ teams }: { teams: string[] }) {
   const query = useApi(rpc.groupAgents, { by: 'link' }, { poll: (data) => fleetPoll(data?.total) })
   const families = useApi(rpc.groupAgents, { by: 'family', limit: FAMILIES_SHOWN }, { poll: POLL.slow })

@@ -1,11 +1,27 @@
 import type { Rollout } from '../../gen/muster/v1/rollouts_pb'
-import { describeLoss } from '../../model/delivery'
-import { capitalize } from '../../model/format'
+import { describeDifferences, describeLoss } from '../../model/delivery'
+import { Dot } from '../../ui/Badge'
 import { Notice } from '../../ui/Notice'
+import { Card } from '../../ui/Page'
 
-/** What was lost during a rollout, and how it changed the volume of data. */
-export function Delivery({ rollout: { queueLoss, volumeChanges } }: { rollout: Rollout }) {
-  const loss = queueLoss && describeLoss(queueLoss)
-  const lines = [loss?.label, ...volumeChanges.map(({ summary }) => capitalize(summary))].filter(Boolean)
-  return lines.length > 0 && <Notice tone={loss?.tone ?? 'muted'}>{lines.join('\n')}</Notice>
+/** What was lost during a rollout, and how it changed the flow of records. */
+export function Delivery({ rollout }: { rollout: Rollout }) {
+  const loss = rollout.queueLoss && describeLoss(rollout.queueLoss)
+  const differences = describeDifferences(rollout)
+  return (
+    <>
+      {loss && <Notice tone={loss.tone}>{loss.label}</Notice>}
+      {differences.length > 0 && (
+        <Card title="Effect on the data" flush>
+          <ul className="list">
+            {differences.map((difference, index) => (
+              <li key={index} className="item">
+                <Dot {...difference} />
+              </li>
+            ))}
+          </ul>
+        </Card>
+      )}
+    </>
+  )
 }

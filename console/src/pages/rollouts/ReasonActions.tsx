@@ -30,6 +30,16 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
           </>
         )
       )
+    case ReasonKind.DIFFERENCE:
+    case ReasonKind.UNEXPLAINED:
+      return (
+        takesAnswers(rollout) && (
+          <>
+            <Promote rollout={rollout} accepts />
+            {rollBack}
+          </>
+        )
+      )
     case ReasonKind.DECISION:
     case ReasonKind.NOT_STARTED:
       return (

@@ -77,13 +77,18 @@ export function VerbAction({ rollout, verb, label }: { rollout: Rollout; verb: V
   )
 }
 
-export function Promote({ rollout }: { rollout: Rollout }) {
+/** `accepts`: the rollout has paused for a difference. */
+export function Promote({ rollout, accepts = false }: { rollout: Rollout; accepts?: boolean }) {
   return (
     <Action
-      label="Promote"
+      label={accepts ? 'Accept and go on' : 'Promote'}
       variant="primary"
       title={`Promote ${rolloutTitle(rollout)}`}
-      description="The rollout goes on to the next wave in every role that waits for this."
+      description={
+        accepts
+          ? 'Accepts the differences that the change does not explain, for the later waves too.'
+          : 'The rollout goes on to the next wave in every role that waits for this.'
+      }
       permission={Permission.MOVE_ROLLOUT}
       wholeFleet={rollout.overlay !== undefined}
       run={async ({ value, idempotencyKey }) => {

@@ -11,6 +11,7 @@ import { Permission, ReasonKind, RolloutState, WaitingKind } from '../../gen/mus
 import { capitalize, plural, printable } from '../../model/format'
 import { overlayName } from '../../model/overlay'
 import { describeCause, describeWaiting } from '../../model/reasons'
+import { questionOf } from '../../model/rollout'
 import { rolloutStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
@@ -29,7 +30,7 @@ export function RolloutNotices({ rollout }: { rollout: Rollout }) {
   const { id, rolloutState, causes, waitingReasons, errors, debt, rollingBack } = rollout
   const cause = describeCause(rollout)
   // A rollout that paused by itself keeps what it was waiting for as its first cause.
-  const blocker = causes.at(-1)?.kind === ReasonKind.NO_PROGRESS && causes[0]
+  const blocker = causes.at(-1)?.kind === ReasonKind.NO_PROGRESS ? causes[0] : questionOf(rollout)
   const status = rolloutStatus(rolloutState)
   const title = capitalize(status.label) + (rollingBack && `: ${rollingBack}`)
   const awaitsApproval = rolloutState === RolloutState.AWAITING_APPROVAL

@@ -7,8 +7,10 @@ import { UsageCell } from '../../components/UsageCell'
 import { Unreadable } from '../../components/Unreadable'
 import type { AgentUsage } from '../../gen/muster/v1/usage_pb'
 import { count, plural } from '../../model/format'
+import { dataStatus } from '../../model/status'
 import { CPU, MEASURES, usageOrder, usageSortKey } from '../../model/usage'
 import { paths } from '../../paths'
+import { Dot } from '../../ui/Badge'
 import { DataTable, type Column } from '../../ui/DataTable'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
@@ -33,6 +35,7 @@ const COLUMNS: Column<AgentUsage>[] = [
     largestFirst: true,
     cell: (usage) => <UsageCell usage={usage} measure={measure} />,
   })),
+  { header: 'Delivery', cell: (usage) => <Dot {...dataStatus(usage.deliveryStatus)} /> },
   { header: 'Family', cell: ({ family, role }) => <Owner family={family} role={role} /> },
 ]
 
