@@ -1,9 +1,13 @@
 //! Collects what restarting a rollout's agents can lose or repeat, for previews, rollouts and certificates.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use otelconfig::restart::{self, Risk, RiskKind};
+use otelconfig::telemetry::why_silent;
 use otelconfig::value::Value;
 use otelconfig::variables::Mask;
 use partition::control::Documents;
@@ -33,15 +37,17 @@ pub struct Risks {
     /// Queues that a rollback to an idle config would abandon. Every first config with a persistent queue has those, so a
     /// preview does not warn of them.
     first_queues: BTreeSet<Entry>,
-    /// Only a preview has these.
+    /// Only a preview has these: advice on the new config, and risks whose outcome the rollout measures.
     advice: BTreeSet<Entry>,
 }
 
 impl Risks {
     /// Adds the risks of one host's restart and of its rollback. `family` is empty except in an overlay's preview.
+    /// `delivered` are the two configs without the host's local files.
     pub(crate) fn add(
         &mut self,
         (family, role): (&str, &str),
+        delivered: [&Value; 2],
         [before, after]: &[Value; 2],
         mask: &Mask,
     ) {
@@ -57,12 +63,14 @@ impl Risks {
                 text: risk.text,
             }
         };
+
         for risk in restart::risks(before, after) {
-            match risk.kind.is_advice() {
+            match risk.kind.is_advice() || is_measured(&risk, delivered, before) {
                 true => self.advice.insert(entry(risk, false)),
                 false => self.entries.insert(entry(risk, false)),
             };
         }
+
         let back = restart::risks(after, before).into_iter();
         for risk in back.filter(|it| !it.kind.is_advice()) {
             match risk.kind == RiskKind::AbandonedQueue && restart::is_idle(before) {
@@ -131,6 +139,15 @@ impl Risks {
             text: it.text,
         }));
     }
+}
+
+/// Whether the agent's account will state what this risk has cost, or that it is unknown.
+///
+/// The account watches the disk queues that a delivery abandons, but not those of a local file.
+fn is_measured(risk: &Risk, [old, new]: [&Value; 2], running: &Value) -> bool {
+    risk.kind == RiskKind::AbandonedQueue
+        && why_silent(running).is_none()
+        && restart::abandoned_queues(old, new).contains(&risk.component)
 }
 
 /// A risk that both directions have is listed once.

@@ -30,8 +30,10 @@ pub enum RiskKind {
     Stateful,
     /// No exporter reads a persistent queue any more.
     AbandonedQueue,
-    /// The config has durability, which does not cover this component.
+    /// The config has durability, which does not keep what this component holds when it stops.
     Unprotected,
+    /// Under durability, this component still drops records in an outage, with or without a restart.
+    Drops,
     /// Under durability, this exporter's full queue holds up another exporter.
     Coupled,
     /// A processor passes records on before it can add its attributes.
@@ -46,7 +48,7 @@ impl RiskKind {
             RiskKind::Repeats => "repeats",
             RiskKind::Stateful => "stateful",
             RiskKind::AbandonedQueue => "abandoned queue",
-            RiskKind::Unprotected => "unprotected",
+            RiskKind::Unprotected | RiskKind::Drops => "unprotected",
             RiskKind::Coupled => "coupled",
             RiskKind::Unenriched => "unenriched",
         }
@@ -54,7 +56,10 @@ impl RiskKind {
 
     /// Whether it is only advice about the new config, because the restart itself skips and repeats no record for it.
     pub fn is_advice(self) -> bool {
-        matches!(self, RiskKind::Coupled | RiskKind::Unenriched)
+        matches!(
+            self,
+            RiskKind::Drops | RiskKind::Coupled | RiskKind::Unenriched
+        )
     }
 }
 
@@ -130,13 +135,10 @@ fn of_collector(old: &Collector<'_>, new: &Collector<'_>) -> Vec<Risk> {
     for component in old.used.values() {
         found.extend(lost_state(component));
         found.extend(abandoned_queue(component, old, new));
-        if durability::is_on(old.config)
-            && let Some(why) = durability::unprotected(old.config, component)
-        {
-            let what = format!("is not protected by durability: {why}");
-            found.push(risk(RiskKind::Unprotected, component, &what));
-        }
+        found.extend(unprotected_in_stop(component, old, new));
     }
+
+    found.extend(new.used.values().filter_map(|it| drops(it, new)));
     found
 }
 
@@ -164,6 +166,11 @@ impl<'a> Collector<'a> {
             config,
             used: used.map(|it| ((it.kind, it.id), it)).collect(),
         }
+    }
+
+    /// Why durability does not protect a component. `None` without durability.
+    fn gap(&self, component: &Component<'_>) -> Option<&'static str> {
+        durability::is_on(self.config).then(|| durability::unprotected(self.config, component))?
     }
 
     fn location(&self, storage: &'a str) -> Location<'a> {
@@ -281,6 +288,46 @@ fn couplings(collector: &Collector<'_>) -> Vec<Risk> {
     };
     let pairs = durability::coupled(collector.config).into_iter();
     pairs.filter_map(named).collect()
+}
+
+/// Whether a stop takes records or a position with it, if durability does not protect the component.
+///
+/// A processor hands its records to the queues before those stop, and a limit on retries applies at any time.
+fn is_lost_in_stop(component: &Component<'_>) -> bool {
+    match component.kind {
+        Kind::Exporter => {
+            queue_storage(component.settings).is_none() || component.has(Trait::OwnRetries)
+        }
+        Kind::Receiver => !component.has(Trait::Retries),
+        _ => false,
+    }
+}
+
+fn unprotected_in_stop<'a>(
+    component: &Component<'a>,
+    old: &Collector<'a>,
+    new: &Collector<'a>,
+) -> Option<Risk> {
+    let why = old.gap(component).filter(|_| is_lost_in_stop(component))?;
+
+    // The sentences after the cause are its remedy, which is of no use once the change has removed the cause.
+    let next = new.used.get(&(component.kind, component.id));
+    let why = match next.and_then(|it| new.gap(it)) == Some(why) {
+        true => why,
+        false => why.split_once(". ").map_or(why, |(cause, _)| cause),
+    };
+
+    Some(unprotected(RiskKind::Unprotected, component, why))
+}
+
+fn drops(component: &Component<'_>, collector: &Collector<'_>) -> Option<Risk> {
+    let why = collector.gap(component)?;
+    (!is_lost_in_stop(component)).then(|| unprotected(RiskKind::Drops, component, why))
+}
+
+fn unprotected(kind: RiskKind, component: &Component<'_>, why: &str) -> Risk {
+    let what = format!("is not protected by durability: {why}");
+    risk(kind, component, &what)
 }
 
 fn without_position(named: &Component<'_>, reader: &Component<'_>, cause: &str) -> Risk {

@@ -78,6 +78,21 @@ async fn a_file_without_storage_is_named_until_the_family_has_durability() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_abandoned_queue_that_metrics_cover_is_named_only_in_the_preview() {
+    let measured = "  durability: {directory: /var/lib/otelcol}\n  telemetry: {interval: 1s}\n";
+    let scene = three_families().await;
+    scene.apply(&tailing("otlp", measured));
+    complete(&scene, "web").await;
+
+    scene.apply(&tailing("otlp/new", measured));
+    assert_eq!(
+        risks(&scene, "preview web")[0],
+        "agent abandoned queue otlp"
+    );
+    assert_eq!(complete(&scene, "web").await.restart_risks, []);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn destinations_that_wait_for_each_other_are_named_only_in_the_preview() {
     let config = "receivers: {otlp: {protocols: {grpc: {}}}}\n\
         exporters: {otlp: {endpoint: 'a.example.com:4317'}, otlp/b: {endpoint: 'b.example.com:4317'}}\n\

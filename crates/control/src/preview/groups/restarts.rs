@@ -74,7 +74,7 @@ pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Ris
             );
             let read = comparer.read_hosts(hosts, place, &mut risks)?;
             for effective in effective_configs(hosts, &read) {
-                risks.add(place, &on_host(&old, &new, effective), &mask);
+                risks.add(place, [&old, &new], &on_host(&old, &new, effective), &mask);
             }
             comparer.parsed.clear();
         }
@@ -162,7 +162,7 @@ impl Comparer<'_> {
                         let of_role = self.cleared.entry(role.name.clone()).or_default();
                         of_role.extend(cleared(effective, &old, &new));
                     }
-                    risks.add(place, &configs, &mask);
+                    risks.add(place, [&old, &new], &configs, &mask);
                 }
             }
         }

@@ -14,6 +14,15 @@ use crate::partition::merge::transition;
 /// How long a collector may take to stop after a restart command, which its Supervisor does not confirm.
 const STOP_MS: u64 = 30_000;
 
+fn unknown_loss(at_ms: u64) -> store::Loss {
+    store::Loss {
+        kind: LossKind::Unknown.into(),
+        from_ms: at_ms,
+        to_ms: at_ms,
+        ..store::Loss::default()
+    }
+}
+
 impl Evaluator<'_> {
     /// Enters new losses, and ends the wait for a last export once that has arrived or is overdue.
     pub(super) fn update_account(&mut self) {
@@ -78,7 +87,7 @@ impl Evaluator<'_> {
         let earlier = self.agent.account.as_ref().and_then(|it| it.stop.as_ref());
         let has_missed_exit = earlier.is_some_and(|it| !self.still_runs(it));
         if unhealthy.is_some_and(|it| failure_of(&it.last_error) == Failure::Crashed) {
-            return;
+            return self.note_unread_queues(next);
         }
         let unreported = earlier.map(|it| self.losses_since(it));
         self.report_restart_losses(&unreported.unwrap_or_default());
@@ -86,21 +95,26 @@ impl Evaluator<'_> {
         let (ordered_ms, started_unix_nano) = (self.ctx.now_ms, self.healthy_since());
         let account = account::of(&mut self.agent);
         if exposure.is_unmeasured || has_missed_exit {
-            account::add(
-                account,
-                store::Loss {
-                    kind: LossKind::Unknown.into(),
-                    from_ms: ordered_ms,
-                    to_ms: ordered_ms,
-                    ..store::Loss::default()
-                },
-            );
+            account::add(account, unknown_loss(ordered_ms));
         }
         account.stop = exposure.stop.map(|it| store::Stop {
             ordered_ms,
             started_unix_nano,
             ..it
         });
+    }
+
+    /// A crashed collector sends no last export, so what is in the disk queues that `next` abandons is unknown. A rollback
+    /// lists those queues among its restart risks instead.
+    fn note_unread_queues(&mut self, next: Option<&Desired>) {
+        if next.is_none_or(|it| matches!(it.reason, Reason::RolledBack { .. })) {
+            return;
+        }
+
+        let exposure = self.ctx.queues.exposure(self.uid, &self.agent, next);
+        if exposure.stop.is_some_and(|it| !it.abandoned.is_empty()) {
+            account::add(account::of(&mut self.agent), unknown_loss(self.ctx.now_ms));
+        }
     }
 
     fn is_stop_overdue(&self, stop: &store::Stop) -> bool {

@@ -220,6 +220,23 @@ fn a_server_that_has_lost_its_memory_enters_no_loss_twice() {
 }
 
 #[test]
+fn a_crashed_collectors_disk_queue_is_unknown_once_it_is_abandoned() {
+    for (is_abandoned, accounting) in [(false, Accounting::Known), (true, Accounting::Unknown)] {
+        let mut world = member(true, measured(true, is_abandoned));
+        world.collector.has_backlog = false;
+
+        let health = Some(opamp::ComponentHealth {
+            last_error: "Agent process exited unexpectedly".into(),
+            ..Default::default()
+        });
+        assert!(world.send(AgentToServer { health, ..full() }).offers);
+
+        restart(&mut world, 2, false);
+        assert_eq!(account(&world), (0, accounting));
+    }
+}
+
+#[test]
 fn what_a_disk_queue_fails_in_a_stop_is_kept_stranded_or_unknown() {
     for (before, is_abandoned, accounting, entry) in [
         (Before::Waiting, false, Accounting::MayRepeat, ""),
