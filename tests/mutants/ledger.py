@@ -1,0 +1,56 @@
+"""What was sent, and what arrived where. Times are Unix seconds."""
+
+import re
+import time
+from collections import defaultdict
+from dataclasses import dataclass, field
+
+from .sources import Source
+
+MARK = re.compile(rb"rec-(\d+)-")
+
+
+@dataclass(slots=True)
+class Record:
+    source: Source
+    kind: str
+    sent_s: float
+    # The backend's port and the time, for each copy.
+    arrivals: list[tuple[int, float]] = field(default_factory=list)
+    # It arrived inside another record, as the lines of a stack trace do.
+    is_joined: bool = False
+
+
+@dataclass(frozen=True)
+class Series:
+    """One metric of one resource that a collector produces itself. Its points have no numbers."""
+
+    source: str
+    backend: int
+    identity: bytes
+
+
+class Ledger:
+    def __init__(self) -> None:
+        self.records: list[Record] = []
+        # The timestamp of each point.
+        self.points: dict[Series, list[float]] = defaultdict(list)
+        # The signal and time of each arrival that had lost its number.
+        self.unnumbered: list[tuple[str, float]] = []
+
+    def send(self, source: Source, kind: str) -> str:
+        """Returns the mark that the record must contain."""
+        self.records.append(Record(source, kind, time.time()))
+        return f"rec-{len(self.records) - 1}-"
+
+    def arrive(self, backend: int, signal: str, content: bytes) -> None:
+        now = time.time()
+
+        # A parser copies the mark from the body to an attribute.
+        numbers = dict.fromkeys(map(int, MARK.findall(content)))
+        for place, number in enumerate(numbers):
+            self.records[number].arrivals.append((backend, now))
+            self.records[number].is_joined |= place > 0
+
+        if not numbers:
+            self.unnumbered.append((signal, now))

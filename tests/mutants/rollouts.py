@@ -1,0 +1,96 @@
+"""Stores a family's revisions, starts their rollouts, and reads Muster's result."""
+
+import asyncio
+import itertools
+from dataclasses import dataclass, field
+from typing import Any
+
+import yaml
+
+from .configs import Config, without_port
+from .site import Site
+
+Rollout = dict[str, Any]
+
+CHECKS = ["converged", "healthy", "no restart loop"]
+UNCHECKED = {"checks": ["converged", {"check": "flow", "observe": True}]}
+PLANS: dict[str, Config] = {
+    # Delivers the base, which is not under test.
+    "setup": {"waves": [{"size": size, "gate": UNCHECKED} for size in (1, "100%")], "interleave": True},
+    # The canary keeps the mutant whatever the verdict, and the other agent never gets it.
+    "canary": {
+        "waves": [
+            {"size": 1, "selector": "place = canary", "soak": "60s", "gate": {"checks": [*CHECKS, "promote"]}},
+            {"size": "100%"},
+        ],
+        "onStop": "hold",
+    },
+    "waves": {"waves": [{"size": 1, "soak": "60s"}, {"size": "100%", "soak": "30s"}]},
+}
+STOPPED = ("HALTED", "ROLLING_BACK", "ROLLED_BACK", "ABORTED")
+PRECEDENCES = itertools.count(1)
+
+
+@dataclass
+class Family:
+    """Its agents have the attributes `trial` and `role`."""
+
+    site: Site
+    name: str
+    precedence: int = field(default_factory=lambda: next(PRECEDENCES))
+
+    async def roll_out(self, plan: str, configs: dict[str, Config], telemetry: Config, **settings: object) -> Rollout:
+        """Each role comes after those before it in `configs`."""
+        roles = [
+            {
+                "name": role,
+                "selector": f"trial = {self.name}, role = {role}",
+                "after": list(configs)[:place],
+                "config": yaml.safe_dump(without_port(config), sort_keys=False),
+            }
+            for place, (role, config) in enumerate(configs.items())
+        ]
+        telemetry = {**telemetry, "interval": f"{self.site.timing.interval_s}s"}
+        spec = {"precedence": self.precedence, "telemetry": telemetry, "roles": roles, **settings}
+        await self.site.apply("Family", self.name, spec)
+
+        preview = await self.site.call("FamilyService/Preview", family=self.name, plan=plan)
+        reach = preview.get("members", 0)
+        return dict(await self.site.call("RolloutService/StartRollout", preview=preview["id"], reach=reach))
+
+    async def rollout(self) -> Rollout:
+        return dict(await self.site.call("RolloutService/GetRollout", id=self.name))
+
+    async def wait_until_stable(self) -> None:
+        async with asyncio.timeout(180 + 8 * self.site.timing.interval_s):
+            while state(rollout := await self.rollout()) != "COMPLETED":
+                if state(rollout) in STOPPED:
+                    raise RuntimeError(f"the rollout of the base stopped: {rollout.get('cause')}")
+                await asyncio.sleep(2)
+
+
+def state(rollout: Rollout) -> str:
+    return str(rollout["rolloutState"]).removeprefix("ROLLOUT_STATE_")
+
+
+def result(rollout: Rollout) -> str:
+    causes = {cause.get("kind") for cause in rollout.get("causes", [])}
+    awaited = {reason.get("why", {}).get("kind") for reason in rollout.get("waitingReasons", [])}
+    if state(rollout) in STOPPED:
+        return "fails"
+    if state(rollout) == "PAUSED" and "REASON_KIND_UNEXPLAINED" in causes:
+        return "asks"
+    if state(rollout) == "COMPLETED" or (state(rollout) == "RUNNING" and "REASON_KIND_PROMOTION" in awaited):
+        return "passes"
+    return "undecided"
+
+
+def members(rollout: Rollout, *statuses: str) -> int:
+    return sum(int(rollout.get("total", {}).get(status, 0)) for status in statuses)
+
+
+def statements(rollout: Rollout) -> list[str]:
+    """What the rollout says about the flow of records."""
+    comparison = rollout.get("comparison", {})
+    stated = [*comparison.get("differences", []), comparison, *rollout.get("volumeChanges", [])]
+    return [it["summary"] for it in (*stated, rollout.get("queueLoss", {})) if it.get("summary")]

@@ -1,0 +1,109 @@
+"""Scores Muster's results against the backends' truth."""
+
+from collections import Counter
+from dataclasses import dataclass
+from typing import Any
+
+from . import rollouts
+from .rollouts import Rollout
+from .truth import Harm, Truth
+
+LEAST_CAUGHT = 0.95
+MOST_ASKED = 0.02
+CAUGHT = ("fails", "asks", "states")
+
+
+@dataclass
+class Outcome:
+    name: str
+    edit: str
+    truth: Truth
+    has_started: bool
+    # In the order in which the rollout reached them.
+    results: list[str]
+    # The rollout at its first result, and at the end of the observation.
+    decided: Rollout
+    last: Rollout
+
+    @property
+    def grade(self) -> str:
+        """A harmful edit is judged by its first result, since a pass opens the next wave. Any other, by its worst."""
+        if self.truth.verdict != "harmful":
+            return next((it for it in ("fails", "asks") if it in self.results), self.results[0])
+        if self.results[0] in CAUGHT:
+            return self.results[0]
+
+        stated = [it for it in differences(self.decided) if any(shows(it, harm) for harm in self.truth.harms)]
+        if any(not it.get("withinVariation") for it in stated):
+            return "states"
+        return "states within variation" if stated else "missed"
+
+    def describe(self) -> str:
+        lines = [
+            f"{self.name}: {self.edit}",
+            f"backend: {'; '.join(self.truth.differences) or 'the same'}",
+            f"Muster: {', then '.join(self.results)}. {self.last.get('cause', '')}",
+            *rollouts.statements(self.decided),
+        ]
+        return "\n    ".join(lines)
+
+
+def differences(rollout: Rollout) -> list[dict[str, Any]]:
+    """Releases before 0.6.0 have only `volumeChanges`, which are about destinations."""
+    if comparison := rollout.get("comparison"):
+        return list(comparison.get("differences", []))
+    return [
+        {"signal": it.get("signal"), "before": it.get("recordsBefore"), "after": it.get("recordsAfter")}
+        for it in rollout.get("volumeChanges", [])
+    ]
+
+
+def shows(difference: dict[str, Any], harm: Harm) -> bool:
+    """Whether it is about the harmed signal, and points in the harm's direction."""
+    kind = difference.get("kind", "").removeprefix("DIFFERENCE_KIND_")
+    before, after = (float(difference.get(side) or 0) for side in ("before", "after"))
+    if difference.get("signal") != harm.signal:
+        return False
+    if kind in ("FILTER", "UNDELIVERED"):
+        inputs = [float(difference.get(side) or 1) for side in ("inputBefore", "inputAfter")]
+        return harm.kind == "lost" and after / inputs[1] > before / inputs[0]
+    if kind == "REPEATED":
+        return harm.kind == "repeated"
+    return after < before if harm.kind == "lost" else after > before
+
+
+class Score:
+    def __init__(self, outcomes: list[Outcome]) -> None:
+        self.outcomes = outcomes
+        self.grades = {
+            verdict: Counter(it.grade for it in outcomes if it.truth.verdict == verdict)
+            for verdict in ("harmful", "same", "other")
+        }
+
+    @property
+    def caught(self) -> int:
+        return sum(self.grades["harmful"][grade] for grade in CAUGHT)
+
+    @property
+    def is_met(self) -> bool:
+        harmful, same = self.grades["harmful"], self.grades["same"]
+        is_quiet = not same["fails"] and same["asks"] <= MOST_ASKED * same.total()
+        return is_quiet and self.caught >= LEAST_CAUGHT * harmful.total()
+
+    def report(self) -> str:
+        lines = []
+        for it in self.outcomes:
+            if it.truth.verdict == "harmful" and it.grade not in CAUGHT:
+                lines.append(f"MISS {it.describe()}")
+            elif it.truth.verdict == "same" and it.grade != "passes":
+                lines.append(f"{'UNDECIDED' if it.grade == 'undecided' else 'FALSE ALARM'} {it.describe()}")
+            elif not it.has_started:
+                lines.append(f"NOT STARTED {it.describe()}")
+
+        usual = ("fails", "asks", "passes", "undecided")
+        columns = {"harmful": (*CAUGHT, "states within variation", "missed"), "same": usual, "other": usual}
+        for verdict, grades in self.grades.items():
+            lines.append(f"{grades.total()} {verdict}: {', '.join(f'{it} {grades[it]}' for it in columns[verdict])}")
+        if harmful := self.grades["harmful"].total():
+            lines.append(f"Muster caught {self.caught} of {harmful} harmful edits ({self.caught / harmful:.1%})")
+        return "\n".join(lines)
