@@ -143,6 +143,7 @@ impl Api {
             back: stored.back,
             absent: stored.absent,
             queue_loss: account::view(stored, figures.counted.values().filter_map(|it| it.losses)),
+            comparison: account::comparison(&self.node, stored),
             volume_changes: account::volume_changes(&self.node, stored),
             late: figures.late,
             debt: stored.debt.as_ref().map(debt_view),

@@ -1,29 +1,33 @@
 //! Judges flow and resource use against baselines and a control group.
 //!
-//! The controller samples a wave's members when the wave opens, and stores a [`Baseline`] for each. Members of later
-//! waves are sampled too, as the control group. Everything here is a function of those baselines and of each agent's
-//! recent [`Usage`].
+//! The controller samples a wave's members when the wave opens, and stores a [`Baseline`] and a [`Balance`] for each.
+//! Members of later waves are sampled too, as the control group. Everything here is a function of those and of what each
+//! agent has exported since.
 //!
 //! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing.
 
+mod compare;
+mod difference;
 mod flow;
 pub mod leaks;
 mod losing;
 mod resources;
 mod senders;
-mod volumes;
 
+use std::collections::BTreeSet;
+
+pub use compare::Declared;
+pub use difference::{DIFFERENCES_MAX, Difference, DifferenceKind, DifferenceResult};
 pub use flow::flow;
 pub use losing::{KnownLosses, known_losses};
 pub use resources::resources;
 pub use senders::Senders;
-pub use volumes::{Change, Norm, Shortfall, norms};
 
 use crate::reasons::{Waiting, describe_samples};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
-use crate::usage::loss::{Fault, Losses, Streak};
-use crate::usage::volumes::Volumes;
+use crate::usage::balance::Balance;
+use crate::usage::episodes::{Episode, Episodes, Fault};
 
 /// Members of a wave that are sampled.
 pub const MEMBERS_MAX: usize = 64;
@@ -48,7 +52,7 @@ const WAIT_ALL: u64 = 6;
 const WAIT_EXTRA_MS: u64 = 5_000;
 
 /// Fewer items than this prove nothing about flow.
-const ITEMS_MIN: f64 = 10.0;
+const ITEMS_MIN: f32 = 10.0;
 
 /// Failed members that a report names.
 const EXAMPLES_MAX: usize = 3;
@@ -73,15 +77,10 @@ pub struct Baseline {
     /// When that process started.
     pub started_ms: u64,
     pub mean: Mean,
-    /// Items that it handled during the measured intervals.
+    /// A controller of 0.5.0 cannot decode a sample without these three.
     pub items: f64,
-    /// The longest run of intervals in which it sent under half its usual share, as an aggregating processor does.
     pub lag: u32,
-    /// It accepted data in every interval.
     pub steady: bool,
-    /// How many exporters were stalled in every interval.
-    #[serde(default)]
-    pub stalled: u32,
 }
 
 /// One sampled agent.
@@ -92,20 +91,20 @@ pub struct Agent {
     pub progress: Progress,
     /// Oldest first, of any of its processes.
     pub usage: Vec<Usage>,
-    /// `None` from a node of an older release.
+    /// `None` from a node of the previous release.
     #[serde(default)]
-    pub losses: Option<Losses>,
+    pub episodes: Option<Episodes>,
     /// From when its wave opened.
     #[serde(default)]
     pub known_losses: KnownLosses,
     #[serde(default)]
-    pub norms: Vec<Norm>,
+    pub balance_before: Option<Balance>,
     /// The IDs of the exporters that it had then, including idle ones.
     #[serde(default)]
     pub exporters: Vec<String>,
-    /// `None` from a node of an older release, and if it has too many components.
+    /// Of its running collector. `None` from a node of the previous release, and if it has too many components.
     #[serde(default)]
-    pub volumes: Option<Volumes>,
+    pub balance: Option<Balance>,
 }
 
 /// Whether an agent runs the config that it is sampled for: the revision, or for the control group what it had.
@@ -130,14 +129,15 @@ pub struct Wave {
     pub control_updated: bool,
     /// How often the revision sends samples. `None` if it turns them off.
     pub interval_ms: Option<u64>,
-    /// By signal, the share of its input that the role's config drops on purpose, from 0 to 1.
-    pub may_drop: [f64; 3],
-    /// Likewise, the share of the rest that the overlays drop which this rollout adds or changes.
-    pub overlays_drop: [f64; 3],
+    pub declared: Declared,
+    /// The [IDs](Difference::id) of the differences that an operator has accepted for this role.
+    pub accepted: BTreeSet<String>,
+    /// Otherwise a difference that would ask is only stated, as under an urgent plan.
+    pub may_ask: bool,
     pub senders: Senders,
     /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
     pub watched_ms: u64,
-    /// The wave has passed. Its baselines are out of date, so only lost data counts.
+    /// The wave has passed. Its baselines are too old to compare rates with.
     pub has_passed: bool,
     pub now_ms: u64,
 }
@@ -155,19 +155,25 @@ pub enum Symptom {
     Stalled,
     /// It exports records that an overlay should have masked.
     Leaking,
+    /// A backend gets its records more than once.
+    Repeating,
 }
 
 impl Symptom {
-    fn of(streak: &Streak) -> Self {
-        match streak.fault {
+    fn of(episode: &Episode) -> Self {
+        match episode.fault {
+            Fault::Lags => Symptom::QueueGrowing,
             Fault::Stalls => Symptom::Stalled,
             Fault::Drops | Fault::Overflows | Fault::Refuses => Symptom::Failing,
         }
     }
 
-    /// Whether it comes from the rule for losing data, and not from a comparison with the baseline.
+    /// Whether it comes from an episode of loss, and not from a comparison with the baseline.
     fn is_loss(self) -> bool {
-        matches!(self, Symptom::Failing | Symptom::Stalled)
+        matches!(
+            self,
+            Symptom::Failing | Symptom::Stalled | Symptom::QueueGrowing
+        )
     }
 }
 
@@ -225,6 +231,11 @@ pub struct Report {
     pub examples: Vec<Example>,
     /// For each member that exports much less than before, an estimate of the records that are missing since its update.
     pub missing: Vec<u64>,
+    /// The members whose balance was compared, and what has changed on them.
+    pub compared: u32,
+    pub differences: Vec<Difference>,
+    /// It is inconclusive until an operator accepts a difference.
+    pub asks: bool,
 }
 
 /// Mean use per agent before and after a revision. If both sides are known, they cover the same agents.
@@ -343,25 +354,23 @@ impl Baseline {
         let last = usage
             .last()
             .filter(|last| last.to_ms + BASELINE_AGE_MS_MAX >= now_ms)?;
-        let mean = Mean::of(usage)?;
-        let lags =
-            |usage: &Usage| usage.exported() * mean.accepted < usage.accepted * mean.sent / 2.0;
-        let runs = usage.split(|usage| !lags(usage));
-        let items = usage.iter().map(items).sum();
         Some(Baseline {
             started_ms: last.started_ms,
-            mean,
-            items,
-            lag: runs.map(|run| count(run.iter())).max().unwrap_or(0),
-            steady: usage.len() > 1
-                && items >= ITEMS_MIN
-                && usage.iter().all(|usage| usage.accepted > 0.0),
-            stalled: usage.iter().map(|usage| usage.stalled).min()?,
+            mean: Mean::of(usage)?,
+            items: usage.iter().map(items).sum(),
+            ..Baseline::default()
         })
     }
 }
 
 impl Agent {
+    fn applied_ms(&self) -> u64 {
+        match self.progress {
+            Progress::Running { applied_ms, .. } => applied_ms,
+            Progress::Pending | Progress::Gone => 0,
+        }
+    }
+
     /// The intervals of the config that it is sampled for.
     fn current(&self) -> &[Usage] {
         match self.progress {
@@ -389,6 +398,10 @@ impl Agent {
 }
 
 impl Wave {
+    fn has_accepted(&self, difference: &Difference) -> bool {
+        self.accepted.contains(&difference.id())
+    }
+
     /// A member's status. `judge` gets its intervals with the revision, and returns `None` if it needs more.
     fn status(&self, member: &Agent, judge: impl FnOnce(&[Usage]) -> Option<Status>) -> Status {
         let applied_ms = match member.progress {
@@ -467,6 +480,9 @@ impl Wave {
                     .filter(|agent| !agent.current().is_empty()),
             ),
             missing: vec![],
+            compared: 0,
+            differences: vec![],
+            asks: false,
             control_affected: 0,
             examples: failed.into_iter().take(EXAMPLES_MAX).collect(),
         }
@@ -510,13 +526,6 @@ impl Tally {
 }
 
 impl Report {
-    /// Whether its failed members only export less than before, which may be intended.
-    pub fn is_drop(&self) -> bool {
-        self.examples
-            .first()
-            .is_some_and(|it| matches!(it.symptom, Symptom::Dropping | Symptom::NoInput))
-    }
-
     fn with(mut self, answer: fn(String) -> CheckResult, summary: String) -> Report {
         self.answer = answer(summary.clone());
         self.summary = summary;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::usage::loss::{QUEUE_BUSY, QUEUE_FULL};
+use crate::usage::episodes::{QUEUE_BUSY, QUEUE_FULL};
 use otelconfig::durability::queue_storage;
 use otelconfig::model::{Config, Kind, Output, type_of};
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;

@@ -1,15 +1,21 @@
 //! A collector's resource use and data flow, derived from its own metrics.
+//!
+//! A [`series`] holds what one agent's exports have shown. With the [`wiring`] of its config, that gives the agent's
+//! delivery [`status`] and its [`balance`], which a gate compares before and after a change.
 
 pub mod account;
+pub mod balance;
 pub mod components;
 pub mod counts;
 pub mod ends;
+pub mod episodes;
 pub mod errors;
-pub mod loss;
 pub mod outliers;
 pub mod series;
-pub mod volumes;
+pub mod status;
+pub mod stream;
 pub mod watch;
+pub mod wiring;
 
 /// What one collector process did during one interval. Times are on the server's clock.
 ///

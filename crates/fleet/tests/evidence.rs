@@ -1,16 +1,19 @@
-//! The flow and resource checks: single cases, and seeded rollouts over simulated fleets with uneven, bursty load.
+//! The flow and resource checks: single cases, recorded edits, and seeded rollouts over simulated fleets with uneven, bursty load.
 
+mod balance;
 mod collector;
 mod losing;
-mod path;
+mod replay;
 mod seeded;
+mod senders;
+mod status;
 
 use fleet::evidence::{
-    Agent, Baseline, Progress, Report, Symptom, Wave, flow, known_losses, resources,
+    Agent, Baseline, Declared, Progress, Report, Symptom, Wave, flow, known_losses, resources,
 };
 use fleet::rollout::CheckResult;
 use fleet::usage::Usage;
-use fleet::usage::loss::Losses;
+use fleet::usage::episodes::Episodes;
 
 const MINUTE: u64 = 60_000;
 const OFFERED: u64 = 8 * MINUTE;
@@ -51,12 +54,12 @@ fn process(started_ms: u64, minutes: &[Usage]) -> Vec<Usage> {
     (0..).zip(minutes).map(timed).collect()
 }
 
+/// Known only by its totals, like one with too many components.
 fn member(before: Usage, after: &[Usage]) -> Agent {
     let before = process(0, &[before; 8]);
     Agent {
         uid: [1; 16],
-        losses: None,
-        known_losses: known_losses(&Losses::of_totals(&before).current),
+        known_losses: known_losses(&Episodes::of_totals(&before).current),
         baseline: Baseline::of(&before, 0, OFFERED),
         progress: Progress::Running {
             offered_ms: OFFERED,
@@ -102,31 +105,20 @@ fn waits(report: &Report) -> bool {
 }
 
 #[test]
-fn each_way_to_lose_data_fails_the_flow_check() {
-    let queued = |sent| {
-        [0.01, 0.02, 0.03, 0.04].map(|queue_fill| Usage {
-            sent,
-            queue_fill,
-            ..WELL
-        })
-    };
-    let two_exporters = Usage {
-        sent: 105.0,
-        ..WELL
-    };
-    for (before, after, symptom) in [
-        (WELL, [REJECTED; 4], Symptom::Failing),
-        (WELL, queued(0.0), Symptom::QueueGrowing),
-        (two_exporters, queued(100.0), Symptom::QueueGrowing),
-        (WELL, [FILTERED; 4], Symptom::Dropping),
-    ] {
-        assert_eq!(failure(&flow(&canary(before, &after))), Some(symptom));
-        assert!(waits(&flow(&canary(before, &after[..2]))), "{symptom:?}");
-    }
+fn totals_alone_show_records_that_are_rejected_or_filtered() {
+    assert_eq!(
+        failure(&flow(&canary(WELL, &[REJECTED; 4]))),
+        Some(Symptom::Failing)
+    );
+    assert_eq!(
+        failure(&flow(&canary(WELL, &[FILTERED; 4]))),
+        Some(Symptom::Dropping)
+    );
+    assert!(waits(&flow(&canary(WELL, &[FILTERED]))));
     assert_eq!(
         flow(&canary(WELL, &[FILTERED; 3])).summary,
         "Accepted data is not sent on 1 of 1 updated agent (100.0 of 100.0 items/s before, 0.0 of 100.0 items/s now). \
-         The same happens on 0 of 3 agents not yet updated. If that is intended, set `mayDrop`"
+         If that is intended, set `mayDrop`"
     );
 }
 
@@ -194,14 +186,17 @@ fn idle_collectors_old_faults_and_one_exporter_less_pass() {
 #[test]
 fn a_declared_filter_passes_unless_it_drops_much_more() {
     let declared = |sent| Wave {
-        may_drop: [0.9; 3],
+        declared: Declared {
+            signals: [0.9; 3],
+            ..Declared::default()
+        },
         ..canary(WELL, &[Usage { sent, ..WELL }; 4])
     };
     assert_eq!(flow(&declared(10.0)).answer, CheckResult::Pass);
     assert_eq!(failure(&flow(&declared(1.0))), Some(Symptom::Dropping));
     assert!(
         failure(&flow(&Wave {
-            may_drop: [0.0; 3],
+            declared: Declared::default(),
             ..declared(10.0)
         }))
         .is_some()
@@ -222,26 +217,6 @@ fn an_outage_that_hits_the_control_group_is_not_blamed_on_the_revision() {
         vec![member(WELL, &[REJECTED; 4])],
         vec![recovered]
     ))));
-}
-
-#[test]
-fn a_whole_wave_that_loses_its_input_fails_unless_the_control_group_does_too() {
-    let silent = |control| {
-        wave(
-            vec![member(WELL, &[IDLE; 4]); 5],
-            vec![peer(&[control; 4]); 3],
-        )
-    };
-    assert_eq!(failure(&flow(&silent(WELL))), Some(Symptom::NoInput));
-    assert_eq!(flow(&silent(IDLE)).answer, CheckResult::Pass);
-    assert_eq!(
-        flow(&Wave {
-            may_drop: [1.0; 3],
-            ..silent(WELL)
-        })
-        .answer,
-        CheckResult::Pass
-    );
 }
 
 #[test]
@@ -268,17 +243,6 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
         ..silent
     });
     assert_eq!((off.answer, off.tally.no_samples), (CheckResult::Pass, 1));
-}
-
-#[test]
-fn a_member_without_a_baseline_is_compared_with_its_peers_if_there_are_any() {
-    let new = Agent {
-        baseline: None,
-        ..member(WELL, &[FILTERED; 4])
-    };
-    assert!(failure(&flow(&wave(vec![new.clone()], vec![peer(&[WELL; 4])]))).is_some());
-    let first = flow(&wave(vec![new], vec![]));
-    assert_eq!((first.answer, first.tally.idle), (CheckResult::Pass, 1));
 }
 
 #[test]

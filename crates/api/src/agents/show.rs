@@ -3,7 +3,6 @@
 use control::typed;
 use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
-use fleet::usage::loss::LOSING_INTERVALS;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
@@ -123,8 +122,8 @@ impl Query for Describe {
         let snapshot = partition.snapshot();
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
-        let losing = partition.usages().losing_component(uid, now_ms());
-        let is_on_disk = losing.is_some() && partition.is_queuing_on_disk(uid);
+        let troubles = partition.usages().troubles(uid, now_ms()).to_vec();
+        let failing = troubles.iter().find(|it| it.is_failing());
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
@@ -138,9 +137,12 @@ impl Query for Describe {
         );
         let desired = desired_of(row, assignment, &snapshot);
         let mut line = view(row, &desired, beside);
-        if let Some(name) = losing.filter(|_| row.link == Link::Connected) {
-            let limit = LOSING_INTERVALS.into();
-            line.add_conditions([AgentCondition::undelivered(name, limit, is_on_disk)]);
+        if let Some(trouble) = failing.filter(|_| row.link == Link::Connected) {
+            line.add_conditions([AgentCondition::undelivered(
+                trouble.component(),
+                1,
+                trouble.is_on_disk,
+            )]);
         }
         line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);

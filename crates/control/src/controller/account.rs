@@ -123,7 +123,7 @@ impl Status {
                 ReadQueues(id.clone()),
             )
         }));
-        let senders = is_upgraded(cx).then(|| senders::ask(cx, batch, stored));
+        let senders = senders::ask(cx, batch, stored);
         move || {
             let mut status = Status {
                 missing: missing(cx, stored),
@@ -135,7 +135,7 @@ impl Status {
                     stored,
                     members.into_iter().flat_map(|it| it()).flatten().collect(),
                 );
-                status.add_senders(senders.map(|it| it()).unwrap_or_default());
+                status.add_senders(senders());
             });
             Status {
                 is_partial: !missed.is_empty(),
@@ -237,11 +237,6 @@ impl Status {
     }
 }
 
-/// Nodes of the previous release know neither senders nor totals.
-fn is_upgraded(cx: &Context) -> bool {
-    cx.control.read().node_before("0.5.0").is_none()
-}
-
 /// See [`Status::missing`]. An undecided check counts once its rollout is given up.
 fn missing(cx: &Context, stored: &store::Rollout) -> [Lost; 2] {
     let flows = Vec::from_iter(
@@ -268,7 +263,7 @@ fn missing(cx: &Context, stored: &store::Rollout) -> [Lost; 2] {
 
 /// Adds what the members have sent to a rollout that ends now.
 pub(super) fn record_sent(cx: &Context, stored: &mut store::Rollout) {
-    if let Some(totals) = stored.queue_loss.as_mut().filter(|_| is_upgraded(cx)) {
+    if let Some(totals) = stored.queue_loss.as_mut() {
         totals.sent = cx
             .gather(&CountSent {
                 rollout: stored.id.clone(),
@@ -352,6 +347,15 @@ pub fn view(
     })
 }
 
+/// What a rollout has done to the flow of records.
+pub fn comparison(cx: &Context, stored: &store::Rollout) -> Option<api::FlowComparison> {
+    let waves = of_families(cx, stored, |it| {
+        let waves = cx.evidence.shown(it).into_values();
+        Vec::from_iter(waves.filter_map(|it| it.comparison))
+    });
+    super::evidence::total_comparison(waves.into_iter().flatten())
+}
+
 /// Where the records or bytes of a rollout's members have changed. A family that was rolled back is left out.
 pub fn volume_changes(cx: &Context, stored: &store::Rollout) -> Vec<api::VolumeChange> {
     let waves = of_families(cx, stored, |it| {
@@ -359,13 +363,8 @@ pub fn volume_changes(cx: &Context, stored: &store::Rollout) -> Vec<api::VolumeC
             .is_none()
             .then(|| cx.evidence.shown(it).into_values())
     });
-    super::evidence::total_changes(
-        waves
-            .into_iter()
-            .flatten()
-            .flatten()
-            .flat_map(|it| it.volumes),
-    )
+    let waves = waves.into_iter().flatten().flatten();
+    super::evidence::total_volumes(waves.flat_map(|it| it.volumes))
 }
 
 /// Reads a family's rollout, or those that an overlay's rollout has started.

@@ -3,6 +3,8 @@
 //! A wave's sample and its baselines are stored in the rollout by the entry that opens the wave, so they survive a
 //! failover. Each pass then reads only those agents, whatever the size of the rollout. Only `leaks` reads the whole wave.
 
+mod balance;
+mod comparison;
 mod exposure;
 mod leaks;
 mod measured;
@@ -11,7 +13,7 @@ mod query;
 mod sample;
 mod view;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::evidence::Senders;
@@ -20,6 +22,7 @@ use prost::Message;
 use proto::{api, store};
 
 use crate::Context;
+pub(super) use comparison::{total_comparison, total_volumes};
 pub(crate) use leaks::checks_leaks;
 use measured::Measured;
 use partition::client::Batch;
@@ -27,7 +30,6 @@ use partition::ledger::now_ms;
 use sample::Setup;
 pub(super) use sample::resample;
 pub(crate) use view::stop_waiting;
-pub(super) use view::total_changes;
 pub use view::total_cost;
 
 /// Role name and wave index.
@@ -42,21 +44,46 @@ pub(super) fn accept_failures(stored: &mut store::Rollout) {
     for sample in &mut stored.samples {
         let shown = recorded(sample).unwrap_or_default();
         sample.flow_accepted |= shown.flow.as_ref().is_some_and(view::holds_for_loss);
-        sample.flow_accepted |= has_failed(shown.flow);
+        // A difference is accepted by itself, so the check goes on judging all else.
+        let has_difference = shown
+            .comparison
+            .iter()
+            .flat_map(comparison::stopping)
+            .next()
+            .is_some();
+        sample.flow_accepted |= has_failed(shown.flow) && !has_difference;
         sample.resources_accepted |= has_failed(shown.resources);
         sample.leaks_accepted |= has_failed(shown.leaks);
     }
 }
 
-/// Accepts that members export less, also in later waves and when a wave is tried again. A config does that every time.
-pub(super) fn accept_drops(stored: &mut store::Rollout) {
+/// Accepts the differences that have stopped the rollout, also for later waves and when a wave is tried again. A config
+/// has them every time.
+pub(super) fn accept_differences(stored: &mut store::Rollout) {
     for sample in &mut stored.samples {
         sample.drops_accepted |= has_failed_for_drops(sample);
+        sample.accepted_differences = accepted_or_stopping(sample).collect();
     }
 }
 
+/// The IDs of the differences that are accepted in this wave, or that have stopped it.
+fn accepted_or_stopping(sample: &store::WaveSample) -> impl Iterator<Item = String> + use<> {
+    let comparison = recorded(sample).and_then(|it| it.comparison);
+    let mut ids = BTreeSet::from_iter(comparison.iter().flat_map(comparison::stopping));
+    ids.extend(sample.accepted_differences.iter().cloned());
+    ids.into_iter()
+}
+
+/// Whether it has failed because its members' totals fell, which is all that is known of some collectors.
 fn has_failed_for_drops(sample: &store::WaveSample) -> bool {
-    let flow = recorded(sample).and_then(|it| it.flow);
+    let shown = recorded(sample).filter(|it| {
+        it.comparison
+            .iter()
+            .flat_map(comparison::stopping)
+            .next()
+            .is_none()
+    });
+    let flow = shown.and_then(|it| it.flow);
     let first = flow
         .iter()
         .flat_map(|it| &it.examples)
@@ -83,7 +110,7 @@ fn has_failed(check: Option<api::CheckEvidence>) -> bool {
 pub(crate) fn regressed_roles(stored: &store::Rollout) -> impl Iterator<Item = &str> {
     let has_regressed = |sample: &&store::WaveSample| {
         let shown = recorded(sample).unwrap_or_default();
-        !sample.flow_accepted && has_failed(shown.flow)
+        !sample.flow_accepted && sample.accepted_differences.is_empty() && has_failed(shown.flow)
             || !sample.resources_accepted && has_failed(shown.resources)
             || !sample.leaks_accepted && has_failed(shown.leaks)
     };
@@ -139,10 +166,10 @@ impl Evidence {
                     .unwrap_or_else(|| Measured::resume(find(stored, &role.name, wave), now));
                 let decides = is_running && role.judged().contains(&wave);
 
-                let checks = || checks(rollout, role, wave);
+                let gate = || rollout.wave(role, wave).gate;
                 let replies = measured
                     .is_due(now, is_running, decides, has_turn)
-                    .then(|| measured.ask(cx, batch, (stored, setup), &key, checks()));
+                    .then(|| measured.ask(cx, batch, (stored, setup), &key, gate()));
                 asked.push((key, measured, replies, decides, wave + 1 == role.open_waves));
             }
         }
@@ -227,16 +254,6 @@ impl Evidence {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<WaveKey, Measured>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
-}
-
-fn checks(rollout: &Rollout, role: &fleet::rollout::Role, wave: u32) -> Vec<Check> {
-    rollout
-        .wave(role, wave)
-        .gate
-        .checks
-        .into_iter()
-        .map(|spec| spec.check)
-        .collect()
 }
 
 fn is_measured(stored: &store::Rollout) -> bool {

@@ -157,6 +157,9 @@ fn perform(
             set_state(stored, State::Paused, cause.clone());
             let blocker = blocker.clone().map(Reason::from);
             stored.set_reasons(blocker.into_iter().chain(stored.reasons()));
+            if matches!(cause.reason, Cause::Unexplained { .. }) {
+                failures::record(stored, &cause.role, stored.cause.clone());
+            }
             ("rollout.pause", stored.cause.clone())
         }
         Step::OpenRollback { role } => {

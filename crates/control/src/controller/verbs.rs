@@ -79,7 +79,7 @@ impl Verb {
         }
     }
 
-    fn action(self) -> &'static str {
+    pub(crate) fn action(self) -> &'static str {
         match self {
             Verb::Pause => "rollout.pause",
             Verb::Resume => "rollout.resume",
@@ -417,7 +417,9 @@ fn resume(
         stored.departures_since_ms = partition::ledger::now_ms();
     }
     failures::accept(stored, actor, reason);
-    super::evidence::accept_drops(stored);
+    if seen.is_some() {
+        super::evidence::accept_differences(stored);
+    }
     // A wave that was rolled back is tried again, so its other checks are too.
     if seen.is_some() && stored.roll_back.is_none() {
         super::evidence::accept_failures(stored);

@@ -1,4 +1,5 @@
-//! Passes the `promote` check of a rollout's open waves. Unlike a manual approval, it needs no second operator.
+//! Passes the `promote` check of a rollout's open waves, or accepts the difference for which it has paused. Unlike a manual
+//! approval, neither needs a second operator.
 
 use fleet::rollout::{Check, Role, Rollout, State};
 use partition::control::Documents;
@@ -9,7 +10,7 @@ use super::error::{Invalid, Refused, Result};
 use super::lookup;
 use super::transaction::{Transaction, commit, with_reason};
 use crate::Context;
-use crate::controller::verbs::already_applied_to;
+use crate::controller::verbs::{Verb, already_applied_to, order};
 use crate::overlays::progress::listed;
 
 const ACTION: &str = "rollout.promote";
@@ -21,10 +22,26 @@ pub async fn promote(
     actor: &str,
 ) -> Result<store::Rollout> {
     Invalid::check_length("reason", &request.reason)?;
-    if let Some(id) = already_applied_to(cx, &request.id, ACTION, &request.idempotency_key)? {
+    for action in [ACTION, Verb::Resume.action()] {
+        if let Some(id) = already_applied_to(cx, &request.id, action, &request.idempotency_key)? {
+            return Ok(lookup::rollout(&cx.control.read(), &id)?.clone());
+        }
+    }
+
+    let id = lookup::rollout(&cx.control.read(), &request.id)?.id.clone();
+    if has_question(&cx.control.read(), &id) {
+        order(
+            cx,
+            &id,
+            Verb::Resume,
+            actor,
+            &request.reason,
+            &request.idempotency_key,
+        )
+        .await?;
         return Ok(lookup::rollout(&cx.control.read(), &id)?.clone());
     }
-    let id = lookup::rollout(&cx.control.read(), &request.id)?.id.clone();
+
     let key = once(ACTION, &id, &request.idempotency_key);
     commit(cx, actor, &key, |tx| {
         let documents = tx.documents;
@@ -46,6 +63,24 @@ pub async fn promote(
     .await?;
     cx.waiting.clear(&id);
     Ok(lookup::rollout(&cx.control.read(), &id)?.clone())
+}
+
+/// Whether the rollout has paused for a difference. An overlay's goes on running while one of its families has.
+fn has_question(documents: &Documents, id: &str) -> bool {
+    let asks = |it: &store::Rollout| {
+        let mut reasons = it.reasons().into_iter();
+        it.state() == store::RolloutState::Paused
+            && reasons.any(|it| it.kind() == api::ReasonKind::Unexplained)
+    };
+
+    let Some(named) = documents.rollouts.get(id).map(|it| &*it.value) else {
+        return false;
+    };
+    let mut children = listed(named)
+        .iter()
+        .flat_map(|it| documents.rollouts.get(&it.child));
+    asks(named)
+        || named.state() == store::RolloutState::Running && children.any(|it| asks(&it.value))
 }
 
 fn stage(tx: &mut Transaction<'_>, stored: &store::Rollout, reason: &str) {
@@ -70,11 +105,16 @@ fn stage(tx: &mut Transaction<'_>, stored: &store::Rollout, reason: &str) {
     }
 }
 
-/// A job that is run again succeeds if every step has been promoted.
+/// A job that is run again succeeds if every step has been promoted, and every question answered.
 fn is_repeated(documents: &Documents, rollouts: &[&store::Rollout]) -> bool {
     let mut promoted = Vec::new();
     for stored in rollouts {
         let rollout = documents.domain(stored);
+        let has_accepted = stored
+            .samples
+            .iter()
+            .any(|it| !it.accepted_differences.is_empty());
+        promoted.extend(has_accepted.then_some(true));
         promoted.extend(steps(&rollout).map(|(role, wave)| is_promoted(stored, role, wave)));
     }
     !promoted.is_empty() && !promoted.contains(&false)

@@ -170,6 +170,9 @@ impl Leaks {
             tally,
             control: 0,
             missing: vec![],
+            compared: 0,
+            differences: vec![],
+            asks: false,
             control_affected: 0,
             examples: self.examples.iter().map(example).collect(),
         }

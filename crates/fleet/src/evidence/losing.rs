@@ -1,36 +1,59 @@
-//! What [the rule for losing data](crate::usage::loss) means for a member of a wave.
+//! What a member's [episodes](crate::usage::episodes) mean for its wave.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use super::{Agent, Status, Symptom, Wave};
+use super::{Agent, ITEMS_MIN, Status, Symptom, Wave};
 use crate::usage::Usage;
 use crate::usage::components::{Key, Kind};
-use crate::usage::loss::{Fault, Losses, Streak, Streaks};
+use crate::usage::episodes::{Episode, Episodes, Fault, PERSISTS_SECONDS};
 
-/// A component that was known to lose data may lose this much more of it.
-const SHARE_RISE: f64 = 0.1;
+/// A component that was known to lose a share of its data may lose this many times as much, and this much more.
+const SHARE_FACTOR: f64 = 1.5;
+const SHARE_RISE: f64 = 0.02;
 
-/// By component, the share of its data that it lost before the update. It is 0 for one that had recovered.
+/// A member that loses more than this share, as it did before, verifies nothing.
+const SHARE_UNVERIFIED: f64 = 0.1;
+
+/// Losses come in bursts, and so does load. A known loss that has grown, and a queue that only grows, count after this long.
+const LASTING_SECONDS: f64 = 150.0;
+
+/// A queue counts as growing above twice its earlier peak plus this.
+const QUEUE_NOISE: f64 = 0.005;
+
+/// By component, the share of its data that did not pass before the update. It is 0 for one that had recovered.
+///
+/// The keys are stored, and only ever compared.
 pub type KnownLosses = BTreeMap<String, f64>;
 
-/// An agent's streaks with the config that it is sampled for.
+/// What an agent's episodes with the config that it is sampled for amount to.
+#[derive(Default)]
 pub(super) struct Assessment {
-    /// Those that were not known before, the longest first.
-    pub new: Vec<Streak>,
+    /// The episode that keeps the member from passing, with the status that it causes.
+    pub obstacle: Option<(Episode, Status)>,
+    /// One has begun, and may yet turn out to be one.
+    pub is_pending: bool,
     /// It loses much data, as it did before.
     pub was_losing: bool,
 }
 
-pub fn known_losses(streaks: &Streaks) -> KnownLosses {
-    let all = streaks.all.iter();
-    all.map(|it| (key(it), it.share)).collect()
+pub fn known_losses(episodes: &[Episode]) -> KnownLosses {
+    let share = |it: &Episode| match it.fault.is_waiting() {
+        true if !it.is_open => 0.0,
+        false if !it.is_open && !it.is_recent() => 0.0,
+        _ => it.share(),
+    };
+    episodes.iter().map(|it| (key(it), share(it))).collect()
 }
 
 /// A wait for the backend has its own key, because it does not excuse data that the backend rejects after the update.
-fn key(streak: &Streak) -> String {
-    let suffix = if streak.is_waiting() { " waits" } else { "" };
-    format!("{}{suffix}", streak.component)
+fn key(episode: &Episode) -> String {
+    let suffix = if episode.fault.is_waiting() {
+        " waits"
+    } else {
+        ""
+    };
+    format!("{}{suffix}", episode.component())
 }
 
 /// What most sampled agents were losing. It stands in for the past of an agent without a baseline, such as a new pod.
@@ -48,77 +71,194 @@ pub(super) fn commonly_known(wave: &Wave) -> KnownLosses {
 }
 
 impl Agent {
-    /// A new exporter inherits an outage from one of its signal that the update has removed.
-    fn wait_before_rename<'k>(&self, streak: &Streak, known: &'k KnownLosses) -> Option<&'k f64> {
-        let (signal, outputs) = (streak.signal()?, &self.volumes.as_ref()?.outputs);
-        let name = |id: &String| {
-            Key {
-                kind: Kind::Exporter,
-                id: id.clone(),
-                signal,
-            }
-            .to_string()
-        };
-        if !streak.is_waiting() || self.exporters.iter().any(|id| name(id) == streak.component) {
-            return None;
-        }
-        let mut removed = self
-            .exporters
-            .iter()
-            .filter(|id| outputs.iter().all(|it| it.exporter != **id));
-        removed.find_map(|id| {
-            known.get(&key(&Streak {
-                component: name(id),
-                ..streak.clone()
-            }))
-        })
+    pub(super) fn episodes(&self) -> Cow<'_, Episodes> {
+        let of_totals = || Cow::Owned(Episodes::of_totals(&self.usage));
+        self.episodes.as_ref().map_or_else(of_totals, Cow::Borrowed)
     }
 
-    pub(super) fn losses(&self) -> Cow<'_, Losses> {
-        let of_totals = || Cow::Owned(Losses::of_totals(&self.usage));
-        self.losses.as_ref().map_or_else(of_totals, Cow::Borrowed)
+    /// The share that this episode's component lost before the update, if it had such trouble.
+    fn known_share(&self, episode: &Episode, known: &KnownLosses) -> Option<f64> {
+        let own = known.get(&key(episode));
+        let of_drops = || known.get(&episode.component().to_string());
+        own.or_else(of_drops)
+            .or_else(|| self.wait_before_rename(episode, known))
+            .copied()
+    }
+
+    /// A new exporter inherits an outage from one of its signal that the update has removed.
+    fn wait_before_rename<'k>(&self, episode: &Episode, known: &'k KnownLosses) -> Option<&'k f64> {
+        let Key { id, signal, .. } = episode.key.as_ref()?;
+        if !episode.fault.is_waiting() || self.exporters.contains(id) {
+            return None;
+        }
+
+        let destinations = self
+            .balance
+            .as_ref()?
+            .signals
+            .iter()
+            .flat_map(|it| &it.destinations);
+        let current = Vec::from_iter(destinations.flat_map(|it| &it.exporters));
+        self.exporters
+            .iter()
+            .filter(|id| !current.contains(id))
+            .find_map(|id| {
+                let renamed = Key {
+                    kind: Kind::Exporter,
+                    id: id.clone(),
+                    signal: *signal,
+                };
+                known.get(&key(&Episode {
+                    key: Some(renamed),
+                    ..episode.clone()
+                }))
+            })
+    }
+
+    /// Whether its queue is beyond what its own past and its load explain.
+    fn is_falling_behind(&self, usage: &[Usage]) -> bool {
+        let (Some(baseline), Some(latest)) = (self.baseline, usage.last()) else {
+            return false;
+        };
+        let is_burst = usage
+            .iter()
+            .rev()
+            .take(3)
+            .any(|it| it.accepted + it.refused > 2.0 * baseline.mean.accepted);
+        !is_burst && latest.queue_fill > 2.0 * baseline.mean.queue_fill + QUEUE_NOISE
+    }
+
+    /// The status that a new episode causes. `had_trouble`: its component lost less before, but not nothing.
+    fn judge_episode(
+        &self,
+        episode: &Episode,
+        usage: &[Usage],
+        had_trouble: bool,
+    ) -> Option<Status> {
+        let symptom = Symptom::of(episode);
+        let has_lasted = |seconds: f64| episode.lasted_seconds >= seconds;
+        let is_fresh = episode.is_open && episode.quiet_seconds < PERSISTS_SECONDS;
+
+        match episode.fault {
+            Fault::Drops | Fault::Refuses if had_trouble && !has_lasted(LASTING_SECONDS) => {
+                is_fresh.then_some(Status::Collecting)
+            }
+            Fault::Drops | Fault::Refuses if episode.is_recent() && is_confirmed(episode) => {
+                Some(Status::Failed(symptom))
+            }
+            Fault::Drops if !episode.has_worked => Some(Status::Held(symptom)),
+            Fault::Drops | Fault::Refuses => is_fresh.then_some(Status::Collecting),
+
+            _ if !episode.is_open => None,
+            Fault::Lags if !self.is_falling_behind(usage) => None,
+            Fault::Lags if has_lasted(LASTING_SECONDS) => Some(Status::Failed(symptom)),
+            Fault::Lags => Some(Status::Collecting),
+
+            // An exporter that has worked with this config is probably waiting for its backend. A rollback would drop its queue.
+            Fault::Stalls | Fault::Overflows => Some(
+                match has_lasted(PERSISTS_SECONDS + self.hold_seconds(episode)) {
+                    true if episode.has_worked => Status::Held(symptom),
+                    true => Status::Failed(symptom),
+                    false => Status::Collecting,
+                },
+            ),
+        }
+    }
+
+    /// A queue that forms batches holds its records without a fault.
+    fn hold_seconds(&self, episode: &Episode) -> f64 {
+        let balance = self.balance.as_ref().zip(episode.signal());
+        let balance = balance.and_then(|(balance, signal)| balance.signal(signal));
+        balance.map_or(0.0, |it| it.queue_hold_seconds.floor().into())
+    }
+}
+
+/// Each dropped record is lost, whereas a sender can retry one that was refused.
+fn is_confirmed(episode: &Episode) -> bool {
+    let has_lasted = |seconds: f64| episode.lasted_seconds >= seconds;
+    match episode.fault {
+        Fault::Refuses => {
+            has_lasted(PERSISTS_SECONDS) && episode.share() >= SHARE_RISE
+                || has_lasted(LASTING_SECONDS)
+        }
+        _ => has_lasted(PERSISTS_SECONDS) || episode.failed >= f64::from(ITEMS_MIN),
     }
 }
 
 impl Assessment {
     /// `usage` is the agent's intervals with that config.
     pub fn of(agent: &Agent, usage: &[Usage], common: &KnownLosses) -> Assessment {
-        let losses = agent.losses();
+        let episodes = agent.episodes();
         // An offer can wait for minutes, so how the old process ended says more than what it did when the wave opened.
-        let known = match (agent.baseline, &losses.previous) {
-            (Some(baseline), Some(old)) if old.started_ms == baseline.started_ms => {
-                &known_losses(old)
+        let known = match agent.baseline {
+            Some(baseline) if episodes.previous_started_ms == baseline.started_ms => {
+                &known_losses(&episodes.previous)
             }
-            (Some(_), _) => &agent.known_losses,
-            (None, _) => common,
+            Some(_) => &agent.known_losses,
+            None => common,
         };
-        let is_known = |streak: &Streak| {
-            let before = known
-                .get(&key(streak))
-                .or(known.get(&streak.component))
-                .or_else(|| agent.wait_before_rename(streak, known));
-            before.is_some_and(|share| streak.share <= share + SHARE_RISE)
-        };
-        let open = losses.current.all.iter();
-        let open = open.filter(|it| it.intervals > 0 && !usage.is_empty());
-        let (old, mut new): (Vec<_>, Vec<_>) = open.cloned().partition(is_known);
-        new.sort_by_key(|it| std::cmp::Reverse(it.intervals));
-        Assessment {
-            new,
-            was_losing: old.iter().any(|it| it.share > SHARE_RISE),
+
+        let mut assessment = Assessment::default();
+        let since_ms = usage.first().map_or(u64::MAX, |it| {
+            it.from_ms.min(it.started_ms.max(agent.applied_ms()))
+        });
+        for episode in episodes.current.iter().filter(|it| it.to_ms > since_ms) {
+            let before = agent.known_share(episode, known);
+            let is_known =
+                before.is_some_and(|it| episode.share() <= SHARE_FACTOR * it + SHARE_RISE);
+            if is_known && (episode.fault != Fault::Lags || before > Some(0.0)) {
+                assessment.was_losing |= episode.share() > SHARE_UNVERIFIED
+                    && (episode.is_open || !episode.fault.is_waiting());
+                continue;
+            }
+
+            match agent.judge_episode(episode, usage, before.is_some()) {
+                None => {}
+                Some(Status::Collecting) => assessment.is_pending = true,
+                Some(status) => {
+                    let has_failed = matches!(assessment.obstacle, Some((_, Status::Failed(_))));
+                    if !has_failed {
+                        assessment.obstacle = Some((episode.clone(), status));
+                    }
+                }
+            }
         }
+        assessment
+    }
+}
+
+/// Whether an agent of the control group has had the same kind of trouble at the same time. `None` if it cannot tell.
+pub(super) fn shares(peer: &Agent, episode: &Episode) -> Option<bool> {
+    let is_alike = |own: &Episode| {
+        let overlap_ms = own.to_ms.saturating_sub(own.from_ms.max(episode.from_ms));
+        let is_same_kind = own.fault.is_waiting() == episode.fault.is_waiting()
+            && (own.fault == Fault::Refuses) == (episode.fault == Fault::Refuses);
+        // Its intervals end at other times than the member's, so it may be one behind or have recovered first.
+        let is_as_bad = match episode.fault.is_waiting() {
+            true => overlap_ms as f64 >= episode.lasted_seconds * 1000.0 / 2.0 || own.persists(),
+            false => own.share() * 4.0 >= episode.share(),
+        };
+        // An exporter that was broken all along does not explain another.
+        let was_known = own.key != episode.key && peer.known_losses.get(&key(own)) > Some(&0.0);
+        overlap_ms > 0 && is_same_kind && is_as_bad && !was_known
+    };
+    if peer.episodes().current.iter().any(is_alike) {
+        return Some(true);
     }
 
-    /// The streak that keeps the member from passing, with the status that it causes.
-    pub fn obstacle(&self) -> Option<(&Streak, Status)> {
-        // An exporter that has worked with this config is probably waiting for its backend. A rollback would drop its queue.
-        let is_outage = |it: &Streak| it.has_worked && it.is_waiting();
-        let fails = |it: &&Streak| it.is_losing() && !is_outage(it);
-        // One that seldom has data can take long to fail three times.
-        let holds = |it: &&Streak| it.is_losing() || !it.has_worked && it.fault != Fault::Refuses;
-
-        let (failed, held) = (self.new.iter().find(fails), self.new.iter().find(holds));
-        let failed = failed.map(|it| (it, Status::Failed(Symptom::of(it))));
-        failed.or(held.map(|it| (it, Status::Held(Symptom::of(it)))))
-    }
+    let meanwhile = peer
+        .current()
+        .iter()
+        .filter(|it| it.to_ms > episode.from_ms);
+    let has_moved_data = meanwhile.map(super::items).sum::<f64>() > 0.0;
+    let has_signal = match peer.balance.as_ref().zip(episode.signal()) {
+        Some((balance, signal)) => balance.signal(signal).is_some_and(|it| {
+            let elapsed_seconds = episode.to_ms.saturating_sub(episode.from_ms) as f32 / 1000.0;
+            let sources = it.sources.iter().map(|it| &it.traffic);
+            let mut all = sources.chain(it.destinations.iter().map(|it| &it.traffic));
+            all.any(|it| it.records > 0.0 && it.silent_seconds < elapsed_seconds)
+        }),
+        None => true,
+    };
+    (has_moved_data && has_signal).then_some(false)
 }

@@ -1,9 +1,9 @@
 //! What a wave does to the agents that send to its members.
 
-use super::{Example, Mean, Progress, Report, Symptom, WAIT_ALL, Wave};
+use super::{Example, Mean, Progress, Report, Symptom, Wave};
 use crate::reasons::{Waiting, describe_senders};
 use crate::rollout::CheckResult;
-use crate::usage::loss::{Fault, LOSING_INTERVALS, Streak};
+use crate::usage::episodes::{Episode, Fault, PERSISTS_SECONDS, RECENT_MS};
 
 /// In a large fleet some senders always fail for reasons of their own. New failures count once there is one for this many older ones.
 const OLD_PER_NEW: u64 = 4;
@@ -20,24 +20,25 @@ pub struct Senders {
     /// They were losing data before.
     pub were_losing: u64,
     /// One of `losing`, with its role.
-    pub example: Option<([u8; 16], String, Streak)>,
+    #[serde(default, rename = "episode")]
+    pub example: Option<([u8; 16], String, Episode)>,
 }
 
 impl Senders {
-    /// Adds one sender by the streaks of its exporters for the role.
-    pub fn add(&mut self, uid: [u8; 16], role: &str, streaks: &[Streak], opened_ms: u64) {
+    /// Adds one sender by the open episodes of its exporters for the role.
+    pub fn add(&mut self, uid: [u8; 16], role: &str, episodes: &[Episode], opened_ms: u64) {
         // An exporter that has never worked has a fault of its own.
-        let new = streaks
+        let new = episodes
             .iter()
             .filter(|it| it.has_worked && it.seen_ms > opened_ms);
-        match new.max_by_key(|it| it.intervals) {
-            Some(streak) if streak.is_losing() => {
+        match new.max_by(|a, b| a.lasted_seconds.total_cmp(&b.lasted_seconds)) {
+            Some(episode) if episode.persists() => {
                 self.losing += 1;
                 self.example
-                    .get_or_insert_with(|| (uid, role.to_owned(), streak.clone()));
+                    .get_or_insert_with(|| (uid, role.to_owned(), episode.clone()));
             }
             Some(_) => self.failing += 1,
-            None => self.were_losing += u64::from(streaks.iter().any(Streak::is_losing)),
+            None => self.were_losing += u64::from(episodes.iter().any(Episode::persists)),
         }
     }
 
@@ -63,8 +64,7 @@ pub(super) fn judge(wave: &Wave, mut report: Report) -> Report {
     else {
         return report;
     };
-    let is_recent =
-        |at_ms| at_ms < applied_ms + WAIT_ALL * wave.interval_ms.unwrap_or(0).max(5_000);
+    let is_recent = |at_ms| at_ms < applied_ms + RECENT_MS;
     let has_failed = matches!(report.answer, CheckResult::Fail(_));
     let own = report.examples.first();
     let failing = failing + losing;
@@ -73,22 +73,22 @@ pub(super) fn judge(wave: &Wave, mut report: Report) -> Report {
         .filter(|it| !is_catching_up(&it.2, applied_ms))
     {
         Some(_) if has_failed && own.is_some_and(|it| it.symptom.is_loss()) => report,
-        Some((uid, role, streak)) => {
+        Some((uid, role, episode)) => {
             let example = Example {
                 uid: *uid,
-                symptom: Symptom::of(streak),
+                symptom: Symptom::of(episode),
                 before: None,
                 after: Mean::default(),
             };
             report.examples = vec![example];
             report.tally.fail_updated();
             // Trouble that begins long after the update holds the rollout, but is no reason to roll back.
-            let answer = if has_failed || is_recent(streak.from_ms) {
+            let answer = if has_failed || is_recent(episode.from_ms) {
                 CheckResult::Fail
             } else {
                 CheckResult::Inconclusive
             };
-            report.with(answer, describe_senders(streak, role, *losing))
+            report.with(answer, describe_senders(episode, role, *losing))
         }
         None if failing > 0
             && report.answer == CheckResult::Pass
@@ -108,23 +108,22 @@ pub(super) fn judge(wave: &Wave, mut report: Report) -> Report {
 /// Senders back up behind a gateway whose own backend is down. The gateway's figures decide that case.
 fn is_outage(wave: &Wave) -> bool {
     wave.members.iter().chain(&wave.control).any(|it| {
-        it.losses()
-            .current
-            .all
-            .iter()
-            .any(|it| it.intervals > 0 && it.is_waiting())
+        it.episodes()
+            .open()
+            .any(|it| matches!(it.fault, Fault::Stalls | Fault::Overflows))
     })
 }
 
 /// A sender queues while its gateway restarts, and then backs off for about as long again.
-fn is_catching_up(streak: &Streak, applied_ms: u64) -> bool {
-    let interval_ms =
-        streak.to_ms.saturating_sub(streak.from_ms) / u64::from(streak.intervals.max(1));
+fn is_catching_up(episode: &Episode, applied_ms: u64) -> bool {
     let backoff_ms = applied_ms
-        .saturating_sub(streak.from_ms)
+        .saturating_sub(episode.from_ms)
         .min(BACKOFF_MS_MAX);
-    streak.fault == Fault::Stalls
-        && streak.to_ms < applied_ms + backoff_ms + interval_ms * u64::from(LOSING_INTERVALS - 1)
+    episode.fault == Fault::Stalls
+        && episode.to_ms
+            < applied_ms
+                + backoff_ms
+                + (episode.seen_ms - episode.from_ms).max((PERSISTS_SECONDS * 1000.0) as u64)
 }
 
 fn last_applied_ms(wave: &Wave) -> Option<u64> {
@@ -141,18 +140,21 @@ mod tests {
 
     #[test]
     fn a_stall_during_a_slow_restart_counts_only_if_it_outlasts_the_backoff() {
-        let streak = |fault, intervals| Streak {
-            component: String::new(),
-            intervals,
+        let episode = |fault, seconds: u32| Episode {
+            key: None,
             fault,
-            share: 1.0,
+            failed: 0.0,
+            passed: 0.0,
             has_worked: true,
+            is_open: true,
+            lasted_seconds: f64::from(seconds - 2),
+            quiet_seconds: 0.0,
             from_ms: 0,
             seen_ms: 2_000,
-            to_ms: 2_000 * u64::from(intervals),
+            to_ms: 1_000 * u64::from(seconds),
         };
-        assert!(is_catching_up(&streak(Fault::Stalls, 11), 10_000));
-        assert!(!is_catching_up(&streak(Fault::Stalls, 12), 10_000));
-        assert!(!is_catching_up(&streak(Fault::Drops, 3), 10_000));
+        assert!(is_catching_up(&episode(Fault::Stalls, 28), 10_000));
+        assert!(!is_catching_up(&episode(Fault::Stalls, 30), 10_000));
+        assert!(!is_catching_up(&episode(Fault::Drops, 12), 10_000));
     }
 }

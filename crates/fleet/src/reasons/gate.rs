@@ -1,9 +1,9 @@
 //! Describes a gate, and the metrics that its checks rest on.
 
 use super::{clause, count, time};
-use crate::evidence::{Example, Mean, Report, Shortfall, Symptom, Tally};
+use crate::evidence::{Example, Mean, Report, Symptom, Tally};
 use crate::rollout::WaveSpec;
-use crate::usage::loss::{Fault, Streak};
+use crate::usage::episodes::{Episode, Fault};
 use crate::waves::Size;
 use primitives::wording::plural;
 
@@ -60,17 +60,25 @@ pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
 }
 
 /// What happens to the data, and what the component does.
-fn fault(loss: &Streak) -> (&'static str, String) {
-    let (component, percent) = (&loss.component, (loss.share * 100.0).ceil());
+fn fault(loss: &Episode) -> (&'static str, String) {
+    let (component, percent) = (loss.component(), (loss.share() * 100.0).ceil());
+    let records = plural(loss.failed.round() as u64, "record");
     match loss.fault {
-        Fault::Drops => ("lost", format!("{component} drops {percent}% of its data")),
+        Fault::Drops => (
+            "lost",
+            format!("{component} drops {percent}% of its data ({records})"),
+        ),
         Fault::Overflows => (
             "lost",
-            format!("{component} has a backlog and drops {percent}% of its data"),
+            format!("{component} has a backlog and drops {percent}% of its data ({records})"),
         ),
         Fault::Refuses => (
             "refused",
             format!("{component} refuses {percent}% of its input"),
+        ),
+        Fault::Lags => (
+            "delayed",
+            format!("{component} sends less than it gets, and its queue keeps growing"),
         ),
         Fault::Stalls => (
             "stuck",
@@ -80,7 +88,7 @@ fn fault(loss: &Streak) -> (&'static str, String) {
 }
 
 /// How one of the `affected` agents loses data.
-pub fn describe_loss(loss: &Streak, affected: u32, judged: u32) -> String {
+pub fn describe_loss(loss: &Episode, affected: u32, judged: u32) -> String {
     let (what, how) = fault(loss);
     let example = if affected > 1 { "e.g. " } else { "" };
     let judged = plural(judged.into(), "updated agent");
@@ -88,7 +96,7 @@ pub fn describe_loss(loss: &Streak, affected: u32, judged: u32) -> String {
 }
 
 /// How one of the `affected` senders loses data. Its `role` is empty if it has no family.
-pub fn describe_senders(loss: &Streak, role: &str, affected: u64) -> String {
+pub fn describe_senders(loss: &Episode, role: &str, affected: u64) -> String {
     let (what, how) = fault(loss);
     let place = if role.is_empty() {
         String::new()
@@ -99,22 +107,6 @@ pub fn describe_senders(loss: &Streak, role: &str, affected: u64) -> String {
         "Data is {what} on {} sending to this role: {place}{how}",
         count(&affected)
     )
-}
-
-/// What one of the `affected` agents no longer exports.
-pub fn describe_shortfall(shortfall: &Shortfall, affected: u32, judged: u32) -> String {
-    let (exporter, noun) = (&shortfall.exporter, shortfall.signal.noun());
-    let agents = format!("{affected} of {}", plural(judged.into(), "updated agent"));
-    match shortfall.symptom {
-        Symptom::NoInput => {
-            format!("No {noun}s arrive any more on {agents}, so {exporter} sends none")
-        }
-        _ if shortfall.actual == 0.0 => format!("{exporter} no longer sends {noun}s on {agents}"),
-        _ => format!(
-            "{exporter} sends {:.0}% fewer {noun}s on {agents}",
-            shortfall.share() * 100.0
-        ),
-    }
 }
 
 /// What got worse on how many of the `judged` agents, with the figures of the first.
@@ -135,16 +127,15 @@ pub fn describe_regression(report: &Report, judged: u32) -> String {
     };
     let (what, figure): (&str, fn(&Mean) -> String) = match symptom {
         Symptom::Leaking => return format!("Sensitive data leaves {agents}"),
-        Symptom::Stalled | Symptom::Failing => return format!("Data is lost on {agents}"),
-        Symptom::QueueGrowing => ("An exporter queue keeps growing", |m| {
-            let percent = m.queue_fill * 100.0;
-            format!("{percent:.1}% full with {:.1} sent/s", m.sent)
-        }),
+        Symptom::Stalled
+        | Symptom::Failing
+        | Symptom::QueueGrowing
+        | Symptom::NoInput
+        | Symptom::Repeating => {
+            return format!("Data flow got worse on {agents}");
+        }
         Symptom::Dropping => ("Accepted data is not sent", |m| {
             format!("{:.1} of {:.1} items/s", m.sent, m.accepted)
-        }),
-        Symptom::NoInput => ("No data arrives any more", |m| {
-            format!("{:.1} accepted/s", m.accepted)
         }),
         Symptom::Cpu => ("CPU use has grown", |m| format!("{:.2} cores", m.cpu_cores)),
         Symptom::Memory => ("Memory use has grown", |m| {

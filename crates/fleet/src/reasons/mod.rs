@@ -8,6 +8,7 @@
 
 mod cause;
 mod condition;
+mod difference;
 mod gate;
 mod waiting;
 
@@ -16,10 +17,11 @@ use std::time::Duration;
 
 pub use cause::Cause;
 pub use condition::AgentCondition;
+pub(crate) use difference::describe_finding;
+pub use difference::{describe_change, describe_unchanged};
 pub use gate::describe_gate;
 pub(crate) use gate::{
     describe_control_group, describe_loss, describe_regression, describe_samples, describe_senders,
-    describe_shortfall,
 };
 pub use waiting::Waiting;
 

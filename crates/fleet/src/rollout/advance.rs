@@ -27,7 +27,8 @@ struct Pass<'a> {
     blocker: Option<Located<Waiting>>,
     /// A gate has passed only recently, so the time for which it was undecided still counts.
     passes_again: bool,
-    overdue: Option<Located<Cause>>,
+    /// Why the rollout pauses at once: a missed deadline, or a question for an operator.
+    pause: Option<Located<Cause>>,
 }
 
 pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -> Plan {
@@ -40,7 +41,7 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
         done: done.map(|role| role.name.as_str()).collect(),
         blocker: None,
         passes_again: false,
-        overdue: None,
+        pause: None,
     };
     // A failure in a wave that has already passed stops the rollout too.
     if let Some(stop) = stops(rollout, observed).next() {
@@ -85,6 +86,7 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
         pass.remainder();
     }
     pass.hold_for_passed_waves();
+    pass.ask();
     pass.finish()
 }
 
@@ -271,6 +273,25 @@ impl<'a> Pass<'a> {
         }
     }
 
+    /// Pauses for a difference that the edit does not explain, in an open wave or in one that has passed.
+    fn ask(&mut self) {
+        for role in &self.rollout.roles {
+            for wave in 0..role.open_waves {
+                for verdict in self.rollout.lasting_verdicts(role, wave, self.observed) {
+                    if let Verdict::Inconclusive(Waiting::Difference { detail }) = verdict {
+                        self.pause = Some(Located::wave(
+                            &role.name,
+                            wave,
+                            Cause::Unexplained { detail },
+                        ));
+                        self.blocker = None;
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
     fn wait(&mut self, reason: Located<Waiting>) {
         self.plan.waiting.push(reason);
     }
@@ -286,7 +307,7 @@ impl<'a> Pass<'a> {
         let deadline = self.rollout.wave(role, wave).deadline_ms;
         if let Some(duration_ms) = deadline.filter(|deadline| clock.open_ms >= *deadline) {
             let cause = Cause::DeadlineMissed { duration_ms };
-            self.overdue
+            self.pause
                 .get_or_insert(Located::wave(&role.name, wave, cause));
         }
     }
@@ -390,7 +411,7 @@ impl<'a> Pass<'a> {
             .filter(|_| self.plan.inconclusive_ms >= duration_ms);
         let cause = match blocker {
             Some(_) => Some(Cause::NoProgress { duration_ms }.into()),
-            None => self.overdue,
+            None => self.pause,
         };
         if let Some(cause) = cause {
             self.plan.steps = vec![Step::Pause { cause, blocker }];

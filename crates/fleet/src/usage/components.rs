@@ -1,20 +1,26 @@
 //! The rates of one collector's pipeline components.
 
-mod history;
+mod exported;
+mod streams;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
+use self::exported::Exported;
+pub(super) use self::streams::Measured;
 use super::account::Before;
 use super::counts::Queued;
-use super::loss::Activity;
-use super::volumes::{Exported, Stream};
+use super::episodes::Activity;
+use super::stream::Stream;
 use crate::queues::{IN_FLIGHT_DEFAULT, Queue};
 use otelconfig::model::Output;
 
 /// Components whose rates are kept per agent. A component counts once for each signal.
-pub const COMPONENTS_MAX: usize = 24;
+pub const COMPONENTS_MAX: usize = 32;
+
+/// Processors that have removed nothing are no part of the balance, and are kept only up to this many components.
+pub const SHOWN_MAX: usize = 24;
 
 /// The longest pause between two retries of an exporter, by default: 30 s and half as much jitter.
 const BACKOFF_SECONDS: f64 = 45.0;
@@ -23,7 +29,9 @@ const BACKOFF_SECONDS: f64 = 45.0;
 const LAYOUTS_MAX: usize = 4096;
 
 /// A component's place in a pipeline.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
+)]
 pub enum Kind {
     Receiver,
     Processor,
@@ -67,11 +75,18 @@ impl Signal {
 }
 
 /// One component, for one signal.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct Key {
     pub kind: Kind,
     pub id: String,
     pub signal: Signal,
+}
+
+impl Key {
+    /// Whether it is an exporter that keeps its data from every backend.
+    pub fn is_local(&self) -> bool {
+        self.kind == Kind::Exporter && Output::of(&self.id) <= Output::Printed
+    }
 }
 
 impl fmt::Display for Key {
@@ -102,6 +117,19 @@ pub struct Counters {
 }
 
 impl Counters {
+    /// For a component that an export leaves out.
+    pub fn zero(key: Key) -> Counters {
+        Counters {
+            key,
+            passed: 0,
+            other: 0,
+            queue_fill: 0.0,
+            queue_size: 0,
+            has_overflowed: false,
+            bytes: 0,
+        }
+    }
+
     /// A collector does not report its queue's unit, but only one that counts bytes has room for so many.
     fn queued_requests(&self) -> u64 {
         const BYTES_FROM: f32 = 1e7;
@@ -151,17 +179,17 @@ impl Layouts {
     }
 }
 
-/// Whether an exporter keeps its data from every backend.
-fn is_local(id: &str) -> bool {
-    Output::of(id) <= Output::Printed
-}
-
-/// Counters are kept modulo 2^32, which is enough to subtract consecutive exports.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 struct Slot {
-    totals: [u32; 2],
+    /// [`Counters::passed`] and [`Counters::other`], since its process started.
+    totals: [u64; 2],
     rates: [f32; 2],
     queue_fill: f32,
+    has_queue_grown: bool,
+    /// The config no longer has this receiver.
+    is_removed: bool,
+    /// An index into [`Components::streams`]. A processor has one once it has removed a record.
+    stream: Option<u8>,
 }
 
 /// One agent's components.
@@ -170,15 +198,16 @@ pub(super) struct Components {
     /// None: the layouts were full.
     layout: Option<Arc<[Key]>>,
     slots: Box<[Slot]>,
+    streams: Box<[Stream]>,
     omitted: u32,
     /// Only those that may have a backlog.
     queues: Box<[Queue]>,
     /// One for each exporter's slot.
     exported: Box<[Exported]>,
-    /// By signal.
-    inputs: [Stream; 3],
-    /// Of this process, up to as many as are kept.
-    intervals: u8,
+    /// Of this process, on the collector's clock.
+    pub age_seconds: f32,
+    /// Between two periodic exports.
+    pub interval_seconds: f32,
 }
 
 /// The interval that an export ends.
@@ -265,56 +294,132 @@ impl Components {
         Some((layout, self.slots.iter().enumerate().map(rates)))
     }
 
-    /// Takes an export. `rejected` gives the rate that an exporter counts as sent, and its backend has rejected.
+    /// Takes an export. `rejected` gives the rate that an exporter counts as sent, and its backend has rejected. Returns the
+    /// sum of those rates.
     pub(super) fn update(
         &mut self,
-        (mut counters, omitted): (Vec<Counters>, u32),
+        (reported, omitted): (Vec<Counters>, u32),
         period: Period,
         rejected: impl Fn(&Key) -> f64,
         layouts: &mut Layouts,
-    ) {
-        let Period {
-            seconds, from_zero, ..
-        } = period;
-        let reported = counters.len();
-        // Over the limit, processors go first: receivers and exporters show where data enters and is lost.
-        counters.sort_by_key(|counters| counters.key.kind == Kind::Processor);
-        counters.truncate(COMPONENTS_MAX);
-        counters.sort_by(|a, b| a.key.cmp(&b.key));
-        let slot = |now: &Counters| {
-            let totals = [now.passed as u32, now.other as u32];
-            let counts = match (from_zero, &self.layout) {
-                (true, _) => [now.passed as f64, now.other as f64],
-                (false, None) => [0.0; 2],
-                (false, Some(layout)) => {
-                    // A collector leaves a counter out until it is above zero.
-                    let at = layout.binary_search(&now.key);
-                    let before = at.map_or([0; 2], |at| self.slots[at].totals);
-                    [0, 1].map(|i| f64::from(totals[i].wrapping_sub(before[i])))
-                }
-            };
-            let [passed, other] = counts.map(|count| count / seconds);
+    ) -> f64 {
+        let (counters, left_out) = self.select(reported, period);
+
+        let mut all_rejected = 0.0;
+        let (mut slots, mut streams) = (Vec::new(), Vec::new());
+        for now in &counters {
+            let before = self.slot(&now.key);
+            let (mut slot, counts) = self.advance(before, now, period);
+
+            let [passed, other] = counts.map(|count| count as f64 / period.seconds);
             let rejected = rejected(&now.key).min(passed);
-            Slot {
-                totals,
-                rates: [passed - rejected, other + rejected].map(|it| it as f32),
-                queue_fill: now.queue_fill,
+            slot.rates = [passed - rejected, other + rejected].map(|it| it as f32);
+            all_rejected += rejected;
+
+            if let Some(stream) = self.next_stream(now.key.kind, before, counts, period) {
+                slot.stream = u8::try_from(streams.len()).ok();
+                streams.push(stream);
             }
-        };
-        let slots: Box<[Slot]> = counters.iter().map(slot).collect();
+            slots.push(slot);
+        }
+
         let queues = counters.iter().zip(&slots);
-        self.queues = (queues.filter_map(|(now, slot)| self.queue(now, slot, seconds))).collect();
-        self.record_volumes(&counters, &slots, period);
+        self.queues =
+            (queues.filter_map(|(now, slot)| self.queue(now, slot, period.seconds))).collect();
+        self.exported = self.next_exported(&counters, &slots, period);
+        self.advance_clock(period);
+
         let keys: Vec<Key> = counters.into_iter().map(|counters| counters.key).collect();
         if self.layout.as_deref() != Some(&keys) {
             self.layout = layouts.intern(keys);
         }
-        self.slots = slots;
+        self.omitted = omitted.saturating_add(left_out);
+        (self.slots, self.streams) = (slots.into(), streams.into());
         if self.layout.is_none() {
-            (self.slots, self.exported) = Default::default();
+            self.omitted = self.omitted.saturating_add(self.slots.len() as u32);
+            (self.slots, self.streams, self.exported) = Default::default();
         }
-        let dropped = u32::try_from(reported - self.slots.len()).unwrap_or(u32::MAX);
-        self.omitted = omitted.saturating_add(dropped);
+        all_rejected
+    }
+
+    /// The counters to keep, in the order of their keys, and the number of those that are over the limit.
+    fn select(&self, mut counters: Vec<Counters>, period: Period) -> (Vec<Counters>, u32) {
+        let reported = counters.len();
+        if reported > SHOWN_MAX {
+            let is_passive =
+                |it: &Counters| it.key.kind == Kind::Processor && it.passed == it.other;
+            counters.sort_by_key(|it| (it.key.kind == Kind::Processor, is_passive(it)));
+            let needed = counters.iter().filter(|it| !is_passive(it)).count();
+            counters.truncate(needed.clamp(SHOWN_MAX, COMPONENTS_MAX));
+        }
+        let left_out = (reported - counters.len()) as u32;
+        counters.sort_by(|a, b| a.key.cmp(&b.key));
+
+        // A collector leaves out a counter that is zero. A source that a restart has silenced must not be forgotten.
+        let is_delta = period.from_zero && !period.is_first;
+        let present = counters.len();
+        for (key, slot) in self.all() {
+            let is_kept = is_delta
+                || self.stream(slot).is_some_and(Stream::has_delivered)
+                    && key.kind == Kind::Receiver;
+            if is_kept
+                && !slot.is_removed
+                && counters.len() < COMPONENTS_MAX
+                && counters[..present]
+                    .binary_search_by(|it| it.key.cmp(key))
+                    .is_err()
+            {
+                counters.push(Counters::zero(key.clone()));
+            }
+        }
+        if counters.len() > present {
+            counters.sort_by(|a, b| a.key.cmp(&b.key));
+        }
+        (counters, left_out)
+    }
+
+    /// A component's slot after this export, without its rates, and what it has counted in the interval.
+    fn advance(&self, before: Option<&Slot>, now: &Counters, period: Period) -> (Slot, [u64; 2]) {
+        let before = before
+            .filter(|_| !period.is_first)
+            .copied()
+            .unwrap_or_default();
+        let reading = [now.passed, now.other];
+
+        let (totals, counts) = match (period.from_zero, &self.layout) {
+            (true, _) => (
+                [0, 1].map(|i| before.totals[i].saturating_add(reading[i])),
+                reading,
+            ),
+            (false, None) => (reading, [0; 2]),
+            (false, Some(_)) => (
+                reading,
+                [0, 1].map(|i| reading[i].saturating_sub(before.totals[i])),
+            ),
+        };
+        let slot = Slot {
+            totals,
+            queue_fill: now.queue_fill,
+            has_queue_grown: now.queue_fill > before.queue_fill,
+            ..Slot::default()
+        };
+        (slot, counts)
+    }
+
+    fn all(&self) -> impl Iterator<Item = (&Key, &Slot)> {
+        let keys = self.layout.iter().flat_map(|layout| layout.iter());
+        keys.zip(&self.slots)
+    }
+
+    fn slot(&self, key: &Key) -> Option<&Slot> {
+        self.slots
+            .get(self.layout.as_ref()?.binary_search(key).ok()?)
+    }
+
+    /// Whether no receiver or exporter was left out.
+    pub(super) fn is_complete(&self) -> bool {
+        self.latest()
+            .is_some_and(|(layout, _)| layout.is_complete())
     }
 
     /// An exporter's queue, unless requests in flight can explain its size. `self` still has the previous interval.
@@ -370,15 +475,15 @@ impl Components {
 
     /// What each receiver and exporter did during the latest interval.
     pub(super) fn activity(&self) -> impl Iterator<Item = (&Key, Activity)> {
-        let keys = self.layout.iter().flat_map(|layout| layout.iter());
-        let all = keys.zip(&self.slots);
-        all.filter(|(key, _)| key.kind != Kind::Processor)
+        self.all()
+            .filter(|(key, _)| key.kind != Kind::Processor)
             .map(|(key, slot)| {
                 let activity = Activity {
                     is_receiver: key.kind == Kind::Receiver,
                     passed: slot.rates[0].into(),
                     failed: slot.rates[1].into(),
                     queue_fill: slot.queue_fill.into(),
+                    has_queue_grown: slot.has_queue_grown,
                     has_worked: slot.totals[0] > 0,
                 };
                 (key, activity)
@@ -395,7 +500,6 @@ impl Components {
     }
 
     pub(super) fn rates(&self) -> Vec<Rates> {
-        let keys = self.layout.iter().flat_map(|layout| layout.iter());
         let rates = |(at, (key, slot)): (usize, (&Key, &Slot))| {
             let [passed, other] = slot.rates.map(f64::from);
             let (incoming, failed) = match key.kind {
@@ -414,12 +518,16 @@ impl Components {
                     .map(f64::from),
             }
         };
-        keys.zip(&self.slots).enumerate().map(rates).collect()
+        let present = self
+            .all()
+            .enumerate()
+            .filter(|(_, (_, slot))| !slot.is_removed);
+        present.map(rates).collect()
     }
 
     /// See [`super::Usage::discarded`].
     pub(super) fn discarded(&self) -> f32 {
-        let local = self.exporters().filter(|(key, _)| is_local(&key.id));
+        let local = self.exporters().filter(|(key, _)| key.is_local());
         local.map(|(_, slot)| slot.rates[0]).sum()
     }
 
@@ -427,15 +535,13 @@ impl Components {
     pub(super) fn stalled(&self) -> u32 {
         let is_stalled = |(key, slot): &(&Key, &Slot)| {
             let [sent, failed] = slot.rates;
-            sent == 0.0 && (failed > 0.0 || slot.queue_fill > 0.0) && !is_local(&key.id)
+            sent == 0.0 && (failed > 0.0 || slot.queue_fill > 0.0) && !key.is_local()
         };
         u32::try_from(self.exporters().filter(is_stalled).count()).unwrap_or(u32::MAX)
     }
 
     fn exporters(&self) -> impl Iterator<Item = (&Key, &Slot)> {
-        let keys = self.layout.iter().flat_map(|layout| layout.iter());
-        keys.zip(&self.slots)
-            .filter(|(key, _)| key.kind == Kind::Exporter)
+        self.all().filter(|(key, _)| key.kind == Kind::Exporter)
     }
 
     pub(super) fn omitted(&self) -> u32 {
@@ -444,6 +550,6 @@ impl Components {
 
     #[cfg(test)]
     pub(super) fn heap_bytes(&self) -> usize {
-        size_of_val(&*self.slots) + size_of_val(&*self.exported)
+        size_of_val(&*self.slots) + size_of_val(&*self.streams) + size_of_val(&*self.exported)
     }
 }

@@ -1,13 +1,11 @@
 //! What one config says about the receivers and exporters that a collector's counters name.
 
-use std::collections::BTreeSet;
-
-use otelconfig::model::{self, Config, SIGNALS};
+use otelconfig::model::SIGNALS;
 use otelconfig::search::{Peer, Route, Topology};
 use otelconfig::value::Value;
-use primitives::digest::Digest;
 
 use super::components::{Key, Kind, Signal};
+use super::wiring::Wiring;
 
 #[derive(Debug, Default)]
 pub struct Ends {
@@ -16,8 +14,7 @@ pub struct Ends {
     /// The exporters that can send to another collector, grouped by their hosts. Those are empty if only the agent knows them.
     pub forwarding: Vec<(Vec<String>, Vec<Key>)>,
     pub receives_otlp: bool,
-    /// By signal, a hash of the receivers' types and settings, and of the extensions that those name.
-    receivers: [Option<Digest>; 3],
+    pub wiring: Wiring,
 }
 
 impl Ends {
@@ -27,7 +24,7 @@ impl Ends {
             .unwrap_or_default();
         let mut ends = Ends {
             receives_otlp: routes.all.iter().any(Route::receives_otlp),
-            receivers: Signal::ALL.map(|it| Some(hash_receivers(Config::of(config), it))),
+            wiring: Wiring::of(config),
             ..Ends::default()
         };
         for route in routes.all.iter().filter(|it| !it.is_source()) {
@@ -61,44 +58,9 @@ impl Ends {
         ends
     }
 
-    /// See [`super::volumes::Input::receivers`]. `self` is from the effective config, which hides the secrets and the agent's own
-    /// values that the `written` one has.
-    pub fn receivers(&self, written: &Ends, version: &str) -> [u64; 3] {
-        std::array::from_fn(|at| {
-            let [running, written] = [self, written].map(|it| {
-                it.receivers[at]
-                    .as_ref()
-                    .map_or(&[][..], |it| it.as_bytes())
-            });
-            let digest = Digest::of("muster.receivers", &[running, written, version.as_bytes()]);
-            u64::from_be_bytes(std::array::from_fn(|at| digest.as_bytes()[at]))
-        })
+    /// An exporter's hosts, or its ID.
+    pub fn destination<'a>(&'a self, exporter: &'a str) -> &'a str {
+        let found = self.exporters.iter().find(|(key, _)| key.id == exporter);
+        found.map_or(exporter, |(_, destination)| destination)
     }
-}
-
-fn hash_receivers(config: Config<'_>, signal: Signal) -> Digest {
-    let mut parts = BTreeSet::new();
-    for receiver in config
-        .in_use()
-        .iter()
-        .filter(|it| it.kind == model::Kind::Receiver && it.signals.contains(signal.name()))
-    {
-        parts.insert(
-            [
-                model::type_of(receiver.id).as_bytes(),
-                &receiver.settings.canonical_bytes(),
-            ]
-            .concat(),
-        );
-        let named = receiver
-            .settings
-            .leaves()
-            .into_iter()
-            .filter_map(|(_, it)| config.settings(model::Kind::Extension, it.as_str()?));
-        parts.extend(named.map(Value::canonical_bytes));
-    }
-    Digest::of(
-        "muster.receivers",
-        &Vec::from_iter(parts.iter().map(Vec::as_slice)),
-    )
 }

@@ -6,8 +6,8 @@ use super::Usage;
 use super::account::Account;
 use super::components::{Components, Counters, Key, Kind, Layout, Layouts, Period, Rates, Signal};
 use super::counts::{self, Counts, Queued, Reading, Step};
-use super::loss::Losses;
-use super::volumes::Volumes;
+use super::episodes::Episodes;
+use super::wiring::Wiring;
 use crate::queues::Queue;
 
 /// The latest intervals, which are never merged.
@@ -179,7 +179,7 @@ pub struct Series {
     current_until_ms: u64,
     /// Not boxed, because a scan of the fleet spends its time on cache misses.
     counts: Counts,
-    losses: Losses,
+    episodes: Episodes,
     account: Account,
     /// In any export of this process. A periodic one can fall into the shutdown, so several can lack them.
     had_queues: bool,
@@ -217,7 +217,7 @@ impl Series {
         let (without_queues, most_sent) = (export.without_queues, export.most_sent());
         if !is_too_short {
             let before = (!from_zero).then_some(last);
-            self.measure(export, before, seconds, times, layouts);
+            self.measure(export, before, seconds, times, has_stopped, layouts);
         }
         if without_queues {
             self.record_exit(times);
@@ -265,6 +265,7 @@ impl Series {
         before: Option<Totals>,
         seconds: f64,
         [started_ms, from_ms, to_ms]: [u64; 3],
+        has_stopped: bool,
         layouts: &mut Layouts,
     ) {
         let (now, from_zero, before) =
@@ -278,24 +279,35 @@ impl Series {
             is_last: export.without_queues,
         };
         let rejected = |key: &Key| self.account.rejected(key, [started_ms, from_ms, to_ms]);
-        self.components
-            .update(components, period, rejected, layouts);
+        let rejected = self
+            .components
+            .update(components, period, rejected, layouts) as f32;
+
+        // The collector counts what its backend has rejected as sent.
+        let [accepted, refused, sent, failed] =
+            [0, 1, 2, 3].map(|i| rate((now.items[i] - before.items[i]) as f64));
         let interval = Interval {
             started_ms,
             to_ms,
             length_ms: u32::try_from(to_ms - from_ms).unwrap_or(u32::MAX),
             rss_kib: u32::try_from(now.rss_bytes / 1024).unwrap_or(u32::MAX),
             cpu_cores: rate(now.cpu_seconds - before.cpu_seconds),
-            rates: [0, 1, 2, 3].map(|i| rate((now.items[i] - before.items[i]) as f64)),
+            rates: [
+                accepted,
+                refused,
+                (sent - rejected).max(0.0),
+                failed + rejected,
+            ],
             queue_fill: now.queue_fill,
             discarded: self.components.discarded(),
             stalled: self.components.stalled(),
             bytes: self.components.bytes(),
         };
+
         // A stopping exporter counts its backlog as failed. That must not excuse a successor whose data is rejected.
-        let was_waiting = self.losses.current.all.iter().any(|it| it.is_waiting());
-        if !(export.without_queues && started_ms != from_ms && was_waiting) {
-            (self.losses).record(&interval.usage(), self.components.activity());
+        if !has_stopped {
+            self.episodes
+                .record(&interval.usage(), seconds, self.components.activity());
         }
         self.push(interval);
         self.current_until_ms = to_ms + self.export_interval_ms() * 5 / 2 + 5_000;
@@ -382,12 +394,6 @@ impl Series {
         self.latest().filter(|_| now_ms <= self.current_until_ms)
     }
 
-    /// Until when it counts as losing data, unless another export says otherwise. `None` if it does not.
-    pub fn losing_until_ms(&self) -> Option<u64> {
-        self.losses.losing().next()?;
-        Some(self.current_until_ms)
-    }
-
     /// The components of the latest interval, each with the rates of [`super::components::Sum::rates`].
     pub fn latest_rates(&self) -> Option<(Layout, impl ExactSizeIterator<Item = [f32; 3]>)> {
         self.components.latest()
@@ -397,18 +403,17 @@ impl Series {
         self.current_until_ms
     }
 
-    pub fn losing_components(&self) -> Vec<&Key> {
-        let keys = self.components.activity().map(|(key, _)| key);
-        keys.filter(|key| {
-            self.losses
-                .losing()
-                .any(|it| it.component == key.to_string())
-        })
-        .collect()
+    pub fn episodes(&self) -> &Episodes {
+        &self.episodes
     }
 
-    pub fn losses(&self) -> &Losses {
-        &self.losses
+    pub(super) fn pipeline(&self) -> &Components {
+        &self.components
+    }
+
+    /// Forgets the silent receivers that the running config does not have.
+    pub fn forget_sources(&mut self, wiring: &Wiring) {
+        self.components.forget_sources(wiring);
     }
 
     /// The queues that may have a backlog. Empty once the figures are no longer current.
@@ -423,11 +428,6 @@ impl Series {
     /// An estimate of the records in each queue that has some.
     pub fn queued_records(&self) -> impl Iterator<Item = (&Key, u64)> {
         self.components.queued_records()
-    }
-
-    /// Of the `configured` exporters, each with its destination. `None` if the collector has too many components.
-    pub fn volumes(&self, configured: &[(Key, String)], receivers: [u64; 3]) -> Option<Volumes> {
-        self.components.volumes(configured, receivers)
     }
 
     /// The records that have left the processes which started since then. Earlier processes count for the last hour.
@@ -465,6 +465,11 @@ impl Series {
     /// Each component's rates during the latest interval, and the number of components that are left out.
     pub fn components(&self) -> (Vec<Rates>, u32) {
         (self.components.rates(), self.components.omitted())
+    }
+
+    /// As [`Series::components`], but over the last minutes of the running process, so that a scrape counts between its runs.
+    pub fn mean_rates(&self) -> (Vec<Rates>, u32) {
+        (self.components.mean_rates(), self.components.omitted())
     }
 }
 

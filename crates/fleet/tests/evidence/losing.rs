@@ -1,4 +1,4 @@
-//! The rule for losing data, from a collector's exports to the list of agents and the gate.
+//! Episodes of loss, from a collector's exports to its status and the gate.
 
 use fleet::evidence::{Agent, Baseline, Progress, Report, Symptom, Wave, flow, known_losses};
 use fleet::rollout::CheckResult;
@@ -6,6 +6,7 @@ use fleet::usage::account::{Before, Cause};
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::series::{Export, Series, Totals};
 
+use super::collector::troubles;
 use super::{MINUTE, failure, waits};
 
 /// A collector with one receiver, and an exporter for logs and metrics.
@@ -95,7 +96,7 @@ impl Collector {
         Agent {
             uid: [1; 16],
             baseline: Baseline::of(&usage, 0, self.totals.time_ms),
-            known_losses: known_losses(&self.series.losses().current),
+            known_losses: known_losses(&self.series.episodes().current),
             progress: Progress::Pending,
             usage,
             ..Agent::default()
@@ -110,7 +111,7 @@ impl Collector {
                 applied_ms: at_ms,
             },
             usage: self.series.history().collect(),
-            losses: Some(self.series.losses().clone()),
+            episodes: Some(self.series.episodes().clone()),
             ..sample
         }
     }
@@ -141,7 +142,9 @@ fn canary(before: [&str; 3], after: [&str; 3]) -> Report {
 }
 
 fn is_listed(minutes: [&str; 3]) -> bool {
-    (Collector::default().run(minutes).series.losing_until_ms()).is_some()
+    let mut collector = Collector::default();
+    let troubles = troubles(&collector.run(minutes).series, &Default::default());
+    troubles.iter().any(|it| it.is_failing())
 }
 
 #[test]
@@ -149,6 +152,10 @@ fn lists_and_gates_agree_with_and_without_a_baseline() {
     for (minutes, what) in [
         (["+++", "xxx", "xxx"], "drops 100% of its data"),
         (["+++", "%%%", "+++"], "exporter otlp (logs) drops"),
+        (
+            ["++++", "+x++", "++++"],
+            "exporter otlp (logs) drops 34% of its data (100 records)",
+        ),
         (
             ["+++", "qqq", "+++"],
             "exporter otlp (logs) has data and sends none",
@@ -183,7 +190,8 @@ fn healthy_idle_and_recovered_collectors_lose_nothing() {
         HEALTHY,
         ["...."; 3],
         ["+..+", "q+.+", "...."],
-        ["xx+++", "+xxx+", "qqq+."],
+        ["x++++", "+++++", "qqq+."],
+        ["xx++++++++", "+xxx++++++", "qqq+......"],
     ] {
         assert!(!is_listed(minutes), "{minutes:?}");
         assert_eq!(
@@ -246,7 +254,7 @@ fn a_new_pod_may_lose_what_its_peers_were_losing() {
 }
 
 #[test]
-fn a_wave_that_has_passed_is_judged_by_losses_alone() {
+fn a_wave_that_has_passed_is_still_judged_by_its_losses() {
     let passed = |after| {
         flow(&Wave {
             has_passed: true,
@@ -259,6 +267,32 @@ fn a_wave_that_has_passed_is_judged_by_losses_alone() {
         passed(["+++++", "++...", "++..."]).answer,
         CheckResult::Pass
     );
+}
+
+#[test]
+fn drops_after_an_earlier_wait_for_the_same_backend_are_new() {
+    let report = canary(["++++", "+q++", "++++"], ["++++", "+x++", "++++"]);
+    assert_eq!(failure(&report), Some(Symptom::Failing));
+}
+
+#[test]
+fn a_queue_that_keeps_growing_fails_unless_the_input_has_grown() {
+    let lagging = |accepted: u64| {
+        let mut collector = Collector::default();
+        let sample = collector.run(HEALTHY).sample();
+        collector.run(NEVER_SEEN);
+        for minute in 1..=4 {
+            collector.components[0].passed += accepted;
+            let logs = &mut collector.components[1];
+            logs.passed += 60;
+            (logs.queue_size, logs.queue_fill) = (40 * minute, 0.04 * minute as f32);
+            collector.totals.queue_fill = logs.queue_fill;
+            collector.export(MINUTE, false);
+        }
+        flow(&wave(vec![collector.read(sample)]))
+    };
+    assert_eq!(failure(&lagging(100)), Some(Symptom::QueueGrowing));
+    assert_eq!(failure(&lagging(1_000)), None);
 }
 
 #[test]

@@ -2,11 +2,12 @@
 //!
 //! Rates span four orders of magnitude, with bursts, lulls, idle hosts, filters, a second exporter, backend hiccups and
 //! outages of the whole backend. Beside their logs, collectors can have sparse or bursty traces, metrics that are scraped seldom,
-//! and an exporter that gets only the logs of incidents. A third of the revisions change the receivers.
+//! and an exporter that gets only the logs of incidents. Every revision adds a processor, and a third change the receivers.
 
 use fleet::evidence::{CONTROL_MAX, Wave, flow, resources};
 use fleet::rollout::CheckResult;
 use fleet::usage::components::Signal;
+use serde_json::json;
 
 use super::MINUTE;
 use super::collector::{Reporter, exporter};
@@ -91,12 +92,39 @@ fn between(random: &mut Random, low: f64, high: f64) -> f64 {
     low + (high - low) * random.below(1_000_000) as f64 / 1e6
 }
 
+/// The config before the rollout, or with its fault.
+fn config(edit: Option<(Fault, bool)>) -> serde_json::Value {
+    let (fault, has_new_receivers) = edit.unwrap_or((Fault::None, false));
+    let main = match edit {
+        None => json!(["filter/noise"]),
+        Some(_) => json!(["transform", "filter/noise"]),
+    };
+    let pipeline = |processors, exporter| json!({"receivers": ["otlp"], "processors": processors, "exporters": [exporter]});
+    json!({
+        "receivers": {"otlp": {"edition": has_new_receivers}},
+        "processors": {
+            "batch": {"timeout": "5s"},
+            "filter/noise": {"edition": matches!(fault, Fault::DropsAll | Fault::DropsMost)},
+            "filter/second": {"edition": fault == Fault::SecondExporterSilent},
+        },
+        "connectors": {"routing": {"default_pipelines": ["logs/first", "logs/second"]}},
+        "service": {"pipelines": {
+            "logs": pipeline(main, "routing"),
+            "logs/first": {"receivers": ["routing"], "processors": ["batch"], "exporters": ["first"]},
+            "logs/second": {"receivers": ["routing"], "processors": ["filter/second", "batch"], "exporters": ["second"]},
+            "logs/incidents": pipeline(json!(["filter/incidents"]), "incidents"),
+            "metrics": pipeline(json!([]), "other"),
+            "traces": pipeline(json!([]), "other"),
+        }},
+    })
+}
+
 impl Collector {
     fn new(mut random: Random, keeps: f64, second: f64) -> Self {
         let rate = 10f64.powf(between(&mut random, -0.5, 3.5));
         let started_ms = 1 + random.below(MINUTE);
         let mut reporter = Reporter::default();
-        reporter.start(started_ms);
+        reporter.start(started_ms, &config(None));
         Collector {
             rate: if random.one_in(10) { 0.0 } else { rate },
             keeps,
@@ -116,10 +144,11 @@ impl Collector {
         }
     }
 
-    fn restart(&mut self, now_ms: u64, fault: Fault) {
+    fn restart(&mut self, now_ms: u64, fault: Fault, has_new_receivers: bool) {
         (self.last_ms, self.fault) = (now_ms, fault);
         (self.batched, self.queues) = (0.0, [0.0; 2]);
-        self.reporter.start(now_ms);
+        self.reporter
+            .start(now_ms, &config(Some((fault, has_new_receivers))));
     }
 
     fn run_until(&mut self, now_ms: u64, outage: (u64, u64)) {
@@ -163,6 +192,16 @@ impl Collector {
         } else {
             self.second
         };
+        self.reporter
+            .process("transform", Signal::Logs, accepted as u64, accepted as u64);
+        self.reporter
+            .process("filter/noise", Signal::Logs, accepted as u64, kept as u64);
+        self.reporter.process(
+            "filter/second",
+            Signal::Logs,
+            kept as u64,
+            (kept * second).round() as u64,
+        );
         for (at, (id, share)) in [("first", 1.0), ("second", second)].into_iter().enumerate() {
             let queue = &mut self.queues[at];
             let waiting = *queue + leaving * share;
@@ -192,9 +231,9 @@ impl Collector {
         totals.rss_bytes = (rss_mib * factor(Fault::Memory) * 1_048_576.0) as u64;
         totals.queue_fill =
             (queued / self.queue_max + if random.one_in(4) { 0.002 } else { 0.0 }) as f32;
-        self.reporter.accept(Signal::Logs, accepted as u64);
-        self.other_signals(leaving as u64);
-        self.reporter.end_minute();
+        self.reporter.accept("otlp", Signal::Logs, accepted as u64);
+        self.other_signals(accepted as u64);
+        self.reporter.export(MINUTE);
         self.last_ms += MINUTE;
     }
 
@@ -206,16 +245,15 @@ impl Collector {
             0
         };
         for (signal, records) in [(Signal::Traces, spans), (Signal::Metrics, points)] {
-            self.reporter.accept(signal, records);
+            self.reporter.accept("otlp", signal, records);
             self.reporter
                 .send(exporter("other", signal), records, 0, 0.0);
         }
-        self.reporter.send(
-            exporter("incidents", Signal::Logs),
-            incidents.min(logs / 10),
-            0,
-            0.0,
-        );
+        let incidents = incidents.min(logs / 10);
+        self.reporter
+            .process("filter/incidents", Signal::Logs, logs, incidents);
+        self.reporter
+            .send(exporter("incidents", Signal::Logs), incidents, 0, 0.0);
     }
 }
 
@@ -279,11 +317,15 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
             control: sample(&fleet[control.clone()]),
             control_updated,
             interval_ms: Some(MINUTE),
+            may_ask: true,
             ..Wave::default()
         };
         for collector in &mut fleet[members.clone()] {
-            collector.restart(now_ms + random.below(STEP_MS), fault);
-            collector.reporter.receivers = u64::from(seed.is_multiple_of(3));
+            collector.restart(
+                now_ms + random.below(STEP_MS),
+                fault,
+                seed.is_multiple_of(3),
+            );
         }
         if let Some((passed, _)) = opened.last_mut() {
             passed.has_passed = true;
@@ -302,6 +344,9 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
                 let sampled = wave.members.iter_mut().chain(&mut wave.control);
                 (sampled.zip(positions)).for_each(|(agent, at)| fleet[*at].reporter.read(agent));
                 let report = flow(wave);
+                if report.asks {
+                    return Some((number, format!("asks: {}", report.summary)));
+                }
                 match wave.has_passed {
                     true => answers.extend((report.tally.failed > 0).then_some(report.answer)),
                     false => answers.extend([report.answer, resources(wave).answer]),
@@ -329,7 +374,10 @@ fn at_most_one_in_a_thousand_harmless_rollouts_is_halted() {
     let halted = |seed| Some((seed, roll_out(seed, Fault::None)?));
     let halted: Vec<_> = seeds(HARMLESS).filter_map(halted).collect();
     let rollouts = seeds(HARMLESS).count();
-    println!("harmless: {} of {rollouts} halted or paused", halted.len());
+    println!(
+        "harmless: {} of {rollouts} halted, paused or asked",
+        halted.len()
+    );
     halted.iter().for_each(|it| println!("{it:?}"));
     assert!(halted.len() <= rollouts.div_ceil(1_000));
 }

@@ -5,8 +5,8 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 
 use fleet::desired_state::Desired;
 use fleet::queues::Exporters;
+use fleet::usage::balance::{self, Balance};
 use fleet::usage::ends::Ends;
-use fleet::usage::volumes::Volumes;
 use otelconfig::family::ConfigMap;
 use otelconfig::restart::abandoned_queues;
 use otelconfig::value::Value;
@@ -76,7 +76,7 @@ impl Partition {
     }
 
     /// `None` if the agent sends no metrics, or has too many components.
-    pub fn volumes(&self, uid: Uid) -> Option<Volumes> {
+    pub fn balance(&self, uid: Uid) -> Option<Balance> {
         self.usages().series(uid)?;
         let Configs { running, written } = self.configs(uid)?;
         let version = self
@@ -87,10 +87,12 @@ impl Partition {
             .get("service.version")
             .unwrap_or_default()
             .to_owned();
-        self.usages().series(uid)?.volumes(
-            &running.ends.exporters,
-            running.ends.receivers(&written.ends, &version),
-        )
+        let configs = balance::Configs {
+            running: &running.ends,
+            written: &written.ends,
+            version: &version,
+        };
+        Balance::of(self.usages().series(uid)?, configs)
     }
 
     /// The IDs of the exporters whose disk queue the `next` config does not open.

@@ -55,6 +55,7 @@ impl Partition {
         for (uid, error) in errors {
             if error.rejected > 0 {
                 self.usages_mut().record_rejection(*uid, error, now);
+                self.judge_delivery(*uid);
             }
             let message = shared.entry(record(error)).or_insert_with_key(|record| {
                 let message = Message::of(*record, &secrets, &patterns);

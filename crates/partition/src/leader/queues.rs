@@ -49,21 +49,6 @@ impl Partition {
         })
     }
 
-    /// Whether all that the agent fails to deliver waits in persistent queues that have room. Hold no lock.
-    pub fn is_queuing_on_disk(&self, uid: Uid) -> bool {
-        let Some(configs) = self.configs(uid) else {
-            return false;
-        };
-        let on_disk = self.backlogs_on_disk(uid, &configs);
-        if on_disk.is_empty() || !self.backlogs(uid, &configs).is_empty() {
-            return false;
-        }
-        let usages = self.usages();
-        usages
-            .series(uid)
-            .is_some_and(|it| it.losses().only_stalls(&on_disk))
-    }
-
     fn queues_with(&self, uid: Uid, test: impl Fn(&Queue) -> bool) -> Vec<String> {
         let usages = self.usages();
         let queues = usages.series(uid).map_or(&[][..], |it| it.queues(now_ms()));

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::{Arc, PoisonError};
 
 use fleet::usage::account::Loss;
-use fleet::usage::loss::Streak;
+use fleet::usage::episodes::{Episode, Fault};
 use fleet::usage::series::Series;
 use proto::uid::Uid;
 
@@ -49,7 +49,7 @@ pub struct Sender {
     /// The end of its latest interval.
     pub exported_ms: u64,
     /// Only those that go on.
-    pub streaks: Vec<Streak>,
+    pub episodes: Vec<Episode>,
     pub losses: Vec<Loss>,
 }
 
@@ -68,14 +68,7 @@ impl Troubled {
         if new.clone().next().is_some() {
             self.unstored.insert(uid);
         }
-        if new.clone().any(Loss::is_counted)
-            || series
-                .losses()
-                .current
-                .all
-                .iter()
-                .any(|it| it.intervals > 0)
-        {
+        if new.clone().any(Loss::is_counted) || series.episodes().open().next().is_some() {
             self.agents.insert(uid, now_ms());
         }
     }
@@ -142,10 +135,10 @@ impl Partition {
         let (is_current, exported_ms) =
             (series.current(now_ms()).is_some(), series.latest()?.to_ms);
         let troubles = running.ends.forwarding.iter().map(|(hosts, keys)| {
-            let streaks = series.losses().current.all.iter().filter(|it| {
+            let episodes = series.episodes().open().filter(|it| {
                 is_current
-                    && it.intervals > 0
-                    && keys.iter().any(|key| it.component == key.to_string())
+                    && it.fault != Fault::Lags
+                    && it.key.as_ref().is_some_and(|key| keys.contains(key))
             });
             let losses = series
                 .account()
@@ -163,14 +156,14 @@ impl Partition {
                     uid,
                     offered_ms,
                     exported_ms,
-                    streaks: streaks.cloned().collect(),
+                    episodes: episodes.cloned().collect(),
                     losses: losses.cloned().collect(),
                 },
             )
         });
         Some(
             troubles
-                .filter(|(_, it)| !it.streaks.is_empty() || !it.losses.is_empty())
+                .filter(|(_, it)| !it.episodes.is_empty() || !it.losses.is_empty())
                 .collect(),
         )
     }

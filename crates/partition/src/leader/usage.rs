@@ -2,7 +2,7 @@
 //! The leader also queues their counts of sensitive data, of which `control::leaks` stores sums.
 //!
 //! For each agent, Muster keeps the last eight intervals as reported, an hour of older ones merged into 5 minutes each,
-//! and the latest rates of up to 24 components. A component counts once per signal. All of this is in memory only, and
+//! and the latest rates of up to 32 components. A component counts once per signal. All of this is in memory only, and
 //! is freed an hour after the last export.
 
 use std::collections::BTreeMap;
@@ -14,6 +14,7 @@ use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
+use fleet::usage::status::{self, Setup, State, Trouble};
 use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
 use proto::edge::{ComponentSample, CountSample, LoggedError, Sample, notice};
 use proto::uid::Uid;
@@ -37,8 +38,8 @@ pub struct Usages {
     series: BTreeMap<Uid, Box<Series>>,
     /// When an export for this uid last came with another token, unless a valid one has come since.
     wrong_token_ms: BTreeMap<Uid, u64>,
-    /// See [`Series::losing_until_ms`].
-    losing_until_ms: BTreeMap<Uid, u64>,
+    /// Only the agents that have some, each with the time until which its latest export is current.
+    troubles: BTreeMap<Uid, (u64, Vec<Trouble>)>,
     rates: RateTable,
     pub(super) troubled: Troubled,
     layouts: Layouts,
@@ -69,9 +70,11 @@ impl Usages {
         let with_cohort = |(uid, group): &(Uid, u32)| (*uid, cohort_of[*group as usize] as u32);
         let agents = agents.iter().map(with_cohort).collect();
         self.rates.measure(&agents, cohorts, now_ms);
-        for uid in self.losing_data(now_ms) {
-            if let (Some(at), Some(series)) = (agents.get(&uid), self.series(uid)) {
-                cohorts[*at as usize].add_losing(&series.losing_components());
+        for (uid, troubles) in self.troubled(now_ms) {
+            let failing = Vec::from_iter(troubles.iter().filter(|it| it.is_failing()));
+            if let Some(at) = agents.get(&uid).filter(|_| !failing.is_empty()) {
+                let components = Vec::from_iter(failing.iter().filter_map(|it| it.key.as_ref()));
+                cohorts[*at as usize].add_losing(&components);
             }
         }
     }
@@ -85,21 +88,37 @@ impl Usages {
         self.wrong_token_ms.contains_key(&uid)
     }
 
-    /// Whether its latest exports show that it loses data. It may have disconnected since.
-    pub fn is_losing_data(&self, uid: Uid, now_ms: u64) -> bool {
-        (self.losing_until_ms.get(&uid)).is_some_and(|until_ms| now_ms <= *until_ms)
+    /// The agent's delivery status. It may have disconnected since its latest export.
+    pub fn state(&self, uid: Uid, now_ms: u64) -> State {
+        let of = |series| State::of(series, self.troubles(uid, now_ms), now_ms);
+        self.series(uid).map_or(State::Unknown, of)
     }
 
-    /// One of the components that make it so.
+    /// What lies behind its status, the worst first. Empty once its figures are no longer current.
+    pub fn troubles(&self, uid: Uid, now_ms: u64) -> &[Trouble] {
+        match self.troubles.get(&uid) {
+            Some((until_ms, troubles)) if now_ms <= *until_ms => troubles,
+            _ => &[],
+        }
+    }
+
+    /// All agents that have troubles, in rising order.
+    pub fn troubled(&self, now_ms: u64) -> impl Iterator<Item = (Uid, &[Trouble])> {
+        let current = self.troubles.iter().filter(move |(_, it)| now_ms <= it.0);
+        current.map(|(uid, (_, troubles))| (*uid, troubles.as_slice()))
+    }
+
+    /// One of the components that are [failing](Trouble::is_failing) at this moment.
     pub fn losing_component(&self, uid: Uid, now_ms: u64) -> Option<String> {
-        let streak = self.series(uid)?.losses().losing().next()?;
-        (self.is_losing_data(uid, now_ms)).then(|| streak.component.clone())
+        let mut troubles = self.troubles(uid, now_ms).iter();
+        let found = troubles.find(|it| it.is_failing() && it.ended_ms_ago == 0);
+        found.map(Trouble::component)
     }
 
-    /// Whether it is losing data or may have a backlog.
+    /// Whether it has troubles or may have a backlog, which makes it a poor canary.
     pub fn is_troubled(&self, uid: Uid, now_ms: u64) -> bool {
         let has_queue = |series: &Series| !series.queues(now_ms).is_empty();
-        self.is_losing_data(uid, now_ms) || self.series(uid).is_some_and(has_queue)
+        !self.troubles(uid, now_ms).is_empty() || self.series(uid).is_some_and(has_queue)
     }
 
     /// The agents that may have a backlog.
@@ -123,10 +142,10 @@ impl Usages {
         self.troubled.note(uid, series, now_ms);
     }
 
-    /// All agents that are losing data, in rising order.
+    /// All agents that have a [failing](Trouble::is_failing) component, in rising order.
     pub fn losing_data(&self, now_ms: u64) -> impl Iterator<Item = Uid> {
-        let all = self.losing_until_ms.iter();
-        all.filter_map(move |(uid, until_ms)| (now_ms <= *until_ms).then_some(*uid))
+        let all = self.troubled(now_ms);
+        all.filter_map(|(uid, troubles)| troubles.iter().any(Trouble::is_failing).then_some(uid))
     }
 
     /// The agents that have logged a warning or an error during the last hour.
@@ -165,6 +184,38 @@ impl Partition {
 
     /// Records samples, each with whether its token is still valid.
     pub fn record_samples(&self, samples: Vec<(Uid, Sample, bool)>) {
+        for uid in self.record_series(samples) {
+            self.judge_delivery(uid);
+        }
+    }
+
+    /// Works out an agent's troubles again. Hold no lock, since this can parse configs.
+    pub(super) fn judge_delivery(&self, uid: Uid) {
+        let Some(configs) = self.configs(uid) else {
+            return;
+        };
+        let setup = Setup {
+            wiring: &configs.running.ends.wiring,
+            running: &configs.running.exporters,
+            written: &configs.written.exporters,
+        };
+
+        let usages = &mut *self.usages_mut();
+        let Some(series) = usages.series.get_mut(&uid) else {
+            return;
+        };
+        series.forget_sources(setup.wiring);
+        match status::troubles(series, setup) {
+            troubles if troubles.is_empty() => usages.troubles.remove(&uid),
+            troubles => usages
+                .troubles
+                .insert(uid, (series.current_until_ms(), troubles)),
+        };
+    }
+
+    /// Returns the agents that may have troubles.
+    fn record_series(&self, samples: Vec<(Uid, Sample, bool)>) -> Vec<Uid> {
+        let mut suspects = Vec::new();
         let (now, leads) = (now_ms(), self.leads());
         let columns = self.index.read();
         let usages = &mut *self.usages_mut();
@@ -190,14 +241,16 @@ impl Partition {
             if let Some(queue) = &mut usages.unrecorded {
                 queue.extend(counted.map(|it| (uid, it)));
             }
-            match series.losing_until_ms() {
-                Some(until_ms) => usages.losing_until_ms.insert(uid, until_ms),
-                None => usages.losing_until_ms.remove(&uid),
-            };
+            if status::may_have_troubles(series) {
+                suspects.push(uid);
+            } else {
+                usages.troubles.remove(&uid);
+            }
             if leads && row.draining().is_some() {
                 self.notify_agent(uid, notice::Kind::Pending);
             }
         }
+        suspects
     }
 
     /// Starts to queue exports. The queue begins with the totals that have matches, which an earlier leader may not have stored.
@@ -250,7 +303,7 @@ impl Partition {
         usages
             .wrong_token_ms
             .retain(|uid, at_ms| is_kept(uid, *at_ms));
-        (usages.losing_until_ms).retain(|uid, until_ms| is_kept(uid, *until_ms));
+        (usages.troubles).retain(|uid, (until_ms, _)| is_kept(uid, *until_ms));
         (usages.logs).retain(|uid, log| log.expire(now) && columns.rows.contains_key(uid));
         usages.rates.retain(|uid| usages.series.contains_key(uid));
         usages

@@ -103,7 +103,7 @@ impl Gateway {
 impl Found {
     fn add(&mut self, sender: &Sender, role: &str, opened_ms: u64) {
         self.senders
-            .add(*sender.uid.as_bytes(), role, &sender.streaks, opened_ms);
+            .add(*sender.uid.as_bytes(), role, &sender.episodes, opened_ms);
         // From its own next offer on, a sender's losses belong to the rollout that made that offer.
         let until_ms = if sender.offered_ms > opened_ms {
             sender.offered_ms

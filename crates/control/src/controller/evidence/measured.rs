@@ -1,10 +1,11 @@
 //! Reads one wave's sample, and judges it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 
 use fleet::evidence::leaks::Leaks;
 use fleet::evidence::{self, Agent, MEMBERS_MAX, Progress, Report, Senders};
-use fleet::rollout::Check;
+use fleet::rollout::{Check, Gate};
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::client::rollouts::outline;
@@ -14,7 +15,7 @@ use proto::{api, store};
 use super::leaks::CountMembers;
 use super::query::{Choose, Read};
 use super::sample::Setup;
-use super::{WaveKey, find, passed, recorded, view};
+use super::{WaveKey, comparison, find, passed, recorded, view};
 use crate::Context;
 
 /// How often a wave's sample is read.
@@ -40,6 +41,9 @@ pub(super) struct Measured {
 pub(super) struct Replies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
+    /// See [`evidence::Wave`] for these two.
+    accepted: BTreeSet<String>,
+    may_ask: bool,
     members: Vec<Agent>,
     extra: Vec<Agent>,
     control: Vec<Agent>,
@@ -75,7 +79,7 @@ impl Measured {
         batch: &'a Batch,
         (stored, setup): (&'a store::Rollout, &Setup),
         (role, wave): &WaveKey,
-        checks: Vec<Check>,
+        gate: Gate,
     ) -> impl FnOnce() -> Replies<'a> + use<'a> {
         // A wave that an older release opened has no sample.
         let none = || {
@@ -86,6 +90,18 @@ impl Measured {
             })
         };
         let sample = find(stored, role, *wave).map_or_else(none, Cow::Borrowed);
+        let is_urgent = stored.plan.as_ref().is_some_and(|it| it.urgent);
+        let is_enforced = gate
+            .checks
+            .iter()
+            .any(|it| it.check == Check::Flow && !it.observe);
+        let may_ask = is_enforced && !is_urgent && !stored.back;
+        let checks = Vec::from_iter(gate.checks.into_iter().map(|it| it.check));
+        let of_role = stored.samples.iter().filter(|it| it.role == *role);
+        let accepted = of_role
+            .flat_map(|it| it.accepted_differences.clone())
+            .collect();
+
         let groups = [
             (&sample.members, Some(*wave)),
             (&self.extra, Some(*wave)),
@@ -118,6 +134,8 @@ impl Measured {
             Replies {
                 sample,
                 checks,
+                accepted,
+                may_ask,
                 members,
                 extra,
                 control,
@@ -166,7 +184,7 @@ impl Measured {
             // They may already run the revision, so their usage is no baseline.
             chosen
                 .iter_mut()
-                .for_each(|it| (it.baseline, it.norms) = (None, vec![]));
+                .for_each(|it| (it.baseline, it.balance) = (None, None));
             (self.extra, self.topped_up_ms) = (chosen, self.at_ms);
         }
         if !has_searched || replies.extra.is_empty() && !self.extra.is_empty() {
@@ -188,18 +206,24 @@ impl Measured {
         let Replies {
             sample,
             checks,
+            accepted,
+            may_ask,
             control,
             leaks,
             ..
         } = replies;
-        let [may_drop, overlays_drop] = setup.may_drop(cx, &sample.role);
+        let mut declared = setup.declared(cx, &sample.role);
+        if sample.drops_accepted {
+            declared.signals = [1.0; 3];
+        }
         let wave = evidence::Wave {
             members,
             control,
             control_updated: sample.control_updated,
             interval_ms: setup.interval_ms(&sample.role),
-            may_drop,
-            overlays_drop,
+            declared,
+            accepted,
+            may_ask,
             senders: senders.cloned().unwrap_or_default(),
             has_passed: sample.passed,
             watched_ms: self.watched_ms,
@@ -208,21 +232,20 @@ impl Measured {
         // Without a source, report nothing. A check in the plan would otherwise pass although it can never be evaluated.
         let has_source =
             setup.is_configured() || sample.members.iter().any(|agent| agent.baseline.is_some());
-        let judge = |check, judge: fn(&evidence::Wave) -> Report, accepted| {
-            let report = (has_source && checks.contains(&check)).then(|| judge(&wave))?;
-            let accepted = accepted || sample.drops_accepted && report.is_drop();
-            Some(view::check(report, accepted))
+        let judge = |check, judge: fn(&evidence::Wave) -> Report| {
+            (has_source && checks.contains(&check)).then(|| judge(&wave))
         };
+        let flow = judge(Check::Flow, evidence::flow);
+        let resources = judge(Check::Resources, evidence::resources);
+
         api::WaveEvidence {
-            flow: judge(Check::Flow, evidence::flow, sample.flow_accepted),
-            resources: judge(
-                Check::Resources,
-                evidence::resources,
-                sample.resources_accepted,
-            ),
-            comparison: None,
+            comparison: flow
+                .as_ref()
+                .and_then(|it| comparison::of_wave(it, &sample.role, sample.flow_accepted)),
+            volumes: flow.as_ref().map(comparison::volumes).unwrap_or_default(),
+            flow: flow.map(|it| view::check(it, sample.flow_accepted)),
+            resources: resources.map(|it| view::check(it, sample.resources_accepted)),
             cost: view::cost(wave.cost()),
-            volumes: view::changes(&wave),
             leaks: leaks.map(|it| view::check(it.report(), sample.leaks_accepted)),
         }
     }

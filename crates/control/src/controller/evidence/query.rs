@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use fleet::bucket::Bucket;
-use fleet::evidence::{Agent, Baseline, Mean, Norm, Progress, known_losses, norms, running_since};
+use fleet::evidence::{Agent, Baseline, Mean, Progress, known_losses, running_since};
 use fleet::flows::address::{ADDRESSES, declared};
-use fleet::usage::components::{COMPONENTS_MAX, Signal};
-use fleet::usage::loss::Losses;
+use fleet::usage::components::COMPONENTS_MAX;
+use fleet::usage::episodes::Episodes;
 use primitives::selector::Facts;
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -16,6 +16,8 @@ use partition::Partition;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use state::inventory::Row;
+
+use super::balance;
 
 /// Up to `limit` connected members of these waves, with their baselines. It walks the member list once.
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -54,10 +56,10 @@ pub(super) fn offered_ms(row: &Row) -> u64 {
     restarted.map_or(0, |delivery| delivery.offered_ms)
 }
 
-fn losses(partition: &Partition, uid: Uid) -> Losses {
+fn episodes(partition: &Partition, uid: Uid) -> Episodes {
     let usages = partition.usages();
-    let losses = usages.series(uid).map(|series| series.losses().clone());
-    losses.unwrap_or_default()
+    let episodes = usages.series(uid).map(|series| series.episodes().clone());
+    episodes.unwrap_or_default()
 }
 
 pub(super) fn converged_ms(row: &Row) -> u64 {
@@ -76,12 +78,11 @@ impl Choose {
         let since_ms = running_since(&usage, offered_ms, converged_ms);
         let baseline = Baseline::of(&usage, since_ms, self.now_ms);
         let baseline = baseline.filter(|_| !has_regressed);
-        let known = baseline.map(|_| known_losses(&losses(partition, uid).current));
-        let volumes = baseline.and_then(|_| partition.volumes(uid));
-        let norms = volumes.iter().flat_map(norms);
+        let known = baseline.map(|_| known_losses(&episodes(partition, uid).current));
+        let balance = baseline.and_then(|_| partition.balance(uid));
         store::SampledAgent {
             known_losses: known.unwrap_or_default(),
-            norms: norms.map(norm_to_store).collect(),
+            balance: balance.map(balance::to_store),
             baseline: baseline.map(baseline_to_store),
             ..described(partition, uid)
         }
@@ -199,10 +200,10 @@ impl Query for Read {
             uid: *uid.as_bytes(),
             baseline: sampled.baseline.as_ref().map(baseline),
             known_losses: sampled.known_losses,
-            norms: sampled.norms.into_iter().filter_map(norm).collect(),
+            balance_before: sampled.balance.map(balance::from_store),
             exporters: sampled.exporters,
-            volumes: partition.volumes(uid),
-            losses: Some(losses(partition, uid)),
+            balance: partition.balance(uid),
+            episodes: Some(episodes(partition, uid)),
             progress,
             usage: partition.usage(uid),
         };
@@ -222,7 +223,7 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         items,
         lag,
         steady,
-        stalled,
+        stalled: _,
     } = *stored;
     let mean = Mean {
         cpu_cores,
@@ -238,7 +239,6 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         items,
         lag,
         steady,
-        stalled,
     }
 }
 
@@ -249,7 +249,6 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         items,
         lag,
         steady,
-        stalled,
     } = baseline;
     let Mean {
         cpu_cores,
@@ -270,7 +269,7 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         items,
         lag,
         steady,
-        stalled,
+        stalled: 0,
     }
 }
 
@@ -298,57 +297,5 @@ fn described(partition: &Partition, uid: Uid) -> store::SampledAgent {
         addresses: fact(ADDRESSES).map(declared).unwrap_or_default(),
         host: fact("host.name").unwrap_or_default().to_lowercase(),
         ..store::SampledAgent::default()
-    }
-}
-
-fn norm(stored: store::Norm) -> Option<Norm> {
-    let store::Norm {
-        exporter,
-        signal,
-        records,
-        bytes,
-        input,
-        is_derived,
-        share,
-        is_uneven,
-        receivers,
-    } = stored;
-    let signal = Signal::named(&signal)?;
-    Some(Norm {
-        exporter,
-        signal,
-        records,
-        bytes,
-        input,
-        is_derived,
-        share,
-        is_uneven,
-        receivers,
-    })
-}
-
-fn norm_to_store(norm: Norm) -> store::Norm {
-    let Norm {
-        exporter,
-        signal,
-        records,
-        bytes,
-        input,
-        is_derived,
-        share,
-        is_uneven,
-        receivers,
-    } = norm;
-    let signal = signal.name().to_owned();
-    store::Norm {
-        exporter,
-        signal,
-        records,
-        bytes,
-        input,
-        is_derived,
-        share,
-        is_uneven,
-        receivers,
     }
 }

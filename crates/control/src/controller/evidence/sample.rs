@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use fleet::evidence::{CONTROL_MAX, MEMBERS_MAX};
+use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX};
 use fleet::rollout::{Rollout, State};
 use fleet::usage::components::Signal;
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
@@ -14,7 +14,7 @@ use state::control::{metrics_interval_ms, role_metrics_interval_ms};
 
 use super::leaks::{self, Gated};
 use super::query::Choose;
-use super::{find, has_failed_for_drops, passed, regressed_roles};
+use super::{accepted_or_stopping, balance, find, has_failed_for_drops, passed, regressed_roles};
 use crate::Context;
 use crate::overlays::drops::newly_declared;
 
@@ -64,28 +64,19 @@ impl Setup {
             .map_or(u32::MAX, |it| it.0)
     }
 
-    /// By signal, the shares that the family has declared, and the overlays that this rollout adds or changes.
-    pub fn may_drop(&self, cx: &Context, role: &str) -> [[f64; 3]; 2] {
-        let (documents, telemetry) = (
-            cx.control.read(),
-            settings(self.to.settings.as_ref()).telemetry,
-        );
-        [
-            Signal::ALL.map(|signal| {
-                telemetry
-                    .as_ref()
-                    .map_or(0.0, |it| it.may_drop(role, signal.name()))
-            }),
-            Signal::ALL.map(|signal| {
-                newly_declared(
-                    &documents,
-                    self.from.as_deref(),
-                    &self.to,
-                    role,
-                    signal.name(),
-                )
-            }),
-        ]
+    /// What the family has declared in `mayDrop`, and the overlays that this rollout adds or changes.
+    pub fn declared(&self, cx: &Context, role: &str) -> Declared {
+        let documents = cx.control.read();
+        let telemetry = settings(self.to.settings.as_ref())
+            .telemetry
+            .unwrap_or_default();
+        let from = self.from.as_deref();
+        Declared {
+            signals: Signal::ALL.map(|it| telemetry.may_drop(role, it.name())),
+            overlays: Signal::ALL
+                .map(|it| newly_declared(&documents, from, &self.to, role, it.name())),
+            components: telemetry.component_drops(role),
+        }
     }
 
     /// Whether either revision makes collectors send metrics.
@@ -141,8 +132,10 @@ impl Setup {
     /// Gives members the baselines from before a superseded rollout updated them, unless its wave passed or was accepted.
     fn inherit_baselines(&self, members: &mut [SampledAgent]) {
         let samples = self.replaced.iter().flat_map(|it| &it.samples);
-        let unproven =
-            samples.filter(|it| !it.passed && !it.flow_accepted && !it.resources_accepted);
+        let is_accepted = |it: &store::WaveSample| {
+            it.flow_accepted || it.resources_accepted || !it.accepted_differences.is_empty()
+        };
+        let unproven = samples.filter(|it| !it.passed && !is_accepted(it));
         let earlier: Vec<_> = unproven.flat_map(|it| &it.members).collect();
         for member in members {
             if let Some(found) = earlier.iter().find(|it| it.uid == member.uid) {
@@ -188,7 +181,6 @@ pub(in crate::controller) fn resample(cx: &Context, stored: &mut store::Rollout)
                 wave,
                 members,
                 opened_ms: now_ms(),
-                drops_accepted: are_drops_accepted(cx, stored, &role.name),
                 control_updated: later.is_empty(),
                 control: match later.is_empty() {
                     true => earlier(),
@@ -196,7 +188,9 @@ pub(in crate::controller) fn resample(cx: &Context, stored: &mut store::Rollout)
                 },
                 ..store::WaveSample::default()
             };
+            inherit_acceptance(cx, stored, &mut sample);
             setup.inherit_baselines(&mut sample.members);
+            balance::limit_size(&mut sample);
             if setup.regressed().next().is_some() {
                 sample.control.retain(|agent| agent.baseline.is_some());
             }
@@ -206,21 +200,22 @@ pub(in crate::controller) fn resample(cx: &Context, stored: &mut store::Rollout)
     }
 }
 
-/// Whether an operator has resumed after this role exported less: in an earlier wave, or in an overlay's last try of this family.
-fn are_drops_accepted(cx: &Context, stored: &store::Rollout, role: &str) -> bool {
+/// Gives a new wave what an operator has accepted for its role: in an earlier wave, or in an overlay's last try of this family.
+fn inherit_acceptance(cx: &Context, stored: &store::Rollout, sample: &mut store::WaveSample) {
     let documents = cx.control.read();
     let last = documents
         .rollouts
         .matching(&stored.family, |it| *it.id < *stored.id)
         .next_back();
     let retried = last.filter(|it| !stored.parent.is_empty() && it.value.parent == stored.parent);
-    let mut earlier = retried
-        .iter()
-        .flat_map(|it| &it.value.samples)
-        .filter(|it| it.role == role);
-    earlier.any(|it| it.drops_accepted || has_failed_for_drops(it))
-        || stored
-            .samples
-            .iter()
-            .any(|it| it.role == role && it.drops_accepted)
+    let tried = retried.iter().flat_map(|it| &it.value.samples);
+    for earlier in tried.filter(|it| it.role == sample.role) {
+        sample.drops_accepted |= earlier.drops_accepted || has_failed_for_drops(earlier);
+        sample
+            .accepted_differences
+            .extend(accepted_or_stopping(earlier));
+    }
+
+    let mut earlier = stored.samples.iter().filter(|it| it.role == sample.role);
+    sample.drops_accepted |= earlier.any(|it| it.drops_accepted);
 }

@@ -1,16 +1,10 @@
 //! Gate evidence as the API shows it.
 
-use std::collections::BTreeMap;
-
-use fleet::evidence::{Change, Cost, Example, Mean, Report, Symptom, Wave};
+use fleet::evidence::{Cost, Example, Mean, Report, Symptom};
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{Check, CheckResult, Verdict};
-use fleet::usage::components::Signal;
 use proto::api;
 use proto::uid::Uid;
-
-/// Of one wave, and of a rollout.
-const CHANGES_MAX: usize = 10;
 
 /// `accepted`: an operator has resumed despite this check, so it passes whatever it finds.
 pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
@@ -22,6 +16,8 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         control_affected,
         examples,
         missing,
+        asks,
+        ..
     } = report;
     let outcome = match answer {
         CheckResult::Fail(_) if !accepted => api::Outcome::Fail,
@@ -29,7 +25,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         _ => api::Outcome::Pass,
     };
     api::CheckEvidence {
-        asks: false,
+        asks: asks && outcome == api::Outcome::Inconclusive,
         errors: vec![],
         errors_not_collected: false,
         missing_agents: missing.len() as u32,
@@ -70,6 +66,7 @@ pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
             total,
             detail,
         }),
+        _ if evidence.asks => Verdict::Inconclusive(Waiting::Difference { detail }),
         (_, Check::Flow) if peers > 0 => {
             let total = evidence.control.into();
             Verdict::Inconclusive(Waiting::SharedRegression {
@@ -102,7 +99,11 @@ pub(crate) fn stop_waiting(wave: &mut api::WaveEvidence) {
 pub(super) fn holds_for_loss(evidence: &api::CheckEvidence) -> bool {
     let first = evidence.examples.first().map(api::AgentEvidence::symptom);
     evidence.outcome() == api::Outcome::Inconclusive
-        && matches!(first, Some(api::Symptom::Failing | api::Symptom::Stalled))
+        && !evidence.asks
+        && matches!(
+            first,
+            Some(api::Symptom::Failing | api::Symptom::Stalled | api::Symptom::QueueGrowing)
+        )
 }
 
 fn example(example: Example) -> api::AgentEvidence {
@@ -115,6 +116,7 @@ fn example(example: Example) -> api::AgentEvidence {
         Symptom::Cpu => api::Symptom::Cpu,
         Symptom::Memory => api::Symptom::Memory,
         Symptom::Leaking => api::Symptom::Leaking,
+        Symptom::Repeating => api::Symptom::Repeating,
     };
     api::AgentEvidence {
         uid: Uid::from_wire(&example.uid)
@@ -144,65 +146,6 @@ pub fn total_cost(waves: &[api::WaveRollout]) -> Option<api::RevisionCost> {
         before: cost.before.map(mean),
         after: cost.after.map(mean),
     })))
-}
-
-/// The largest of a wave's volumes.
-pub(super) fn changes(wave: &Wave) -> Vec<api::VolumeChange> {
-    largest(
-        wave.changes()
-            .into_iter()
-            .map(|((signal, destination), it)| {
-                change(signal.map_or("", Signal::name), destination, it)
-            }),
-    )
-}
-
-/// Adds up the volumes of several waves, and keeps those that have changed.
-pub(crate) fn total_changes(
-    parts: impl Iterator<Item = api::VolumeChange>,
-) -> Vec<api::VolumeChange> {
-    let mut sums: BTreeMap<_, Change> = BTreeMap::new();
-    for it in parts {
-        let part = Change {
-            records: [it.records_before, it.records_after],
-            bytes: it.bytes_before.zip(it.bytes_after).map(Into::into),
-        };
-        sums.entry((it.signal, it.destination))
-            .and_modify(|sum| sum.add(part))
-            .or_insert(part);
-    }
-    largest(
-        sums.iter()
-            .map(|((signal, destination), it)| change(signal, destination, *it))
-            .filter(|it| !it.summary.is_empty()),
-    )
-}
-
-fn largest(changes: impl Iterator<Item = api::VolumeChange>) -> Vec<api::VolumeChange> {
-    let mut all = Vec::from_iter(changes);
-    all.sort_by(|a, b| b.records_before.total_cmp(&a.records_before));
-    all.truncate(CHANGES_MAX);
-    all
-}
-
-fn change(signal: &str, destination: &str, change: Change) -> api::VolumeChange {
-    let subject = if signal.is_empty() {
-        "all signals"
-    } else {
-        signal
-    };
-    api::VolumeChange {
-        signal: signal.to_owned(),
-        destination: destination.to_owned(),
-        records_before: change.records[0],
-        records_after: change.records[1],
-        bytes_before: change.bytes.map(|it| it[0]),
-        bytes_after: change.bytes.map(|it| it[1]),
-        summary: change
-            .describe()
-            .map(|it| format!("{subject} to {destination}: {it}"))
-            .unwrap_or_default(),
-    }
 }
 
 fn mean(usage: api::MeanUsage) -> Mean {

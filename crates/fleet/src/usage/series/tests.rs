@@ -1,5 +1,5 @@
 use super::*;
-use crate::usage::components::{COMPONENTS_MAX, Key, Kind, Signal};
+use crate::usage::components::{Key, Kind, SHOWN_MAX, Signal};
 
 /// The server's clock is this far ahead of the collector's.
 const SKEW_MS: u64 = 7_000_000;
@@ -170,7 +170,7 @@ fn an_interval_knows_its_stalled_exporters_and_what_debug_took() {
 }
 
 #[test]
-fn the_largest_series_keeps_its_exporters_and_fits_in_2_5_kib() {
+fn a_series_with_many_processors_keeps_its_exporters_and_fits_in_3_kib() {
     let export = |n: u64| {
         let mut export = cumulative(START_MS, n * 60);
         let processors = (0..40).map(|i| counters(Kind::Processor, &format!("p{i}"), n, n));
@@ -180,33 +180,24 @@ fn the_largest_series_keeps_its_exporters_and_fits_in_2_5_kib() {
     };
     let series = series((1..200).map(export));
     let (rates, omitted) = series.components();
-    assert_eq!((rates.len(), omitted), (COMPONENTS_MAX, 17));
-    assert_eq!(rates[COMPONENTS_MAX - 1].key.kind, Kind::Exporter);
+    assert_eq!((rates.len(), omitted), (SHOWN_MAX, 17));
+    assert_eq!(rates[SHOWN_MAX - 1].key.kind, Kind::Exporter);
     let intervals = series.intervals.capacity() * size_of::<Interval>();
     // The map that holds a boxed series, under a 16-byte key, can be half empty.
     let bytes = 2 * (16 + 8) + size_of::<Series>() + intervals + series.components.heap_bytes();
-    assert!(bytes <= 2560, "{bytes}");
+    assert!(bytes <= 3072, "{bytes}");
 }
 
 #[test]
-fn three_failing_intervals_mean_lost_data_until_one_succeeds() {
-    // Each pair is the items sent and failed in one minute.
-    let is_losing = |minutes: &[(u64, u64)]| {
-        let mut totals = [0; 4];
-        let exports = (1..).zip(minutes).map(|(minute, (sent, failed))| {
-            let mut export = cumulative(START_MS, minute * 60);
-            totals = [0, 0, totals[2] + sent, totals[3] + failed];
-            export.totals.items = totals;
-            export
-        });
-        series(exports).losing_until_ms().is_some()
-    };
-    let (good, bad, partly, idle) = ((9, 0), (0, 9), (8, 1), (0, 0));
-    assert!(is_losing(&[good, bad, partly, bad]));
-    assert!(is_losing(&[bad, idle, bad, bad, idle]));
-    assert!(!is_losing(&[bad, bad, good, bad, bad]));
-    assert!(!is_losing(&[bad, bad, bad, good]));
-    assert!(!is_losing(&[idle, idle, idle]));
+fn a_processor_that_removes_records_is_kept_before_those_that_do_not() {
+    let mut export = cumulative(START_MS, 60);
+    let passive = (0..40).map(|i| counters(Kind::Processor, &format!("p{i}"), 9, 9));
+    export.components = passive.collect();
+    export
+        .components
+        .push(counters(Kind::Processor, "sampler", 1, 9));
+    let (rates, _) = series([export]).components();
+    assert!(rates.iter().any(|it| it.key.id == "sampler"));
 }
 
 #[test]

@@ -1,0 +1,196 @@
+//! What each receiver accepts, and how many copies of it the config makes.
+
+use super::{
+    FALL_SECONDS, Pair, SILENT_PAUSES, UNTOUCHED_WAIT_SECONDS_MAX, WAIT_SECONDS_MAX, is_notable,
+};
+use crate::evidence::{Difference, DifferenceKind, DifferenceResult};
+use crate::usage::balance::Source;
+
+impl<'a> Pair<'a> {
+    /// A renamed source has the same settings.
+    pub(super) fn source_before(&self, source: &Source) -> Option<&'a Source> {
+        let is_renamed =
+            |it: &&Source| it.settings == source.settings && self.after.source(&it.id).is_none();
+        self.before
+            .source(&source.id)
+            .or_else(|| self.before.sources.iter().find(is_renamed))
+    }
+
+    pub(super) fn compare_sources(&mut self) {
+        let mut kept = Vec::new();
+        for after in &self.after.sources {
+            let Some(before) = self.source_before(after) else {
+                self.state_source(None, Some(after));
+                continue;
+            };
+
+            kept.push(&before.id);
+            self.check_copies(before, after);
+            if self.is_own {
+                self.check_volume(before, after);
+            }
+        }
+
+        for before in self
+            .before
+            .sources
+            .iter()
+            .filter(|it| !kept.contains(&&it.id))
+        {
+            self.state_source(Some(before), None);
+        }
+    }
+
+    fn source_difference(&self, before: Option<&Source>, after: Option<&Source>) -> Difference {
+        let rate = |it: &Source| f64::from(it.traffic.rate.mean);
+        Difference {
+            before: before.map(rate),
+            after: after.map(rate),
+            ..self.difference(
+                DifferenceKind::Source,
+                after.or(before).map_or("", |it| &it.id),
+            )
+        }
+    }
+
+    /// For one that is added or removed. A receiver such as `otlp` is often in pipelines of signals that it never gets.
+    fn state_source(&mut self, before: Option<&Source>, after: Option<&Source>) {
+        let is_pulled = after.is_some_and(is_pulled);
+        if is_pulled
+            || after
+                .or(before)
+                .is_some_and(|it| it.traffic.rate.mean > 0.0)
+        {
+            self.found
+                .differences
+                .push(self.source_difference(before, after));
+        }
+    }
+
+    /// The wiring says how many copies of each record a backend gets, so no rate has to be compared.
+    fn check_copies(&mut self, before: &Source, after: &Source) {
+        if after.traffic.records == 0.0 {
+            return;
+        }
+        let rate = after.traffic.rate.mean;
+
+        if after.copies == 0 && before.copies > 0 {
+            let delivered = self.after.sources.iter().filter(|it| it.copies > 0);
+            let delivered: f32 = delivered.map(|it| it.traffic.rate.mean).sum();
+            let result = match self.after.destinations.is_empty() {
+                _ if self.is_within_declared_share(delivered / self.after.input()) => {
+                    DifferenceResult::Stated
+                }
+                true => DifferenceResult::Fails,
+                false => DifferenceResult::Asks,
+            };
+            self.found.differences.push(Difference {
+                result,
+                before: Some(0.0),
+                after: Some(rate.into()),
+                ..self.difference(DifferenceKind::Undelivered, &after.id)
+            });
+        }
+
+        // Two pipelines whose filters divide the records between them make no copies.
+        let extra = rate * after.copies.saturating_sub(before.copies.max(1)) as f32;
+        if extra > 0.0 && self.newly_removed_from(&after.id) < extra / 2.0 {
+            self.found.differences.push(Difference {
+                result: DifferenceResult::Asks,
+                before: Some(0.0),
+                after: Some(extra.into()),
+                destination: after.copied_to.clone(),
+                ..self.difference(DifferenceKind::Repeated, &after.id)
+            });
+        }
+    }
+
+    fn check_volume(&mut self, before: &Source, after: &Source) {
+        let is_edited = before.settings != after.settings;
+        let is_touched = is_edited || self.has_new_version;
+        let (usual, rate) = (before.traffic.rate, after.traffic.rate.mean);
+
+        let result = match after.traffic.records == 0.0 {
+            true => self.judge_silence(before, after, is_touched),
+            false => self.judge_fall(before, after).filter(|_| is_touched),
+        };
+        let is_explained = before.schedule != after.schedule;
+        let is_stated = is_edited && is_notable(usual.mean, rate);
+        if result.is_some() || is_stated {
+            self.found.differences.push(Difference {
+                result: result.unwrap_or(DifferenceResult::Stated),
+                is_within_variation: result.is_none() && !is_explained && usual.contains(rate),
+                ..self.source_difference(Some(before), Some(after))
+            });
+        }
+    }
+
+    /// For a source that has had no record since the update. `None` if that means nothing.
+    fn judge_silence(
+        &mut self,
+        before: &Source,
+        after: &Source,
+        is_touched: bool,
+    ) -> Option<DifferenceResult> {
+        let is_excused = self.may_drop_all() || self.is_declared(&after.id, 0.0);
+        if !before.traffic.is_active() || is_excused {
+            return None;
+        }
+
+        let is_steady = before.traffic.is_steady() || before.period_seconds > 0.0;
+        let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
+        let patience = patience.max(SILENT_PAUSES * after.period_seconds);
+        if is_touched {
+            let result = if is_steady {
+                DifferenceResult::Fails
+            } else {
+                DifferenceResult::Asks
+            };
+            return (patience <= WAIT_SECONDS_MAX).then(|| self.after_seconds(patience, result));
+        }
+
+        if !is_steady || patience > UNTOUCHED_WAIT_SECONDS_MAX {
+            return None;
+        }
+        if self.age_seconds < patience {
+            self.found.awaits_records = true;
+            return None;
+        }
+
+        // The clients of a listener that works as before may have stayed with another collector.
+        Some(if is_pulled(after) {
+            DifferenceResult::Fails
+        } else {
+            DifferenceResult::Stated
+        })
+    }
+
+    /// For a source that has lost most of its volume. Another scrape interval explains that.
+    fn judge_fall(&self, before: &Source, after: &Source) -> Option<DifferenceResult> {
+        let (usual, rate) = (before.traffic.rate, after.traffic.rate.mean);
+        let is_comparable =
+            self.rules.is_recent && before.traffic.is_active() && before.schedule == after.schedule;
+        let is_excused = self.may_drop_all() || self.is_declared(&after.id, rate / usual.mean);
+        if !is_comparable || is_excused || rate >= usual.mean / 2.0 {
+            return None;
+        }
+
+        let floor = self.floor(usual, |it| Some(it.source(&before.id)?.traffic.rate));
+        let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
+        // A scrape has about the same size every time, but other sources have quiet minutes.
+        let seconds = if after.period_seconds > 0.0 {
+            patience
+        } else {
+            patience.max(FALL_SECONDS)
+        };
+        let is_clear = rate < floor
+            && patience <= WAIT_SECONDS_MAX
+            && super::is_beyond_chance((usual.mean - rate) * seconds, usual.mean * seconds);
+        is_clear.then(|| self.after_seconds(seconds, DifferenceResult::Asks))
+    }
+}
+
+/// Whether the collector fetches its records, so that no sender can have gone elsewhere.
+fn is_pulled(source: &Source) -> bool {
+    source.reads_files || source.period_seconds > 0.0
+}

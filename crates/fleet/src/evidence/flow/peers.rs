@@ -1,0 +1,84 @@
+//! What the other sampled agents show about a member's difference.
+
+use crate::evidence::{Agent, Difference, DifferenceKind, Wave};
+use crate::usage::balance::{Balance, SignalBalance, Traffic};
+
+/// The traffic of the source or destination that a difference is about.
+fn traffic<'a>(balance: &'a Option<Balance>, difference: &Difference) -> Option<&'a Traffic> {
+    let balance = balance.as_ref()?.signal(difference.signal)?;
+    match difference.kind {
+        DifferenceKind::Source => Some(&balance.source(&difference.name)?.traffic),
+        DifferenceKind::Destination => Some(&balance.destination(&difference.name)?.traffic),
+        _ => None,
+    }
+}
+
+/// Whether a member has the component, and records for it. Only some have the source of an add-on.
+pub(super) fn could_have(member: &Agent, difference: &Difference) -> bool {
+    let has_records = |balance: &SignalBalance| match difference.kind {
+        DifferenceKind::Filter => balance
+            .filter(&difference.name)
+            .is_some_and(|it| it.records > 0.0),
+        _ if difference.name.is_empty() => balance.input() > 0.0,
+        _ => balance
+            .source(&difference.name)
+            .is_some_and(|it| it.traffic.records > 0.0),
+    };
+
+    match difference.kind {
+        DifferenceKind::Source | DifferenceKind::Destination => {
+            traffic(&member.balance_before, difference).is_some_and(Traffic::is_active)
+        }
+        _ => member
+            .balance
+            .as_ref()
+            .and_then(|it| it.signal(difference.signal))
+            .is_some_and(has_records),
+    }
+}
+
+/// Whether the same has happened to an agent of the control group. `None` if it cannot tell, or only a config can cause it.
+pub(super) fn shares(peer: &Agent, difference: &Difference) -> Option<bool> {
+    peer.current().last()?;
+
+    if difference.kind == DifferenceKind::Filter {
+        let [before, now] = [&peer.balance_before, &peer.balance].map(|it| {
+            it.as_ref()?
+                .signal(difference.signal)?
+                .filter(&difference.name)
+        });
+        // Whether an edited filter removes too much does not depend on the peers.
+        let (before, now) = before
+            .zip(now)
+            .filter(|it| it.0.input > 0.0 && difference.destination.is_empty())?;
+        return Some(now.latest_kept < before.kept.floor.min(0.9 * before.kept.mean));
+    }
+
+    let before = traffic(&peer.balance_before, difference).filter(|it| it.is_active())?;
+    let now = traffic(&peer.balance, difference)?;
+    Some(match difference.after == Some(0.0) {
+        true => now.silent_seconds >= 1.5 * before.pause_seconds,
+        false => now.latest_rate < before.rate.mean / 2.0,
+    })
+}
+
+/// Whether the other agents have gained what a source has lost, as when a load balancer's clients stay where they went.
+pub(super) fn has_moved(wave: &Wave, difference: &Difference) -> bool {
+    let mut members = wave.members.iter().filter_map(|it| {
+        it.balance
+            .as_ref()?
+            .signal(difference.signal)?
+            .source(&difference.name)
+    });
+    if difference.kind != DifferenceKind::Source || members.any(|it| it.reads_files) {
+        return false;
+    }
+
+    let gain = |peer: &Agent| {
+        let (before, now) =
+            traffic(&peer.balance_before, difference).zip(traffic(&peer.balance, difference))?;
+        Some(f64::from(now.latest_rate - before.rate.mean))
+    };
+    let gained: f64 = wave.control.iter().filter_map(gain).sum();
+    gained >= difference.missing() / 4.0
+}

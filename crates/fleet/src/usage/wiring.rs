@@ -1,0 +1,176 @@
+//! What a config says about the components that a collector counts: where each one's records go, and what comes before it.
+//!
+//! Two configs are compared by fingerprints, so that a baseline need not store one. A fingerprint ignores a component's
+//! name, and covers the extensions that its settings name.
+
+mod paths;
+mod settings;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use otelconfig::model::{self, Config, Trait};
+use otelconfig::value::Value;
+
+use self::paths::{Network, Paths};
+use self::settings::Settings;
+pub(super) use self::settings::{combine, fingerprint};
+use super::components::Signal;
+
+/// A config with more pipelines is not compared.
+const PIPELINES_MAX: usize = 256;
+
+/// One signal's components, by ID.
+#[derive(Debug, Default)]
+pub struct SignalWiring {
+    pub receivers: BTreeMap<String, Receiver>,
+    /// Without those that only delay records.
+    pub processors: BTreeMap<String, Processor>,
+    /// Without `debug` and `nop`.
+    pub exporters: BTreeMap<String, Exporter>,
+    /// How long its processors and connectors can hold a record, added up.
+    pub hold_seconds: f32,
+    /// A connector chooses between pipelines, and counts nothing.
+    pub has_router: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Wiring {
+    /// False if a reference hides a part of the pipelines, or there are too many.
+    pub is_known: bool,
+    /// In the order of [`Signal::ALL`].
+    signals: [SignalWiring; 3],
+}
+
+#[derive(Debug, Default)]
+pub struct Receiver {
+    pub settings: u32,
+    /// Receivers with the same one read the same data.
+    pub origin: u32,
+    /// Of its scrape intervals.
+    pub schedule: u32,
+    /// The longest of those. 0 unless it scrapes.
+    pub period_seconds: f32,
+    pub reads_files: bool,
+    /// By exporter, the most copies of one record that it can get.
+    pub exporters: BTreeMap<String, u32>,
+    /// The fewest copies that all exporters together get of a record that reaches any.
+    pub copies: u32,
+}
+
+#[derive(Debug, Default)]
+pub struct Processor {
+    /// Includes its place, since a filter that gets other records is another filter.
+    pub settings: u32,
+    pub upstream: u32,
+    pub receivers: BTreeSet<String>,
+    pub exporters: BTreeSet<String>,
+    /// As in [`Receiver::copies`], for the records that it passes on.
+    pub copies: u32,
+}
+
+#[derive(Debug, Default)]
+pub struct Exporter {
+    /// Exporters with the same one write to the same place.
+    pub target: u32,
+    /// Of the receivers' IDs and the connectors' settings before it.
+    pub route: u32,
+    /// Of all settings on the way to the backend, including its own.
+    pub upstream: u32,
+    /// A connector makes some of its records out of others, as `span_metrics` does.
+    pub is_derived: bool,
+    /// How long its queue waits for a batch to fill.
+    pub hold_seconds: f32,
+}
+
+impl Wiring {
+    pub fn of(config: &Value) -> Wiring {
+        let config = Config::of(config);
+        let mut wiring = Wiring::default();
+        wiring.is_known = !config.hides_pipelines()
+            && config.pipelines().count() <= PIPELINES_MAX
+            && config.pipelines().all(|it| it.is_known());
+        if !wiring.is_known {
+            return wiring;
+        }
+
+        let network = Network::of(config);
+        for (at, pipeline) in network.pipelines().iter().enumerate() {
+            if let Some(signal) = Signal::named(pipeline.signal()) {
+                wiring.signals[signal as usize].add_pipeline(config, &network, at);
+            }
+        }
+        wiring
+    }
+
+    pub fn signal(&self, signal: Signal) -> &SignalWiring {
+        &self.signals[signal as usize]
+    }
+}
+
+impl SignalWiring {
+    fn add_pipeline(&mut self, config: Config<'_>, network: &Network<'_>, at: usize) {
+        let pipeline = network.pipelines()[at];
+        let (feed, paths) = (network.feed(at), network.paths(at));
+        self.hold_seconds = self.hold_seconds.max(feed.hold_seconds);
+        self.has_router |= feed.is_routed;
+
+        let receivers: BTreeSet<&str> = pipeline.ends(model::Kind::Receiver).collect();
+        for id in receivers {
+            if !model::Kind::Receiver.has(id, Trait::Inert) {
+                let settings = Settings::of(config, model::Kind::Receiver, id);
+                let receiver = self.receivers.entry(id.to_owned());
+                receiver
+                    .or_insert_with(|| Receiver::of(&settings))
+                    .add(paths);
+            }
+        }
+
+        let place = fingerprint(feed.receivers.iter().map(|it| it.as_bytes()));
+        for step in &feed.steps {
+            let processor = self.processors.entry(step.id.to_owned()).or_default();
+            processor.settings = combine(processor.settings, [step.settings, place]);
+            processor.upstream = combine(processor.upstream, [step.upstream]);
+            processor
+                .receivers
+                .extend(feed.receivers.iter().map(|it| (*it).to_owned()));
+            processor
+                .exporters
+                .extend(paths.exporters.keys().map(|it| (*it).to_owned()));
+            processor.copies = processor.copies.max(paths.fewest);
+        }
+
+        for id in paths::backends(pipeline) {
+            let settings = Settings::of(config, model::Kind::Exporter, id);
+            let exporter = self.exporters.entry(id.to_owned()).or_default();
+            exporter.target = settings.target();
+            exporter.route = combine(exporter.route, [place, feed.connectors]);
+            exporter.upstream = combine(exporter.upstream, [feed.all, settings.fingerprint()]);
+            exporter.is_derived |= feed.is_derived;
+            exporter.hold_seconds = settings.hold_seconds();
+        }
+    }
+}
+
+impl Receiver {
+    fn of(settings: &Settings<'_>) -> Receiver {
+        let periods = settings.scrape_periods();
+        let bytes = Vec::from_iter(periods.iter().map(|it| it.to_be_bytes()));
+        Receiver {
+            settings: settings.fingerprint(),
+            origin: settings.origin(),
+            schedule: fingerprint(bytes.iter().map(|it| &it[..])),
+            period_seconds: periods.into_iter().fold(0.0, f32::max),
+            reads_files: model::Kind::Receiver.has(settings.id, Trait::KeepsPosition),
+            ..Receiver::default()
+        }
+    }
+
+    /// Adds a pipeline that takes its records.
+    fn add(&mut self, paths: &Paths<'_>) {
+        self.copies = self.copies.saturating_add(paths.fewest);
+        for (id, copies) in &paths.exporters {
+            let sum = self.exporters.entry((*id).to_owned()).or_default();
+            *sum = sum.saturating_add(*copies);
+        }
+    }
+}
