@@ -902,6 +902,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
     };
     let agent = |uid, baseline| {
         vec![store::SampledAgent {
+            balance: None,
             norms: vec![],
             exporters: vec![],
             addresses: vec![],
@@ -915,6 +916,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
     let sample = store::WaveSample {
         opened_ms: 0,
         drops_accepted: false,
+        accepted_differences: vec![],
         role: text("r"),
         wave: 1,
         members: agent(1, Some(baseline)),
