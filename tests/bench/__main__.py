@@ -14,6 +14,7 @@ from pathlib import Path
 
 from . import (
     addons,
+    balance,
     changes,
     connections,
     delivery,
@@ -44,7 +45,7 @@ OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.evidence_flood),
-    *(durability.durability, updater.updater),
+    *(balance.balance, durability.durability, updater.updater),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

@@ -1,6 +1,7 @@
 """Builds the programs under test and runs processes."""
 
 import contextlib
+import copy
 import functools
 import itertools
 import json
@@ -85,6 +86,12 @@ class Programs:
             built = cargo("build", *PACKAGES)
         self.muster, self.loadtest = (Path(shutil.copy2(built[name], work)) for name in ("muster", "muster-loadtest"))
         self._names = itertools.count(1)
+
+    def with_server_of(self, commit: str) -> "Programs":
+        """The same programs, but with an older commit's server in the same profile."""
+        older = copy.copy(self)
+        older.muster = Path(run(ROOT / "scripts/older", commit, PROFILE).strip())
+        return older
 
     def path(self, name: str) -> Path:
         """A path in `work` that has not been used yet."""
