@@ -102,6 +102,11 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.telemetry.caFile", ["/etc/ca.pem"], [" "]),
     ("Family.spec.telemetry.mayDrop", ["0%", "100%", {"agent": "99.5%"}], [90, "101%", {"agent": "most"}]),
     ("Family.spec.telemetry.mayDrop", [{"logs": "70%"}, {"agent": {"logs": "70%"}}], [{"agent": {"log": "70%"}}]),
+    (
+        "Family.spec.telemetry.mayDrop",
+        [{"agent": {"batch": "90%", "otlp": "50%", "logs": "10%"}}],
+        [{"agent": {"batch": 90}}, {"agent": {"": "90%"}}, {"agent": {"batch": {"logs": "90%"}}}],
+    ),
     ("Family.spec.telemetry.bytes", [True, False], ["yes"]),
     ("Family.spec.durability", [False], [True, "/data", {}]),
     ("Family.spec.durability.directory", ["C:\\otel", "${env:DIR}/queues"], ["", "data", 1, "/" + "a" * 1024]),
@@ -135,7 +140,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
         [[{"family": "legacy", "reason": "retired", "until": "2027-06-01"}]],
         [[{"reason": "retired", "until": "2027-06-01"}], [{"family": "legacy", "reason": "retired", "until": "May"}]],
     ),
-    ("Overlay.spec.mayDrop", ["70%", {"logs": "70%"}], [70, {"agent": "70%"}]),
+    ("Overlay.spec.mayDrop", ["70%", {"logs": "70%"}], [70, {"agent": "70%"}, {"batch/all": "70%"}]),
     ("Overlay.spec.minVersion", ["0.150.0"], [0.15, "latest"]),
     (
         "Overlay.spec",

@@ -4,13 +4,20 @@ use std::collections::BTreeMap;
 
 use fleet::waves::Size;
 use otelconfig::drops::SIGNALS;
+use otelconfig::family::Role;
+use otelconfig::model::{Config, Kind};
+use otelconfig::telemetry::Telemetry;
 use otelconfig::value::{Map, Value};
 use primitives::share::WHOLE;
+use state::partition::merged_config;
 
 use super::reader::{Reader, join};
 use super::size_text;
 
 const KEY: &str = "mayDrop";
+
+/// A family's field.
+const AT: &str = "spec.telemetry.mayDrop";
 
 type Shares = BTreeMap<String, u32>;
 
@@ -23,7 +30,6 @@ pub(super) fn of_overlay(spec: &Map, reader: &mut Reader) -> Shares {
 
 /// A key that is both a role and a signal means the role, as it did before signals could be named.
 pub(super) fn of_family(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Shares {
-    const AT: &str = "spec.telemetry.mayDrop";
     let given = match telemetry.get(KEY) {
         None => return Shares::new(),
         Some(Value::Map(given)) => given,
@@ -40,10 +46,13 @@ pub(super) fn of_family(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Sha
             .iter()
             .any(|it| it.as_str() == Some(name) || it.to_string() == *name)
         {
-            let own = by_signal(value, &join(AT, name), reader).into_iter();
-            shares.extend(own.map(|(signal, share)| (key(name, &signal), share)));
+            shares.extend(of_role(name, value, reader));
         } else if name.is_empty() || SIGNALS.contains(&name.as_str()) {
-            shares.insert(key("", name), share(value, AT, reader));
+            let key = match name.as_str() {
+                "" => String::new(),
+                signal => format!("/{signal}"),
+            };
+            shares.insert(key, share(value, AT, reader));
         } else {
             reader.mistake(AT, format!("names `{name}`, which is not a role of this family: use a role, `logs`, `metrics` or `traces`"));
         }
@@ -51,10 +60,50 @@ pub(super) fn of_family(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Sha
     shares
 }
 
-fn key(role: &str, signal: &str) -> String {
-    match signal {
-        "" => role.to_owned(),
-        _ => format!("{role}/{signal}"),
+/// A key that is no signal is a component's ID, which [`check_components`] looks for once the roles are read.
+fn of_role(role: &str, value: &Value, reader: &mut Reader) -> Shares {
+    let at = join(AT, role);
+    let Value::Map(given) = value else {
+        return Shares::from([(role.to_owned(), share(value, &at, reader))]);
+    };
+
+    let entry = |(name, it): (&String, _)| {
+        (
+            format!("{role}/{name}"),
+            share(it, &join(&at, name), reader),
+        )
+    };
+    given.iter().map(entry).collect()
+}
+
+/// Refuses a share for a component that its role lacks. It is a typo, or would excuse whatever gets that ID later.
+pub(super) fn check_components(telemetry: &Telemetry, role: &Role, reader: &mut Reader) {
+    let declared = telemetry.component_drops(&role.name);
+    if declared.is_empty() {
+        return;
+    }
+
+    // Validation reports a config that does not parse.
+    let Some(merged) = merged_config(&role.config) else {
+        return;
+    };
+    let config = Config::of(&merged);
+
+    // A pipeline can list a component that a local file defines.
+    let has = |kind, id: &str| {
+        config.settings(kind, id).is_some()
+            || config.kind_in(kind, id) == kind
+                && config.pipelines().any(|it| it.stage(kind).contains(id))
+    };
+
+    for id in declared.keys() {
+        if !has(Kind::Processor, id) && !has(Kind::Receiver, id) {
+            let signals = SIGNALS.join(", ");
+            reader.mistake(
+                join(AT, &role.name),
+                format!("has an unknown key `{id}`: valid keys are {signals}, and the IDs of the role's processors and receivers"),
+            );
+        }
     }
 }
 
@@ -88,7 +137,7 @@ pub(super) fn write(shares: &Shares) -> Option<(String, Value)> {
         let (map, name) = match key.split_once('/') {
             None => (&mut fields, key.as_str()),
             Some(("", signal)) => (&mut fields, signal),
-            Some((role, signal)) => (roles.entry(role).or_default(), signal),
+            Some((role, name)) => (roles.entry(role).or_default(), name),
         };
         map.insert(name.to_owned(), size_text(Size::Percent(*share)).into());
     }

@@ -14,7 +14,7 @@ use super::config_files::body;
 use super::reader::Reader;
 use super::scalar::{integer, selector, version};
 use super::{
-    ConfigPaths, FamilySpec, addons, collector, durability, local_config, rules, telemetry,
+    ConfigPaths, FamilySpec, addons, collector, drops, durability, local_config, rules, telemetry,
     variables,
 };
 use state::control::Settings;
@@ -89,6 +89,9 @@ pub(super) fn family(
         );
     }
     if let Some(settings) = &settings.telemetry {
+        for role in &roles {
+            drops::check_components(settings, role, reader);
+        }
         addons::apart(&mut roles, |own| telemetry::inject(settings, own, reader));
     }
     // A mistake in the variables would be reported again for every reference.

@@ -6,10 +6,14 @@ use fleet::desired_state::OwnerChange;
 use fleet::rollout::PlanSpec;
 use fleet::{drift, versions};
 use otelconfig::components;
-use otelconfig::drops::SIGNALS;
+use otelconfig::drops::{SIGNALS, is_filter};
+use otelconfig::family::Role;
 use otelconfig::host::LocalConfig;
+use otelconfig::model::{Config, Kind};
 use otelconfig::redact::redact_text;
+use otelconfig::telemetry::Telemetry;
 use state::control::Settings;
+use state::partition::merged_config;
 
 use super::{FamilySpec, versions_text};
 
@@ -91,16 +95,12 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
     }
     for new in &after.roles {
         let name = &new.name;
-        if let (Some(old), Some(now)) = (telemetry, &now.telemetry)
-            && SIGNALS
-                .iter()
-                .any(|it| now.may_drop(name, it) > old.may_drop(name, it))
-        {
-            found.push(format!(
-                "telemetry.mayDrop rises for role {name}: the flow check accepts more lost data"
-            ));
+        let old = roles.iter().find(|old| old.name == *name);
+        if let (Some(before), Some(now)) = (telemetry, &now.telemetry) {
+            found.extend(rising_drops(before, now, name, old));
         }
-        let Some(old) = roles.iter().find(|old| old.name == *name) else {
+
+        let Some(old) = old else {
             continue;
         };
         if [old, new].map(|it| LocalConfig::of(&it.config))
@@ -120,6 +120,42 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
         }
     }
     found
+}
+
+/// `old` is the role before the change, unless it is new.
+fn rising_drops(
+    before: &Telemetry,
+    now: &Telemetry,
+    role: &str,
+    old: Option<&Role>,
+) -> Vec<String> {
+    let mut subjects = Vec::new();
+    if SIGNALS
+        .iter()
+        .any(|it| now.may_drop(role, it) > before.may_drop(role, it))
+    {
+        subjects.push(format!("role {role}"));
+    }
+
+    // A share that comes with its filter excuses nothing that the check caught before.
+    let is_new_filter = |id: &str| is_filter(id) && !old.is_some_and(|it| runs_processor(it, id));
+    let earlier = before.component_drops(role);
+    for (id, share) in now.component_drops(role) {
+        if share > earlier.get(&id).copied().unwrap_or(0.0) && !is_new_filter(&id) {
+            subjects.push(format!("{id} of role {role}"));
+        }
+    }
+
+    let sentence =
+        |it| format!("telemetry.mayDrop rises for {it}: the flow check accepts more lost data");
+    subjects.into_iter().map(sentence).collect()
+}
+
+fn runs_processor(role: &Role, id: &str) -> bool {
+    let config = merged_config(&role.config).unwrap_or_default();
+    let used = Config::of(&config).in_use();
+    used.iter()
+        .any(|it| it.kind == Kind::Processor && it.id == id)
 }
 
 /// One sentence for each check that fewer waves of the plan enforce.

@@ -46,20 +46,26 @@ async fn an_overlay_that_was_rolled_back_completes_once_it_declares_its_drops() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_familys_preview_names_the_setting_until_the_filters_signal_is_declared() {
+async fn a_familys_preview_names_the_setting_until_the_filter_or_its_signal_is_declared() {
     let scene = sampled_agent().await;
     let filtered = config("one").replace("batch", "filter");
     for (declared, warns) in [
         ("", true),
         ("mayDrop: {traces: 50%}", true),
+        ("mayDrop: {agent: {otlp: 50%}}", true),
         ("mayDrop: {logs: 50%}", false),
+        ("mayDrop: {agent: {filter: 50%}}", false),
     ] {
         scene.apply(&edge(&filtered, declared));
         let found = findings(&scene, "agent");
         assert_eq!(
-            found.contains("`telemetry.mayDrop: {agent: {logs: 70%}}`"),
+            found.contains("`telemetry.mayDrop: {agent: {filter: 70%}}`"),
             warns,
             "{found}"
         );
     }
+
+    // The share comes with its filter, so it weakens no safeguard either.
+    let found = findings(&scene, "agent");
+    assert!(!found.contains("mayDrop"), "{found}");
 }

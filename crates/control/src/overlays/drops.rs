@@ -38,7 +38,7 @@ pub(crate) fn of_family(documents: &Documents, revision: &store::Revision) -> Ve
     let of_role = |role: &store::Role| {
         let mut findings = Vec::new();
         for (signal, id) in undeclared(documents, revision, role) {
-            let setting = format!("telemetry.mayDrop: {{{}: {{{signal}: 70%}}}}", role.name);
+            let setting = format!("telemetry.mayDrop: {{{}: {{{id}: 70%}}}}", role.name);
             findings.push(warning(
                 FindingKind::Safeguard,
                 &role.name,
@@ -80,7 +80,7 @@ pub(super) fn of_overlay(
 
 fn advice(id: &str, signal: &str, setting: &str) -> String {
     format!(
-        "new processor {id} can drop {signal}, which the flow check may take for a loss: declare the share that you expect, such as `{setting}`"
+        "new processor {id} can drop {signal}. If it removes more than half of them, the flow check takes that for a loss: declare the share that you expect, such as `{setting}`"
     )
 }
 
@@ -101,12 +101,14 @@ fn undeclared(
         return vec![];
     }
     let telemetry = settings(to.settings.as_ref()).telemetry.unwrap_or_default();
-    let is_declared = |signal: &str| {
-        telemetry.may_drop(&role.name, signal) > 0.0
+    let components = telemetry.component_drops(&role.name);
+    let is_declared = |signal: &str, id: &str| {
+        components.get(id).is_some_and(|it| *it > 0.0)
+            || telemetry.may_drop(&role.name, signal) > 0.0
             || newly_declared(documents, from, to, &role.name, signal) > 0.0
     };
     let new = new_filters(&before, &after).into_iter();
-    new.filter(|(signal, _)| !is_declared(signal))
+    new.filter(|(signal, id)| !is_declared(signal, id))
         .map(|(signal, id)| (signal.to_owned(), id.to_owned()))
         .collect()
 }

@@ -139,6 +139,8 @@ impl Inputs<'_> {
         if let (Some(before), Some(new)) = (&mut before.telemetry, &new.telemetry) {
             before.errors |= new.errors;
             before.bytes |= new.bytes;
+            // A share that rises has its own warning.
+            before.may_drop.clone_from(&new.may_drop);
         }
         before.durability = before.durability.or_else(|| new.durability.clone());
         let change = settings_change(&before, &effective(new));

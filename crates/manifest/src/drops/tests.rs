@@ -12,7 +12,13 @@ fn read(kind: &str, spec: &str) -> Result<Manifest, String> {
 }
 
 fn family(role: &str, options: &str) -> Result<FamilySpec, String> {
-    let config = "service: {pipelines: {logs: {receivers: [otlp], exporters: [otlp]}}}";
+    filtering(role, "", options)
+}
+
+fn filtering(role: &str, processors: &str, options: &str) -> Result<FamilySpec, String> {
+    let config = format!(
+        "service: {{pipelines: {{logs: {{receivers: [otlp], {processors}exporters: [otlp]}}}}}}"
+    );
     let roles = format!("[{{name: {role}, selector: '*', config: '{config}'}}]");
     match read(
         "Family",
@@ -68,6 +74,80 @@ fn a_family_declares_by_role_and_signal() {
     }
 }
 
+const NOISE: &str = "processors: [filter/noise, transform], ";
+
+#[test]
+fn a_components_share_excuses_no_signal_and_no_other_role() {
+    let declared = "mayDrop: {agent: {filter/noise: 90%, otlp: 50%, logs: 10%}}";
+    let declaring = filtering("agent", NOISE, declared).unwrap();
+    let telemetry = declaring.settings.telemetry.as_ref().unwrap();
+
+    let expected = [("filter/noise".to_owned(), 0.9), ("otlp".to_owned(), 0.5)];
+    assert_eq!(telemetry.component_drops("agent"), expected.into());
+    assert_eq!(telemetry.component_drops("gateway"), BTreeMap::new());
+    assert_eq!(
+        SIGNALS.map(|it| telemetry.may_drop("agent", it)),
+        [0.1, 0.0, 0.0]
+    );
+
+    let by_signal = filtering("agent", NOISE, "mayDrop: {agent: {logs: 10%}}").unwrap();
+    assert_ne!(declaring.revision_hash(), by_signal.revision_hash());
+    assert_eq!(declaring.roles, by_signal.roles);
+    assert!(telemetry.drops_by_component());
+    assert!(!by_signal.settings.telemetry.unwrap().drops_by_component());
+}
+
+#[test]
+fn a_share_names_a_signal_or_a_component_of_its_role() {
+    for key in ["log", "filter", "filter/other", ""] {
+        let declared = format!("mayDrop: {{agent: {{'{key}': 70%}}}}");
+        assert_eq!(
+            filtering("agent", NOISE, &declared).unwrap_err(),
+            format!(
+                "spec.telemetry.mayDrop.agent has an unknown key `{key}`: valid keys are logs, metrics, traces, \
+                 and the IDs of the role's processors and receivers"
+            )
+        );
+    }
+
+    let without_role = filtering("agent", NOISE, "mayDrop: {filter/noise: 70%}");
+    assert!(without_role.unwrap_err().contains("not a role"));
+}
+
+#[test]
+fn a_components_share_rises_unless_it_comes_with_its_filter() {
+    let declaring = |processors, shares| {
+        filtering(
+            "agent",
+            processors,
+            &format!("mayDrop: {{agent: {{{shares}}}}}"),
+        )
+        .unwrap()
+    };
+
+    for (processors, before, after, rises) in [
+        ("", "", "filter/noise: 90%", None),
+        ("", "", "transform: 90%", Some("transform")),
+        ("", "", "otlp: 90%", Some("otlp")),
+        (NOISE, "", "filter/noise: 90%", Some("filter/noise")),
+        (
+            NOISE,
+            "filter/noise: 60%",
+            "filter/noise: 90%",
+            Some("filter/noise"),
+        ),
+        (NOISE, "filter/noise: 90%", "filter/noise: 60%", None),
+    ] {
+        let expected = rises.map(|id| {
+            format!("telemetry.mayDrop rises for {id} of role agent: the flow check accepts more lost data")
+        });
+        assert_eq!(
+            weakened(&declaring(processors, before), &declaring(NOISE, after)),
+            Vec::from_iter(expected)
+        );
+    }
+}
+
 #[test]
 fn an_overlays_declaration_changes_its_hash_and_no_config() {
     let overlay = |more: &str| {
@@ -89,6 +169,7 @@ fn an_overlays_declaration_changes_its_hash_and_no_config() {
         assert_eq!(with, without);
     }
     assert!(overlay("mayDrop: {agent: 60%}").is_err());
+    assert!(overlay("mayDrop: {filter: 60%}").is_err());
 }
 
 #[test]
