@@ -78,3 +78,34 @@ async fn a_relabelled_agent_is_named_with_the_command_that_accepts_it() {
         assert!(said.contains(&command), "{said}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_filter_is_declared_once_an_overlay_has_turned_metrics_on() {
+    const MASKING: &str = "{apiVersion: muster/v1, kind: Overlay, metadata: {name: pii}, \
+        spec: {sensitive: {action: mask, patterns: [email]}}}";
+    let scene = scene().await;
+    let with_filter = || {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), scene.cli.ok(&["families", "export", "edge"])).unwrap();
+        let path = file.path().to_str().unwrap();
+        scene
+            .cli
+            .ok(&["add", "drop-logs", "--family=edge", "-f", path]);
+
+        let edited = proto::yaml::parse(&std::fs::read_to_string(path).unwrap()).unwrap();
+        edited.at(&["spec", "telemetry"]).cloned()
+    };
+    assert_eq!(with_filter(), None);
+
+    scene.apply(MASKING);
+    scene.cli.ok(&[
+        "rollout",
+        "start",
+        "overlay/pii",
+        "--plan=quick",
+        "--yes",
+        "--wait",
+    ]);
+    let declared = "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%}}}";
+    assert_eq!(with_filter(), proto::yaml::parse(declared).ok());
+}

@@ -10,6 +10,7 @@ use partition::control::Documents;
 use primitives::wording::plural;
 use proto::api;
 use proto::api::get_manifest_request::Object;
+use state::control::role_metrics_interval_ms;
 use tonic::Status;
 
 use crate::operations::status;
@@ -85,6 +86,7 @@ impl Api {
             selector: &selector,
             backend: &request.backend,
             replace: request.replace,
+            measured_by_overlay: &measured_by_overlay(&documents, &response.family),
         };
         let after = recipe::add(&before, &piece, placement).map_err(Status::failed_precondition)?;
         response.changed = after != before;
@@ -103,6 +105,25 @@ fn piece(request: &api::RenderRecipeRequest) -> Result<Piece, String> {
         return Err("no agents are selected: pass a selector or a family".to_owned());
     }
     recipe.fill(&request.name, &request.answers)
+}
+
+/// The roles that send their own metrics in the stable revision, although it has no `telemetry`.
+fn measured_by_overlay(documents: &Documents, family: &str) -> Vec<String> {
+    let Some(stable) = documents.stable_revision(family) else {
+        return vec![];
+    };
+    if stable
+        .settings
+        .as_ref()
+        .is_some_and(|it| it.telemetry.is_some())
+    {
+        return vec![];
+    }
+
+    let roles = stable.roles.iter().map(|it| it.name.clone());
+    roles
+        .filter(|it| role_metrics_interval_ms(stable, it).is_some())
+        .collect()
 }
 
 /// The manifest that the agents run or are getting. The latest one may be undone, or someone's unfinished work.

@@ -6,7 +6,7 @@ questions:
   - {key: below, label: Drop below, default: INFO, choices: [DEBUG, INFO, WARN, ERROR]}
   - key: share
     label: Share that it may drop
-    help: A percentage below 100%. The rollout stops if far more disappears
+    help: A percentage below 100%, of the logs that reach the filter. The rollout stops if it drops far more
     default: 90%
     pattern: '[1-9][0-9]?%'
 insert: logs

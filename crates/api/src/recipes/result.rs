@@ -10,6 +10,7 @@ use node::usage::throughput::{Measure, Throughput};
 use otelconfig::model::Kind;
 use primitives::wording::{byte_rate, plural, rate, thousands};
 use proto::{api, store};
+use state::control::role_metrics_interval_ms;
 use tonic::Status;
 
 use super::held::Held;
@@ -46,11 +47,8 @@ impl Api {
         let [before, after] = [rollout.from, rollout.to].map(|it| stored(&documents, name, it));
         let added = additions(name, &before?, &after?).map_err(Status::failed_precondition)?;
         let revision = lookup::revision(&documents, name, running).map_err(status)?;
-        let has_metrics = revision
-            .settings
-            .as_ref()
-            .is_some_and(|it| it.telemetry.is_some());
         for addition in added.iter().take(ADDITIONS_MAX) {
+            let has_metrics = role_metrics_interval_ms(revision, &addition.role).is_some();
             response.additions.push(self.addition_result(
                 rollout,
                 running,

@@ -21,6 +21,8 @@ pub struct Placement<'a> {
     pub backend: &'a str,
     /// It may overwrite a different piece of the same name.
     pub replace: bool,
+    /// The roles whose collectors send their own metrics because an overlay has turned them on.
+    pub measured_by_overlay: &'a [String],
 }
 
 pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Manifest, String> {
@@ -92,7 +94,7 @@ fn edit_role(
     }
     insert::into_pipelines(file, role, piece, to.backend, to.replace)?;
     match &piece.may_drop {
-        Some(share) => may_drop::declare(file, to.role, &piece.signals, share),
+        Some(share) => may_drop::declare(file, piece, to, share),
         None => Ok(()),
     }
 }

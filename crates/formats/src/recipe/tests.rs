@@ -38,6 +38,7 @@ const WEB: Placement<'static> = Placement {
     selector: "app = web",
     backend: "",
     replace: false,
+    measured_by_overlay: &[],
 };
 const BACKEND: [(&str, &str); 2] = [("endpoint", "https://second.example"), ("key_env", "KEY")];
 
@@ -191,26 +192,71 @@ fn a_file_of_two_roles_is_not_edited() {
     assert!(error.contains("its own copy"), "{error}");
 }
 
+fn telemetry(manifest: &Manifest) -> Option<Value> {
+    let file = FamilyFile::open(manifest, "hosts").unwrap();
+    file.get(&Path::of(["spec", "telemetry"])).cloned()
+}
+
 #[test]
-fn a_drop_is_declared_only_for_its_role_and_signal() {
+fn a_drop_is_declared_only_for_its_filter() {
     for (before, after) in [
-        ("true", "{bytes: true, mayDrop: {agent: {logs: 90%}}}"),
+        (
+            "true",
+            "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%}}}",
+        ),
         ("false", "false"),
         (
-            "{bytes: false, mayDrop: 95%}",
-            "{bytes: false, mayDrop: 95%}",
+            "{bytes: false, interval: 5s, mayDrop: {logs: 95%}}",
+            "{bytes: false, interval: 5s, mayDrop: {logs: 95%, agent: {filter/low-severity: 90%}}}",
         ),
         (
             "{mayDrop: 5%}",
-            "{bytes: true, mayDrop: {agent: {logs: 90%, metrics: 5%, traces: 5%}}}",
+            "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%, logs: 5%, metrics: 5%, traces: 5%}}}",
         ),
     ] {
         let edited = with(&files(&FAMILY.replace("true", before), CONFIG), "drop-logs");
-        let file = FamilyFile::open(&edited, "hosts").unwrap();
-        assert_eq!(
-            file.get(&Path::of(["spec", "telemetry"])),
-            Some(&proto::yaml::parse(after).unwrap())
-        );
+        assert_eq!(telemetry(&edited), proto::yaml::parse(after).ok());
+    }
+}
+
+#[test]
+fn each_filter_has_its_own_share_which_can_be_lowered() {
+    let mut manifest = with(&files(FAMILY, CONFIG), "drop-logs");
+    for share in ["80%", "60%"] {
+        let piece = fill("drop-text", &[("text", "ping"), ("share", share)]).unwrap();
+        manifest = add(&manifest, &piece, WEB).unwrap();
+    }
+
+    let expected = "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%, filter/noise: 60%}}}";
+    assert_eq!(telemetry(&manifest), proto::yaml::parse(expected).ok());
+}
+
+#[test]
+fn a_drop_is_declared_without_telemetry_only_if_every_role_already_sends_metrics() {
+    let one = FAMILY.replace("  telemetry: true\n", "");
+    let two =
+        format!("{one}    - {{name: edge, selector: role = edge, config: 'service: {{}}'}}\n");
+    let shares = "mayDrop: {agent: {filter/low-severity: 90%}}";
+
+    for (yaml, measured, expected) in [
+        (&one, vec![], None),
+        (
+            &one,
+            vec!["agent"],
+            Some(format!("{{bytes: true, {shares}}}")),
+        ),
+        (&two, vec!["agent"], None),
+        (&two, vec!["agent", "edge"], Some(format!("{{{shares}}}"))),
+    ] {
+        let measured = Vec::from_iter(measured.iter().map(ToString::to_string));
+        let to = Placement {
+            measured_by_overlay: &measured,
+            ..WEB
+        };
+
+        let edited = add(&files(yaml, CONFIG), &fill("drop-logs", &[]).unwrap(), to).unwrap();
+        let expected = expected.map(|it| proto::yaml::parse(&it).unwrap());
+        assert_eq!(telemetry(&edited), expected, "{measured:?}");
     }
 }
 
