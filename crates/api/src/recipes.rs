@@ -44,7 +44,6 @@ impl Api {
         request: &api::RenderRecipeRequest,
         caller: &Actor,
     ) -> Result<api::RenderRecipeResponse, Status> {
-        self.require_upgraded_nodes("a recipe")?;
         let mut piece = piece(request).map_err(Status::invalid_argument)?;
         let scope = usage::scope(&request.selector, &request.family)?;
         let (target, unreadable) = self

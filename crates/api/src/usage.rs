@@ -84,21 +84,10 @@ impl UsageService for Api {
 }
 
 impl Api {
-    /// Refuses a read that a node of 0.4.0 cannot serve.
-    pub(crate) fn require_upgraded_nodes(&self, what: &str) -> Result<(), Status> {
-        match self.node.control.read().node_before("0.5.0") {
-            None => Ok(()),
-            Some(_) => Err(Status::failed_precondition(format!(
-                "{what} needs 0.5.0 on every node: finish the upgrade first"
-            ))),
-        }
-    }
-
     fn backlogs(
         &self,
         request: &api::ListBacklogsRequest,
     ) -> Result<api::ListBacklogsResponse, Status> {
-        self.require_upgraded_nodes("listing backlogs")?;
         let named = match request.uids.is_empty() {
             true => vec![],
             false => self.resolve_targets(&request.uids, "")?,
@@ -149,9 +138,6 @@ impl Api {
             let message = format!("this server does not know the metric {}", request.by);
             details::bad_field("by", "INVALID_METRIC", message)
         })?;
-        if by == UsageMetric::Bytes {
-            self.require_upgraded_nodes("sorting by bytes")?;
-        }
         let order = format!("{} {}", request.by, request.ascending);
         let cursor = Cursor::new(&["top", &request.selector, &request.family, &order]);
         let size = page_size(request.page_size);

@@ -26,7 +26,6 @@ impl Api {
         &self,
         request: &api::GetRolloutResultRequest,
     ) -> Result<api::GetRolloutResultResponse, Status> {
-        self.require_upgraded_nodes("a rollout's result")?;
         let documents = self.node.control.read().clone();
         let named = lookup::rollout(&documents, &request.id).map_err(status)?;
         let own = last_own_change(&documents, &named.family).filter(|_| named.id != request.id);
