@@ -213,9 +213,15 @@ impl<'a> Totals<'a> {
         sample.instance_uid = uid.as_bytes().to_vec().into();
         sample.counts = self.counts.finish();
         sample.without_queues = !self.has_queue;
-        // Over the limit, processors are left out first.
+        // Over the limit, processors are left out first, beginning with those that have removed nothing.
+        let is_passive = |kind, [passed, other, ..]: [u64; 5]| kind == PROCESSOR && passed == other;
         let others = self.components.keys().filter(|key| key.0 != PROCESSOR);
         let mut processors_left = COMPONENTS_MAX.saturating_sub(others.count());
+        let needed = self
+            .components
+            .iter()
+            .filter(|(key, it)| !is_passive(key.0, **it));
+        let mut passive_left = COMPONENTS_MAX.saturating_sub(needed.count());
         for (&(kind, id, signal), &[passed, other, not_queued, size, capacity]) in &self.components
         {
             let queue_fill = match capacity {
@@ -223,14 +229,17 @@ impl<'a> Totals<'a> {
                 _ => (size as f32 / capacity as f32).min(1.0),
             };
             sample.queue_fill = sample.queue_fill.max(queue_fill);
+            let is_passive = is_passive(kind, [passed, other, not_queued, size, capacity]);
             let fits = sample.components.len() < COMPONENTS_MAX
                 && (kind != PROCESSOR || processors_left > 0)
+                && (!is_passive || passive_left > 0)
                 && (1..=ID_BYTES_MAX).contains(&id.len());
             let (true, Ok(id), Some(signal)) = (fits, str::from_utf8(id), signal) else {
                 sample.omitted_components += 1;
                 continue;
             };
             processors_left -= usize::from(kind == PROCESSOR);
+            passive_left -= usize::from(is_passive);
 
             sample.components.push(ComponentSample {
                 kind,

@@ -136,7 +136,7 @@ fn an_outage_beyond_the_drain_timeout_is_reported_with_the_exact_loss() {
         drain_timeout: Some(5),
         ..Shape::ONE_POD
     });
-    shows_an_outage(&world, "1", "losing data");
+    shows_an_outage(&world, "1", "backlog");
     world.take(ROLL_OUT.during(Unavailable, Until::Restart));
     let report = world.check();
     let (change, lost) = (report.last(), report.total().lost);
@@ -257,8 +257,10 @@ fn a_rarely_used_exporter_that_loses_everything_stays_listed() {
     assert_eq!(listed, 20);
     world.backend.set(None);
     eventually_blocking(ARRIVAL, "the recovery", || {
-        holds(!reading(), "still listed")
+        let listed = call(&world.site, "AgentService/ListAgents", &json!({})).to_string();
+        holds(listed.contains(", and none for "), listed)
     });
+    assert!(reading(), "a recent loss is not flowing");
 }
 
 #[test]

@@ -138,30 +138,37 @@ impl<'a> Pair<'a> {
         found.any(|it| kinds.contains(&it.kind) && !it.is_within_variation && is_before(it))
     }
 
-    fn has_changed(&self, before: &Destination, after: &Destination) -> bool {
+    /// Whether its rate has changed because of the edit.
+    fn has_changed(&mut self, before: &Destination, after: &Destination) -> bool {
         use DifferenceKind::{Filter, Repeated, Source, Undelivered};
 
         let (usual, rate) = (before.traffic.rate, after.traffic.rate.mean);
-        // Until a batch has left, or while a queue holds records, the exporter's counters lag.
-        let is_first_span = self.age_seconds < 1.5 * after.traffic.pause_seconds;
-        let batches = if is_first_span { 10.0 } else { 4.0 };
-        let is_lagging = after.traffic.records == 0.0 && after.has_queued
-            || self.age_seconds < batches * self.after.hold_seconds;
-        if is_lagging || !is_notable(usual.mean, rate) && !is_notable(before.share, after.share) {
+        let is_stalled = after.traffic.records == 0.0 && after.has_queued;
+        if is_stalled || !is_notable(usual.mean, rate) && !is_notable(before.share, after.share) {
             return false;
         }
 
         // Load moves the rate, and not the share of its input.
         let has_moved =
             before.share == 0.0 || after.share == 0.0 || is_notable(before.share, after.share);
+        let is_rerouted = before.route != after.route;
+
+        // What is still in a batch is a visible part of the first figures.
+        let is_first_span = self.age_seconds < 1.5 * after.traffic.pause_seconds;
+        let batches = if is_first_span { 10.0 } else { 3.0 };
+        if self.age_seconds < batches * self.after.hold_seconds {
+            self.found.awaits_records |=
+                has_moved && is_rerouted && self.age_seconds < WAIT_SECONDS_MAX;
+            return false;
+        }
+
         let is_touched = before.upstream != after.upstream || self.has_new_version;
         let is_clear =
             self.rules.is_recent && self.age_seconds >= CONFIRM_SECONDS && !usual.contains(rate);
-        self.follows(before, after, &[Source])
-            || has_moved
-                && (before.route != after.route
-                    || self.follows(before, after, &[Filter, Undelivered, Repeated])
-                    || is_touched && is_clear)
+        let has_cause = is_rerouted
+            || self.follows(before, after, &[Filter, Undelivered, Repeated])
+            || is_touched && is_clear;
+        self.follows(before, after, &[Source]) || has_moved && has_cause
     }
 
     /// For a destination that has got nothing since the update, although its sources have.

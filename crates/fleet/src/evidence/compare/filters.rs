@@ -5,6 +5,7 @@ use otelconfig::drops::is_filter;
 use super::{CONFIRM_SECONDS, FALL_SECONDS, NOTABLE, Pair, is_beyond_chance};
 use crate::evidence::{Difference, DifferenceKind, DifferenceResult, ITEMS_MIN};
 use crate::usage::balance::{Destination, Filter, Remainder};
+use crate::usage::episodes::PERSISTS_SECONDS;
 
 /// A filter with sparse input is judged by its first records after this long.
 const SETTLE_SECONDS: f32 = 145.0;
@@ -126,7 +127,7 @@ impl<'a> Pair<'a> {
             || self.is_within_declared_share(after.kept.mean);
         is_clear.then(|| match is_large && !is_excused {
             true => self.after_seconds(
-                self.settle_seconds(after).max(FALL_SECONDS),
+                self.settle_seconds(after, FALL_SECONDS),
                 DifferenceResult::Asks,
             ),
             false => DifferenceResult::Stated,
@@ -134,9 +135,9 @@ impl<'a> Pair<'a> {
     }
 
     /// A processor such as `cumulativetodelta` removes all of the first records after a start, and few of the later ones.
-    fn settle_seconds(&self, filter: &Filter) -> f32 {
+    fn settle_seconds(&self, filter: &Filter, least: f32) -> f32 {
         let seconds = if filter.is_settled {
-            CONFIRM_SECONDS
+            least
         } else {
             SETTLE_SECONDS
         };
@@ -176,7 +177,16 @@ impl<'a> Pair<'a> {
         let Some((filter, _)) = undeclared.into_iter().min_by(|a, b| a.1.total_cmp(&b.1)) else {
             return;
         };
-        let result = self.after_seconds(self.settle_seconds(filter), DifferenceResult::Fails);
+        // A filter's share varies with the traffic, so it takes longer to tell if it is near the limit.
+        let seconds = if kept_by_others < least / 4.0 {
+            PERSISTS_SECONDS as f32
+        } else {
+            CONFIRM_SECONDS
+        };
+        let result = self.after_seconds(
+            self.settle_seconds(filter, seconds),
+            DifferenceResult::Fails,
+        );
         let is_its_own =
             |it: &&mut Difference| it.kind == DifferenceKind::Filter && it.name == filter.id;
         if let Some(difference) = self.found.differences.iter_mut().find(is_its_own) {

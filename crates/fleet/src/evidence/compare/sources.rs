@@ -137,7 +137,8 @@ impl<'a> Pair<'a> {
             return None;
         }
 
-        let is_steady = before.traffic.is_steady() || before.period_seconds > 0.0;
+        let is_steady =
+            before.traffic.is_steady() || before.period_seconds > 0.0 && !after.reads_files;
         let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
         let patience = patience.max(SILENT_PAUSES * after.period_seconds);
         if is_touched {
@@ -178,7 +179,7 @@ impl<'a> Pair<'a> {
         let floor = self.floor(usual, |it| Some(it.source(&before.id)?.traffic.rate));
         let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
         // A scrape has about the same size every time, but other sources have quiet minutes.
-        let seconds = if after.period_seconds > 0.0 {
+        let seconds = if after.period_seconds > 0.0 && !after.reads_files {
             patience
         } else {
             patience.max(FALL_SECONDS)

@@ -37,21 +37,29 @@ pub(super) fn could_have(member: &Agent, difference: &Difference) -> bool {
     }
 }
 
-/// Whether the same has happened to an agent of the control group. `None` if it cannot tell, or only a config can cause it.
+/// Whether the same has happened to an agent of the control group. `None` if it cannot tell.
 pub(super) fn shares(peer: &Agent, difference: &Difference) -> Option<bool> {
     peer.current().last()?;
+    let now = peer.balance.as_ref()?.signal(difference.signal)?;
 
-    if difference.kind == DifferenceKind::Filter {
-        let [before, now] = [&peer.balance_before, &peer.balance].map(|it| {
-            it.as_ref()?
-                .signal(difference.signal)?
-                .filter(&difference.name)
-        });
-        // Whether an edited filter removes too much does not depend on the peers.
-        let (before, now) = before
-            .zip(now)
-            .filter(|it| it.0.input > 0.0 && difference.destination.is_empty())?;
-        return Some(now.latest_kept < before.kept.floor.min(0.9 * before.kept.mean));
+    let is_unedited_filter =
+        difference.kind == DifferenceKind::Filter && difference.destination.is_empty();
+    if is_unedited_filter {
+        let before = peer.balance_before.as_ref()?.signal(difference.signal)?;
+        let before = before
+            .filter(&difference.name)
+            .filter(|it| it.input > 0.0)?
+            .kept;
+        return Some(
+            now.filter(&difference.name)?.latest_kept < before.floor.min(0.9 * before.mean),
+        );
+    }
+    if !matches!(
+        difference.kind,
+        DifferenceKind::Source | DifferenceKind::Destination
+    ) {
+        // The edit alone causes these.
+        return Some(false);
     }
 
     let before = traffic(&peer.balance_before, difference).filter(|it| it.is_active())?;

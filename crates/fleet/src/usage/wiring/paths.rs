@@ -170,24 +170,27 @@ impl<'a> Network<'a> {
     /// The groups of pipelines between which a connector chooses.
     fn routes(&self, connector: &'a str, next: Vec<usize>) -> Vec<Vec<usize>> {
         let settings = Settings::of(self.config, Kind::Connector, connector);
-        match settings.type_name().as_str() {
-            "forward" => vec![next],
-            "routing" => {
-                let table = settings.value.at(&["table"]).and_then(Value::as_list);
-                let lists = table
-                    .unwrap_or_default()
-                    .iter()
-                    .map(|it| it.at(&["pipelines"]));
-                let lists = lists.chain([settings.value.at(&["default_pipelines"])]);
-                let position = |name: &Value| {
-                    let mut known = next.iter().copied();
-                    known.find(|at| Some(self.pipelines[*at].id) == name.as_str())
-                };
-                lists
-                    .filter_map(|list| Some(list?.as_list()?.iter().filter_map(position).collect()))
-                    .collect()
-            }
-            _ => next.into_iter().map(|at| vec![at]).collect(),
+        if settings.type_name() == "forward" {
+            return vec![next];
+        }
+
+        let position = |name: &Value| {
+            let mut known = next.iter().copied();
+            known.find(|at| Some(self.pipelines[*at].id) == name.as_str())
+        };
+        let table = settings.value.at(&["table"]).and_then(Value::as_list);
+        let lists = table
+            .unwrap_or_default()
+            .iter()
+            .map(|it| it.at(&["pipelines"]));
+        let lists = lists.chain([settings.value.at(&["default_pipelines"])]);
+        let listed = lists
+            .filter_map(|list| Some(Vec::from_iter(list?.as_list()?.iter().filter_map(position))));
+
+        // Only `routing` has such a table. Any other connector is taken to choose one pipeline.
+        match Vec::from_iter(listed.filter(|it| !it.is_empty())) {
+            routes if routes.is_empty() => next.iter().map(|at| vec![*at]).collect(),
+            routes => routes,
         }
     }
 

@@ -7,6 +7,9 @@ use primitives::digest::Digest;
 /// The default of scrapers and of Prometheus jobs.
 const SCRAPE_SECONDS: f32 = 60.0;
 
+/// A shorter wait between two polls, or before the first, is no pause worth knowing.
+const DELAY_SECONDS_MIN: f32 = 5.0;
+
 /// An exporter's settings that do not change where its records end up.
 const TRANSPORT: [&str; 4] = [
     "sending_queue",
@@ -108,15 +111,22 @@ impl<'a> Settings<'a> {
         self.fingerprint_of(&Value::Map(own))
     }
 
-    /// In seconds. Empty unless the receiver scrapes.
+    /// In seconds. Empty unless the receiver scrapes, or seldom polls.
     pub fn scrape_periods(&self) -> Vec<f32> {
         let mut periods = Vec::new();
         for (path, value) in self.value.leaves() {
-            if let Some(Segment::Key(key)) = path.segments().last()
-                && (key == "collection_interval" || key == "scrape_interval")
-            {
-                periods.push(seconds(value).unwrap_or(SCRAPE_SECONDS));
-            }
+            let Some(Segment::Key(key)) = path.segments().last() else {
+                continue;
+            };
+            periods.extend(match key.as_str() {
+                "collection_interval" | "scrape_interval" => {
+                    seconds(value).or(Some(SCRAPE_SECONDS))
+                }
+                "poll_interval" | "initial_delay" => {
+                    seconds(value).filter(|it| *it >= DELAY_SECONDS_MIN)
+                }
+                _ => None,
+            });
         }
 
         let scrapes = self.value.at(&["scrapers"]).is_some()
