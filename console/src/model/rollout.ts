@@ -149,7 +149,7 @@ export function verbsOf(rollout: Rollout): Verb[] {
   if (rollout.parent || state === AWAITING_APPROVAL) return ['halt']
   // Both stop the offers, so Halt is there only when Pause cannot act.
   const halts = ALLOWED_IN.halt.includes(state) && !ALLOWED_IN.pause.includes(state)
-  // Only Promote and Undo answer a question.
+  // The question has its own button to go on.
   if (questionOf(rollout)) return ['halt', 'rollback']
   return (Object.keys(VERB_LABELS) as Verb[]).filter((verb) => verb !== 'halt' || halts)
 }

@@ -112,7 +112,7 @@ impl Api {
         waiting.extend(self.manual_checks_of_children(stored));
         waiting.extend(self.question_of_children(stored));
         if stored.question().is_some() {
-            // Its cause already asks, and a resume is no answer.
+            // Its cause already says what it waits for.
             waiting.retain(|it| it.reason != fleet::reasons::Waiting::Decision);
         }
         let waiting = waiting.iter().filter(|_| !domain.state.is_final());

@@ -33,7 +33,8 @@ export function ReasonActions({ rollout, reason: { kind, name } }: { rollout: Ro
     case ReasonKind.DIFFERENCE:
     case ReasonKind.UNEXPLAINED:
       return (
-        takesAnswers(rollout) && (
+        takesAnswers(rollout) &&
+        !rollout.parent && (
           <>
             <Promote rollout={rollout} accepts />
             {rollBack}

@@ -315,13 +315,14 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
         return Ok(());
     }
     let (id, family) = (clean(&last.id), clean(&last.family));
+    let lead = clean(controlled_by(last));
     if asks(last) {
         let undo = clean(&undo(last));
         let message = format!(
             "rollout {id} of {family} has paused for a difference that the change does not explain"
         );
         return Err(Failure::new(Code::NotCompleted, message).hint(format!(
-            "go on: muster rollout promote {id}\nundo:  muster {undo}"
+            "go on: muster rollout promote {lead}\nundo:  muster {undo}"
         )));
     }
 
@@ -332,7 +333,6 @@ fn verdict(last: &Rollout) -> Result<(), Failure> {
             render::state_and_cause(last)
         ),
     );
-    let lead = clean(controlled_by(last));
     Err(match rollout_state(last) {
         RolloutState::Halted => failure.hint(format!(
             "details: muster rollout get {id}\nresume:  muster rollout resume {lead}\nundo:    muster {}",

@@ -101,7 +101,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         ],
         Kind::LeftOutByKey => vec![("accept a key", "agents owner AGENT --accept".to_owned())],
         Kind::Promotion => vec![("promote", format!("rollout promote {id}")), roll_back],
-        Kind::Difference => vec![("go on", format!("rollout promote {id}")), roll_back],
+        Kind::Difference => vec![("go on", format!("rollout promote {lead}")), roll_back],
         Kind::Decision => vec![("resume", format!("rollout resume {lead}")), roll_back],
         Kind::FamilyStopped => vec![
             ("see why", format!("rollout get {}", reason.family)),
