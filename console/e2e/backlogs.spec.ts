@@ -12,9 +12,11 @@ test('a restart names the backlog first, and the agent keeps its loss', async ({
 
   await page.goto('/')
   await expect(card(page, 'Most frequent errors')).toContainText('errors are not collected from 1 agent')
+  await expect(card(page, 'Is data flowing?')).toContainText('1 agent failing to deliver')
 
   await page.goto('/agents')
   await link(page, 'agent-000000').click()
+  await expect(page.getByRole('alert').first()).toContainText(/Exporter otlphttp \(logs\) .* records/)
   await button(page, 'Restart').click()
   const dialog = page.getByRole('dialog')
   await expect(dialog).toContainText('agent-000000: otlphttp')

@@ -33,6 +33,7 @@ use raft::{DiskUse, GroupCounts, GroupId, GroupStatus, Progress, Role, quorum_si
 use crate::cluster::compare::{found_differing, found_disputed};
 use crate::gateways::Streams;
 use crate::local::Node;
+use crate::usage::delivery::{CountDeliveries, Deliveries};
 
 /// A member that was heard within this answers: a leader speaks to each of them four times a second.
 const LATELY: Duration = Duration::from_secs(5);
@@ -51,6 +52,7 @@ struct Known {
     /// None until it runs; then everything is 0 or not there.
     node: Weak<Node>,
     agents: BTreeMap<&'static str, u64>,
+    deliveries: Option<Deliveries>,
     rollouts: BTreeMap<&'static str, u64>,
     governance: Governance,
 }
@@ -59,6 +61,7 @@ struct Known {
 #[derive(Default)]
 struct Seen {
     agents: BTreeMap<&'static str, u64>,
+    deliveries: Option<Deliveries>,
     rollouts: BTreeMap<&'static str, u64>,
     governance: Governance,
     denied: crate::local::Totals,
@@ -132,6 +135,14 @@ impl Metrics {
                 *agents.entry(link).or_default() += count;
             }
         }
+
+        let deliveries = match node.leads() {
+            true => node.deliveries(None),
+            false => (node.hosted().iter())
+                .map(|replica| CountDeliveries(None).run(replica))
+                .reduce(Deliveries::plus),
+        };
+
         let mut rollouts = BTreeMap::new();
         for rollout in node.control.read().rollouts.summaries() {
             let state = partition::control::rollout_state(rollout.state);
@@ -141,6 +152,7 @@ impl Metrics {
         *self.known() = Known {
             node: Arc::downgrade(node),
             agents,
+            deliveries,
             rollouts,
             governance,
         };
@@ -151,16 +163,23 @@ impl Metrics {
     }
 
     fn look(&self) -> Seen {
-        let (node, agents, rollouts, governance) = {
+        let (node, agents, deliveries, rollouts, governance) = {
             let known = self.known();
             let (agents, rollouts) = (known.agents.clone(), known.rollouts.clone());
             let governance = known.governance.clone();
-            (known.node.upgrade(), agents, rollouts, governance)
+            (
+                known.node.upgrade(),
+                agents,
+                known.deliveries,
+                rollouts,
+                governance,
+            )
         };
         // After its end the last look at the fleet still stands: what is exported last must not say that nobody is there.
         let Some(node) = node else {
             return Seen {
                 agents,
+                deliveries,
                 rollouts,
                 governance,
                 ..Seen::default()
@@ -172,6 +191,7 @@ impl Metrics {
         }
         Seen {
             agents,
+            deliveries,
             rollouts,
             governance,
             denied: node.denied.clone(),
@@ -271,6 +291,12 @@ impl Seen {
             self.agents
                 .iter()
                 .map(|(state, n)| ([("state", *state)], *n)),
+        )?;
+        print.gauges(
+            "muster_agents_delivery",
+            "Connected agents by the delivery status of their telemetry",
+            (self.deliveries.into_iter().flat_map(Deliveries::states))
+                .map(|(state, n)| ([("state", state.name().replace(' ', "_"))], n)),
         )?;
         print.gauges(
             "muster_rollouts",

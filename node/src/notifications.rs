@@ -4,10 +4,10 @@
 //! repeats an event. Delivery itself is at least once: a receiver recognises a repeat by its `webhook-id`.
 
 mod conditions;
+mod delivery;
 pub mod event;
 pub mod known;
 mod leaks;
-mod lost_data;
 pub mod outbox;
 mod rollouts;
 pub mod send;
@@ -83,6 +83,7 @@ async fn follow_fleet(node: &Arc<Node>) {
         Watcher::outliers(),
         Watcher::violations(),
         Watcher::lost_data(),
+        Watcher::stopped_sources(),
     ];
     let mut pause = SCAN_PAUSE;
     loop {

@@ -2,6 +2,7 @@
 
 mod backend;
 pub mod backlogs;
+pub mod delivery;
 pub mod describe;
 pub mod errors;
 mod outliers;

@@ -174,9 +174,9 @@ fn conditions() -> Vec<Reason> {
         UnvalidatedVersion { revision: 2 };
         Upgrading { name: "0.160.0", detail: "downloading (40%)" };
         NotUpgraded { name: "0.160.0", detail: "it reports 0.158.0 and does not accept packages" };
-        LosingData { name: "exporter otlp (logs)", limit: 3, detail: "" };
-        Backlogged { name: "exporter otlp (logs)", detail: "exporter otlp has 20,050 logs queued" };
-        SourceStopped { name: "receiver file_log (logs)", detail: "receiver file_log has taken no logs for 5m" };
+        LosingData { name: "exporter otlp (logs)", detail: "", summary: "exporter otlp (logs) dropped 11,250 records in 7m" };
+        Backlogged { name: "exporter otlp (logs)", detail: "exporter otlp (logs) is behind, with about 20,050 records in its queue" };
+        SourceStopped { name: "receiver file_log (logs)", detail: "receiver file_log (logs) has been silent for 5m, and is about 5,400 records short" };
     }
 }
 

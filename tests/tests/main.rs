@@ -11,6 +11,7 @@ mod clock;
 mod cluster;
 mod compliance;
 mod coverage;
+mod delivery_status;
 mod diagnosis;
 mod disks;
 mod faults;

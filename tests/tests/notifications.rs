@@ -399,9 +399,17 @@ async fn a_role_that_loses_data_is_counted_listed_and_announced_once() {
         .await;
 
     let events = receiver.until("losses", 200, 1).await;
-    let expected =
-        json!([{"family": "edge", "role": "agent", "agents": 1, "examples": ["agent-000001"]}]);
-    assert_eq!(events[0].json()["data"]["items"], expected);
+    let items = events[0].json()["data"]["items"].take();
+    let [component, detail] = ["component", "detail"].map(|it| items[0][it].as_str().unwrap());
+    assert!(
+        component.starts_with("exporter ") && detail.starts_with(&format!("{component} dropped ")),
+        "{items}"
+    );
+    let expected = json!([{
+        "family": "edge", "role": "agent", "agents": 1, "examples": ["agent-000001"],
+        "component": component, "detail": detail,
+    }]);
+    assert_eq!(items, expected);
     let losing = scene
         .cli
         .json(&["agents", "list", "--state", "losing data"]);

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::reasons::DeliveryFilter;
 use crate::usage::components::{Key, Kind, Sum};
 use otelconfig::model::SIGNALS;
 use otelconfig::search::{Peer, Route, Routes};
@@ -32,6 +33,10 @@ struct Tally {
     /// The agents that the rates are from.
     measured: u64,
     losing: u64,
+    #[serde(default)]
+    backlog: u64,
+    #[serde(default)]
+    source_stopped: u64,
 }
 
 /// The connected agents of one role that have the same routes.
@@ -45,6 +50,10 @@ pub struct Cohort {
     /// Those that have current metrics.
     pub measured: u64,
     losing: u64,
+    #[serde(default)]
+    backlog: u64,
+    #[serde(default)]
+    source_stopped: u64,
     /// One for each route.
     tallies: Vec<Tally>,
 }
@@ -76,6 +85,8 @@ impl Tally {
         self.failed += other.failed;
         self.measured += other.measured;
         self.losing += other.losing;
+        self.backlog += other.backlog;
+        self.source_stopped += other.source_stopped;
     }
 }
 
@@ -88,6 +99,8 @@ impl Cohort {
             agents: 0,
             measured: 0,
             losing: 0,
+            backlog: 0,
+            source_stopped: 0,
         }
     }
 
@@ -119,11 +132,30 @@ impl Cohort {
         }
     }
 
-    /// Counts one agent that loses data at these components.
-    pub fn add_losing(&mut self, components: &[&Key]) {
-        self.losing += 1;
-        for (route, tally) in self.routes.all.iter().zip(&mut self.tallies) {
-            tally.losing += u64::from(components.iter().any(|it| signal_of(route, it).is_some()));
+    /// Counts one agent that has these kinds of trouble, each at a component if that is known.
+    pub fn add_troubled(&mut self, troubles: &[(DeliveryFilter, Option<&Key>)]) {
+        // In the order of `DeliveryFilter::ALL`.
+        let count = |counts: [&mut u64; 3], is_here: &dyn Fn(Option<&Key>) -> bool| {
+            for (count, kind) in counts.into_iter().zip(DeliveryFilter::ALL) {
+                *count += u64::from(troubles.iter().any(|it| it.0 == kind && is_here(it.1)));
+            }
+        };
+
+        count(
+            [
+                &mut self.losing,
+                &mut self.backlog,
+                &mut self.source_stopped,
+            ],
+            &|_| true,
+        );
+        for (route, it) in self.routes.all.iter().zip(&mut self.tallies) {
+            let is_on_route =
+                |key: Option<&Key>| key.and_then(|key| signal_of(route, key)).is_some();
+            count(
+                [&mut it.losing, &mut it.backlog, &mut it.source_stopped],
+                &is_on_route,
+            );
         }
     }
 
@@ -132,6 +164,8 @@ impl Cohort {
         self.agents += other.agents;
         self.measured += other.measured;
         self.losing += other.losing;
+        self.backlog += other.backlog;
+        self.source_stopped += other.source_stopped;
         for (tally, other) in self.tallies.iter_mut().zip(&other.tallies) {
             tally.add(other);
         }

@@ -1,4 +1,5 @@
-//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations, leaks and lost data.
+//! Events for conditions that last: pending approvals, coverage gaps, outliers, policy violations, leaks, lost data
+//! and stopped sources.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -97,8 +98,19 @@ impl Watcher {
             kind: EventType::DataLost,
             known: Known::new(usize::MAX),
             hold_ms: |_| 0,
-            find: |node| Ok(super::lost_data::conditions(node)),
+            find: |node| Ok(super::delivery::lost_data(node)),
             batch: Some("new data loss alert"),
+            audit: None,
+        }
+    }
+
+    pub(super) fn stopped_sources() -> Self {
+        Watcher {
+            kind: EventType::SourceStopped,
+            known: Known::new(usize::MAX),
+            hold_ms: |_| 0,
+            find: |node| Ok(super::delivery::stopped_sources(node)),
+            batch: Some("new stopped source"),
             audit: None,
         }
     }

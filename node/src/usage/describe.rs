@@ -105,6 +105,7 @@ impl Describe {
                 current: live.map(|(_, current)| interval(current)),
                 history,
                 connection: control::typed::connection(row.link).into(),
+                delivery_status: Some(super::delivery::status(usages, row, now_ms)),
                 ..Default::default()
             }),
             components: components.into_iter().map(component).collect(),

@@ -1,4 +1,4 @@
-//! Fleet-wide reads of what collectors have logged, and of the agents that lose data.
+//! Fleet-wide reads of what collectors have logged.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -98,41 +98,6 @@ fn add(group: &mut CollectorError, more: CollectorError) {
     group.examples.truncate(EXAMPLES_MAX);
 }
 
-/// The connected agents of one role that lose data.
-#[derive(Default, serde::Serialize, serde::Deserialize)]
-pub struct Losing {
-    pub agents: u64,
-    /// Their names.
-    pub examples: Vec<String>,
-}
-
-#[derive(serde::Serialize, serde::Deserialize)]
-struct LosingData;
-
-partition::client::register!(LosingData, "losing_data");
-
-impl Query for LosingData {
-    /// By `family/role`, which is empty for agents without an owner.
-    type Reply = BTreeMap<String, Losing>;
-
-    fn run(&self, partition: &Partition) -> Self::Reply {
-        let uids: Vec<Uid> = partition.usages().losing_data(now_ms()).collect();
-        let mut roles = Self::Reply::new();
-        for batch in uids.chunks(BATCH) {
-            let columns = partition.index().read();
-            let mut rows = Rising::of(&columns.rows);
-            let rows = batch.iter().filter_map(|uid| rows.find(uid));
-            for row in rows.filter(|it| it.link == Link::Connected && !it.alias) {
-                let owner = row.owner().map(|(family, role)| format!("{family}/{role}"));
-                let role = roles.entry(owner.unwrap_or_default()).or_default();
-                role.agents += 1;
-                (role.examples).extend((role.examples.len() < EXAMPLES_MAX).then(|| row.name()));
-            }
-        }
-        roles
-    }
-}
-
 impl Node {
     /// Whether this revision has `telemetry.errors`.
     pub fn collects_errors(&self, family: &str, revision: u64) -> bool {
@@ -173,17 +138,5 @@ impl Node {
         groups.sort_by_key(|it| (it.warning, Reverse(it.agents)));
         groups.truncate(GROUPS_MAX);
         groups
-    }
-
-    /// By `family/role`, which is empty for agents without an owner.
-    pub fn losing_data(&self) -> BTreeMap<String, Losing> {
-        let mut roles: BTreeMap<String, Losing> = BTreeMap::new();
-        for (name, part) in self.gather(&LosingData).flatten() {
-            let role = roles.entry(name).or_default();
-            role.agents += part.agents;
-            role.examples.extend(part.examples);
-            role.examples.truncate(EXAMPLES_MAX);
-        }
-        roles
     }
 }

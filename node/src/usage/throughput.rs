@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use fleet::usage::Usage;
 use fleet::usage::components::{Kind as Stage, Rates};
+use fleet::usage::status::Trouble;
 use otelconfig::model::Kind;
 use partition::Partition;
 use partition::client::Query;
@@ -31,7 +32,7 @@ pub struct Throughput {
     pub measured: u64,
     /// Agents with any `records`.
     pub active: u64,
-    /// Agents on which one of the exporters fails, or has a backlog and sends nothing.
+    /// Agents on which one of the exporters is still [failing](Trouble::is_failing).
     pub blocked: u64,
     pub incoming: f64,
     /// What receivers accept, processors drop or exporters send.
@@ -61,10 +62,15 @@ impl Query for Measure {
                 .is_some_and(|it| it.revision == self.revision)
                 && let Some((series, usage)) = live_series(&usages, row, now_ms)
             {
-                let (rates, omitted) = series.components();
+                let troubles = usages.troubles(row.uid, now_ms);
+                // The latest interval may lie between two scrapes. But an exporter's mean includes what it has only queued.
+                let (rates, omitted) = match self.kind == Kind::Exporter && !troubles.is_empty() {
+                    true => series.components(),
+                    false => series.mean_rates(),
+                };
                 // A component without records has no metrics, and looks like one beyond the limit.
                 if omitted == 0 || rates.iter().any(|it| self.counts(it)) {
-                    total = total.plus(self.of_agent(&rates, usage));
+                    total = total.plus(self.of_agent(&rates, usage, troubles));
                 }
             }
         });
@@ -82,7 +88,7 @@ impl Measure {
         kind == self.kind && self.ids.contains(&rates.key.id)
     }
 
-    fn of_agent(&self, rates: &[Rates], usage: Usage) -> Throughput {
+    fn of_agent(&self, rates: &[Rates], usage: Usage, troubles: &[Trouble]) -> Throughput {
         let own = Vec::from_iter(rates.iter().filter(|it| self.counts(it)));
         let incoming: f64 = own.iter().map(|it| it.incoming).sum();
         let outgoing: f64 = own.iter().map(|it| it.outgoing).sum();
@@ -101,9 +107,12 @@ impl Measure {
             .iter()
             .find_map(|it| per_record(it.bytes, it.outgoing));
         let size = size.or(per_record(usage.bytes, usage.sent));
-        let is_blocked = exporters
-            .iter()
-            .any(|it| it.failed > 0.0 || it.outgoing <= 0.0 && it.queue_fill > 0.0);
+        let is_blocked = troubles.iter().any(|trouble| {
+            let is_theirs = exporters
+                .iter()
+                .any(|it| trouble.key.as_ref() == Some(&it.key));
+            is_theirs && trouble.is_failing() && trouble.ended_ms_ago == 0
+        });
         Throughput {
             agents: 0,
             measured: 1,

@@ -31,12 +31,12 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows ListRecipes",
+         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary",
     ),
     (
         ALL,
         Reach::Nothing,
-        "GetFleetSummary WatchFleet AgentsAt ListCatalog DiffCatalog ServerInfo ListAudit WatchAudit VerifyAudit \
+        "WatchFleet AgentsAt ListCatalog DiffCatalog ServerInfo ListAudit WatchAudit VerifyAudit \
          ExportAudit GetCluster PlanCluster GetBudget ListSources ListExpectations GetCoverage ListWebhooks ListDeliveries \
          ExportPeriodCertificate",
     ),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use control::drift::{KINDS, Norms};
 use fleet::desired_state::Condition;
+use fleet::reasons::DeliveryFilter;
 use fleet::versions::is_unvalidated;
 use otelconfig::family::names_owner;
 use partition::is_failing;
@@ -43,9 +44,6 @@ const STATES: [&str; 23] = [
 
 /// The condition of an agent that runs a collector version with which its revision was not validated.
 const UNVALIDATED: &str = "unvalidated version";
-
-/// The condition of an agent whose own metrics show that an exporter fails or is stalled.
-pub(super) const LOSING_DATA: &str = "losing data";
 
 /// For each family, its revision numbers and the collector versions that each was validated with.
 type Validated = BTreeMap<String, Vec<(u64, BTreeSet<String>)>>;
@@ -123,7 +121,7 @@ impl Filter {
             Condition::NAMES
                 .into_iter()
                 .chain(FLAGS)
-                .chain([LOSING_DATA])
+                .chain(DeliveryFilter::ALL.map(DeliveryFilter::name))
         };
         let condition = conditions().find(|known| *known == state);
         let is_other = drift.is_some() || condition.is_some();
@@ -172,9 +170,9 @@ impl Filter {
 
     pub(super) fn select<'a>(&self, catalog: &'a Catalog, norms: &Norms) -> Selection<'a> {
         let selection = catalog.select(|cohort| self.matches(cohort, norms));
-        let selection = match self.condition {
-            Some(LOSING_DATA) => selection.among(&catalog.losing_data).0,
-            _ => selection,
+        let selection = match self.condition.and_then(DeliveryFilter::named) {
+            Some(filter) => selection.among(&catalog.troubled[filter as usize]).0,
+            None => selection,
         };
         let selection = match &self.selector {
             Some(selector) => selection.matching(selector),
@@ -194,7 +192,7 @@ impl Filter {
             && (self.state.is_empty() || is_in(cohort, &self.state))
             && self.condition.is_none_or(|name| match name {
                 UNVALIDATED => self.is_unvalidated(cohort),
-                LOSING_DATA => status.link == Link::Connected,
+                name if DeliveryFilter::named(name).is_some() => status.link == Link::Connected,
                 name => status.conditions.contains(&name),
             })
             && self

@@ -167,8 +167,8 @@ fn traffic(traffic: &Traffic) -> api::FlowTraffic {
         agents: traffic.agents,
         measured: traffic.measured,
         losing: traffic.losing,
-        backlog: 0,
-        source_stopped: 0,
+        backlog: traffic.backlog,
+        source_stopped: traffic.source_stopped,
         unmasked: traffic.unmasked,
     }
 }

@@ -56,8 +56,7 @@ impl AgentService for Api {
         &self,
         request: Request<api::GetFleetSummaryRequest>,
     ) -> Result<Response<api::FleetSummary>, Status> {
-        self.sum_fleet(&request, |api, _| Ok(api.fleet_summary()))
-            .await
+        self.sum_fleet(&request, Api::fleet_summary).await
     }
 
     type WatchFleetStream = Watch<api::FleetSummary>;
@@ -68,10 +67,9 @@ impl AgentService for Api {
     ) -> Result<Response<Self::WatchFleetStream>, Status> {
         self.require(&request, Act::Read)?;
         let read = |api: Api| async move {
-            let read = heavy::sum(|| api.partial(|| Ok(api.fleet_summary())));
-            api.reads
-                .get(&api::GetFleetSummaryRequest::default(), read)
-                .await
+            let all = api::GetFleetSummaryRequest::default();
+            let read = heavy::sum(|| api.partial(|| api.fleet_summary(&all)));
+            api.reads.get(&all, read).await
         };
         self.changes(read).map(Response::new)
     }

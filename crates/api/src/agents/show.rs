@@ -3,6 +3,7 @@
 use control::typed;
 use fleet::desired_state::{Assignment, Desired, Snapshot};
 use fleet::reasons::AgentCondition;
+use node::usage::delivery;
 use partition::client::Query;
 use partition::ledger::now_ms;
 use partition::{
@@ -122,8 +123,6 @@ impl Query for Describe {
         let snapshot = partition.snapshot();
         let silent = !partition.silent(&[uid]).is_empty();
         let age_ms = partition.ages_ms(&[uid]).first().copied().unwrap_or(0);
-        let troubles = partition.usages().troubles(uid, now_ms()).to_vec();
-        let failing = troubles.iter().find(|it| it.is_failing());
         let columns = partition.index().read();
         let row = columns.rows.get(&uid)?;
         let assignment = assignment_of(&columns, &snapshot, uid, row.ownership());
@@ -137,12 +136,10 @@ impl Query for Describe {
         );
         let desired = desired_of(row, assignment, &snapshot);
         let mut line = view(row, &desired, beside);
-        if let Some(trouble) = failing.filter(|_| row.link == Link::Connected) {
-            line.add_conditions([AgentCondition::undelivered(
-                trouble.component(),
-                1,
-                trouble.is_on_disk,
-            )]);
+        {
+            let (usages, now_ms) = (partition.usages(), now_ms());
+            line.delivery_status = Some(delivery::status(&usages, row, now_ms));
+            line.add_conditions(delivery::conditions(&usages, row, now_ms));
         }
         line.add_conditions(conditions(row, &snapshot, assignment, &desired));
         line.last_seen_ms_ago = line.last_seen_ms_ago.max(age_ms);

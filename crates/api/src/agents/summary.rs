@@ -1,21 +1,95 @@
-//! Counts the whole fleet by connection, health, state, drift, condition and version.
+//! Counts agents by connection, health, state, drift, condition, delivery status and version.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use control::typed;
+use fleet::reasons::DeliveryFilter;
+use node::usage::delivery::api_state;
+use partition::Partition;
+use partition::client::Query;
 use partition::client::agents::{Tallies, Tally};
-use primitives::selector::Version;
+use primitives::selector::{Selector, Version};
 use proto::api::{self, fleet_summary};
 use proto::store::Link;
+use tonic::Status;
 
-use super::filter::{DRIFT, LOSING_DATA};
-use crate::Api;
+use super::filter::DRIFT;
+use crate::{Api, selector};
 
 const VERSIONS_MAX: usize = 100;
 
+/// As [`Tallies`], for the agents that match. It is a query of its own because a node of 0.5.0 would ignore a new field.
+#[derive(serde::Serialize, serde::Deserialize)]
+struct MatchingTallies(Selector);
+
+partition::client::register!(MatchingTallies, "matching_tallies");
+
+impl Query for MatchingTallies {
+    type Reply = Vec<Tally>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let catalog = partition.catalog();
+        let cohorts = catalog.by_class(Some);
+        let mut counts = vec![0; cohorts.len()];
+        for (table, slots) in catalog.select(|_| true).matching(&self.0).tables() {
+            for slot in slots {
+                counts[table.class(*slot).index()] += 1;
+            }
+        }
+
+        let tallies = cohorts
+            .into_iter()
+            .zip(counts)
+            .filter_map(|(cohort, agents)| {
+                cohort.filter(|_| agents > 0).map(|it| Tally {
+                    status: state::catalog::Status::clone(it.status),
+                    state: it.state,
+                    agents,
+                })
+            });
+        tallies.collect()
+    }
+}
+
 impl Api {
-    pub(super) fn fleet_summary(&self) -> api::FleetSummary {
+    pub(super) fn fleet_summary(
+        &self,
+        request: &api::GetFleetSummaryRequest,
+    ) -> Result<api::FleetSummary, Status> {
+        let selector = selector(&request.selector)?;
+        let deliveries = self.node.deliveries(selector.clone());
+        let tallies: Vec<Tally> = match selector {
+            None => Vec::from_iter(self.node.gather(&Tallies { family: None }).flatten()),
+            Some(selector) if deliveries.is_some() => {
+                Vec::from_iter(self.node.gather(&MatchingTallies(selector)).flatten())
+            }
+            Some(_) => {
+                return Err(Status::failed_precondition(
+                    "a summary of a team or a selector needs 0.6.0 on every node: finish the upgrade first",
+                ));
+            }
+        };
+
+        let troubled: Vec<_> = match deliveries {
+            Some(counts) => counts.filters().collect(),
+            None => {
+                let losing = self.node.losing_data().values().map(|it| it.agents).sum();
+                vec![(DeliveryFilter::LosingData, losing)]
+            }
+        };
+        let states = deliveries.into_iter().flat_map(|it| it.states());
+        let count = |(state, agents)| fleet_summary::DeliveryCount {
+            state: api_state(state).into(),
+            agents,
+        };
+        Ok(api::FleetSummary {
+            delivery: states.filter(|it| it.1 > 0).map(count).collect(),
+            ..self.add_up(tallies, &troubled)
+        })
+    }
+
+    fn add_up(&self, tallies: Vec<Tally>, troubled: &[(DeliveryFilter, u64)]) -> api::FleetSummary {
         let norms = control::drift::norms(&self.node);
         let mut summary = api::FleetSummary::default();
         let [mut states, mut drift, mut conditions]: [BTreeMap<&str, u64>; 3] = Default::default();
@@ -24,7 +98,7 @@ impl Api {
             status,
             state,
             agents,
-        } in self.node.gather(&Tallies { family: None }).flatten()
+        } in tallies
         {
             let when = |holds: bool| if holds { agents } else { 0 };
             summary.agents += agents;
@@ -42,9 +116,9 @@ impl Api {
             }
             *versions.entry(status.version.to_string()).or_default() += agents;
         }
-        for role in self.node.losing_data().values() {
-            *conditions.entry(LOSING_DATA).or_default() += role.agents;
-        }
+        let troubled = troubled.iter().filter(|(_, agents)| *agents > 0);
+        conditions.extend(troubled.map(|(filter, agents)| (filter.name(), *agents)));
+
         let state = |(name, agents): (&str, u64)| fleet_summary::StateCount {
             state: typed::agent_state(name).into(),
             filter: name.to_owned(),

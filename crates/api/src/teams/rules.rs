@@ -125,7 +125,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
         "Reject" => (Approve, revision!(RejectRequest)),
         "ApproveDeletion" => (Approve, rule!(Object, ApproveDeletionRequest, |s, r| s.family(&r.family))),
 
-        "GetFleetSummary" | "WatchFleet" | "AgentsAt" | "ListCatalog" | "DiffCatalog" | "ServerInfo"
+        "WatchFleet" | "AgentsAt" | "ListCatalog" | "DiffCatalog" | "ServerInfo"
         | "ListAudit" | "WatchAudit" | "VerifyAudit" | "ExportAudit" | "GetCluster" | "PlanCluster"
         | "GetBudget" | "ListSources" | "ListExpectations" | "GetCoverage" | "ListWebhooks"
         | "ListDeliveries" => (Read, FleetOnly),
@@ -168,6 +168,7 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
     use Act::*;
     Some(match method {
         "ListAgents" => (Read, rule!(Selection, ListAgentsRequest, |s, r| s.listed_agents(r))),
+        "GetFleetSummary" => (Read, selects!(GetFleetSummaryRequest)),
         "GroupAgents" => (Read, selects!(GroupAgentsRequest)),
         "ListAttributeKeys" => (Read, selects!(ListAttributeKeysRequest)),
         "ListCompletions" => (Read, selects!(ListCompletionsRequest)),

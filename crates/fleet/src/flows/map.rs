@@ -28,6 +28,8 @@ pub struct Traffic {
     pub agents: u64,
     pub measured: u64,
     pub losing: u64,
+    pub backlog: u64,
+    pub source_stopped: u64,
     pub unmasked: u64,
 }
 
@@ -48,7 +50,8 @@ pub struct Edge<'a> {
 
 #[derive(Debug, Default)]
 pub struct Map<'a> {
-    /// Sources, then roles, then destinations. Within each, those that lose data come first, and then the busiest.
+    /// Sources, then roles, then destinations. Within each, those that lose data come first, then those with
+    /// another trouble, and then the busiest.
     pub nodes: Vec<Node<'a>>,
     /// By the indexes of their nodes, in the direction of the data.
     pub edges: BTreeMap<(usize, usize), Edge<'a>>,
@@ -168,6 +171,7 @@ fn fold<'a>(
         // Numbers that are not negative have the order of their bits.
         let weight = (
             traffic.losing > 0,
+            traffic.backlog + traffic.source_stopped > 0,
             traffic.total().abs().to_bits(),
             traffic.agents,
         );
@@ -204,6 +208,8 @@ impl<'a> Map<'a> {
             agents: cohort.agents,
             measured: cohort.measured,
             losing: cohort.losing,
+            backlog: cohort.backlog,
+            source_stopped: cohort.source_stopped,
             ..Traffic::default()
         };
         let mut links = Vec::from_iter(&member.links);
@@ -252,6 +258,8 @@ impl Traffic {
             agents,
             measured: tally.measured,
             losing: tally.losing,
+            backlog: tally.backlog,
+            source_stopped: tally.source_stopped,
             unmasked: if route.is_unmasked { agents } else { 0 },
         }
     }
@@ -281,6 +289,8 @@ impl Traffic {
         self.agents += other.agents;
         self.measured += other.measured;
         self.losing += other.losing;
+        self.backlog += other.backlog;
+        self.source_stopped += other.source_stopped;
         self.unmasked += other.unmasked;
     }
 
@@ -289,6 +299,8 @@ impl Traffic {
         self.add_rates(other);
         self.measured = self.measured.min(other.measured);
         self.losing = self.losing.max(other.losing);
+        self.backlog = self.backlog.max(other.backlog);
+        self.source_stopped = self.source_stopped.max(other.source_stopped);
         self.unmasked = self.unmasked.max(other.unmasked);
     }
 }

@@ -137,11 +137,14 @@ fn folding_keeps_the_totals_and_shows_a_small_role_that_loses_data() {
         )
     };
     let mut cohorts: Vec<_> = (1..=300).map(of).collect();
-    cohorts[0].add_losing(&[&Key {
-        kind: Kind::Exporter,
-        id: "otlp".to_owned(),
-        signal: Signal::Logs,
-    }]);
+    cohorts[0].add_troubled(&[(
+        DeliveryFilter::LosingData,
+        Some(&Key {
+            kind: Kind::Exporter,
+            id: "otlp".to_owned(),
+            signal: Signal::Logs,
+        }),
+    )]);
     assert_eq!(
         edges(&cohorts, &[], 2),
         [

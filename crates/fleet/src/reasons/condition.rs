@@ -1,5 +1,6 @@
 use super::clause;
 use crate::desired_state::Condition;
+use crate::usage::status::{State, Trouble};
 
 /// Something about an agent that an operator should know. Each sentence starts with the condition's name as a filter
 /// of `ListAgents`, which released clients match.
@@ -51,12 +52,13 @@ pub enum AgentCondition {
     Upgrading { name: String, detail: String },
     #[error("not upgraded: its role names collector {name}, but {detail}")]
     NotUpgraded { name: String, detail: String },
-    #[error("losing data: {name} has failed or stalled for {limit} intervals or more")]
+    #[error("losing data: {summary}")]
     LosingData {
         name: String,
-        limit: u64,
-        /// Set only while the data waits on disk. Clients then show it in place of the released sentence.
+        /// Set only while the data waits on disk. Clients of 0.5.0 then show it in place of the sentence.
         detail: String,
+        #[serde(skip)]
+        summary: String,
     },
     #[error("backlog: {detail}")]
     Backlogged { name: String, detail: String },
@@ -64,20 +66,73 @@ pub enum AgentCondition {
     SourceStopped { name: String, detail: String },
 }
 
-impl AgentCondition {
-    /// `name` is the exporter or receiver that fails.
-    pub fn undelivered(name: String, limit: u64, is_on_disk: bool) -> Self {
-        let detail = match is_on_disk {
-            true => format!(
-                "{name} sends nothing, and its records wait on disk while the queue has room"
-            ),
-            false => String::new(),
-        };
-        Self::LosingData {
-            name,
-            limit,
-            detail,
+/// A filter of `ListAgents` that finds agents by their delivery status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeliveryFilter {
+    LosingData,
+    Backlog,
+    SourceStopped,
+}
+
+impl DeliveryFilter {
+    pub const ALL: [Self; 3] = [Self::LosingData, Self::Backlog, Self::SourceStopped];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::LosingData => "losing data",
+            Self::Backlog => State::Backlog.name(),
+            Self::SourceStopped => State::SourceStopped.name(),
         }
+    }
+
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.name() == name)
+    }
+
+    /// The first that covers it, which for a stalled exporter is not the only one.
+    pub fn of(trouble: &Trouble) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| it.covers(trouble))
+    }
+
+    pub fn finds(self, troubles: &[Trouble]) -> bool {
+        troubles.iter().any(|it| self.covers(it))
+    }
+
+    fn covers(self, trouble: &Trouble) -> bool {
+        match self {
+            Self::LosingData => trouble.is_failing(),
+            Self::Backlog => trouble.state == State::Backlog,
+            Self::SourceStopped => trouble.state == State::SourceStopped,
+        }
+    }
+}
+
+impl AgentCondition {
+    /// One for the worst trouble of each kind. `troubles` has the worst first.
+    pub fn of_troubles(troubles: &[Trouble]) -> Vec<Self> {
+        let of_kind = |kind: DeliveryFilter| {
+            let worst = troubles
+                .iter()
+                .find(|it| DeliveryFilter::of(it) == Some(kind))?;
+            let (name, detail) = (worst.component(), worst.to_string());
+            Some(match kind {
+                DeliveryFilter::LosingData => Self::LosingData {
+                    name,
+                    summary: detail.clone(),
+                    detail: if worst.is_on_disk {
+                        detail
+                    } else {
+                        String::new()
+                    },
+                },
+                DeliveryFilter::Backlog => Self::Backlogged { name, detail },
+                DeliveryFilter::SourceStopped => Self::SourceStopped { name, detail },
+            })
+        };
+        DeliveryFilter::ALL
+            .into_iter()
+            .filter_map(of_kind)
+            .collect()
     }
 }
 

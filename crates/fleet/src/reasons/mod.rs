@@ -16,7 +16,7 @@ use std::fmt;
 use std::time::Duration;
 
 pub use cause::Cause;
-pub use condition::AgentCondition;
+pub use condition::{AgentCondition, DeliveryFilter};
 pub(crate) use difference::describe_finding;
 pub use difference::{describe_change, describe_unchanged};
 pub use gate::describe_gate;

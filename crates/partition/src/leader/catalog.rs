@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{MutexGuard, PoisonError};
 
 use fleet::desired_state::SnapshotRole;
+use fleet::reasons::DeliveryFilter;
 use proto::uid::Uid;
 use state::Rising;
 use state::catalog::Catalog;
@@ -61,7 +62,11 @@ impl Partition {
     /// The catalog, with every change that this replica has applied. Call it with no other lock held.
     pub fn catalog(&self) -> MutexGuard<'_, Catalog> {
         let mut catalog = self.refreshed();
-        catalog.losing_data = self.usages().losing_data(now_ms()).collect();
+        catalog.troubled = DeliveryFilter::ALL.map(|filter| {
+            let usages = self.usages();
+            let found = usages.troubled(now_ms()).filter(|it| filter.finds(it.1));
+            found.map(|it| it.0).collect()
+        });
         self.queried_ms
             .store(self.monotonic_ms(), Ordering::Relaxed);
         if catalog.needs_presence(self.monotonic_ms()) {

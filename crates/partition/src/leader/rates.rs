@@ -1,10 +1,11 @@
-//! A dense copy of every agent's latest component rates, for the map of flows.
+//! A dense copy of every agent's latest component rates and delivery state, for the map of flows and for counts.
 //!
 //! Reading them from the agents' series takes several cache misses for each agent, which doubles the cost of the map.
 
 use fleet::flows::Cohort;
 use fleet::usage::components::{Layout, Sum};
 use fleet::usage::series::Series;
+use fleet::usage::status::State;
 use foldhash::HashMap;
 use proto::uid::Uid;
 
@@ -20,6 +21,7 @@ struct Row {
     uid: Uid,
     /// `None` if the agent has no rates.
     layout: Option<Layout>,
+    state: State,
     current_until_ms: u64,
     /// Its part of [`RateTable::rates`].
     start: u32,
@@ -28,11 +30,12 @@ struct Row {
 
 impl RateTable {
     /// Call it after each change of the series.
-    pub fn copy(&mut self, uid: Uid, series: &Series) {
+    pub fn copy(&mut self, uid: Uid, series: &Series, state: State) {
         let index = self.indexes.entry(uid).or_insert_with(|| {
             self.rows.push(Row {
                 uid,
                 layout: None,
+                state,
                 current_until_ms: 0,
                 start: 0,
                 capacity: 0,
@@ -40,12 +43,12 @@ impl RateTable {
             self.rows.len() as u32 - 1
         });
         let row = &mut self.rows[*index as usize];
+        (row.state, row.current_until_ms) = (state, series.current_until_ms());
         let Some((layout, rates)) = series.latest_rates() else {
             row.layout = None;
             return;
         };
         row.layout = Some(layout);
-        row.current_until_ms = series.current_until_ms();
         if rates.len() > row.capacity as usize {
             (row.start, row.capacity) = (self.rates.len() as u32, rates.len() as u32);
             self.rates.resize(self.rates.len() + rates.len(), [0.0; 3]);
@@ -53,6 +56,12 @@ impl RateTable {
         for (stored, rate) in self.rates[row.start as usize..].iter_mut().zip(rates) {
             *stored = rate;
         }
+    }
+
+    pub fn state(&self, uid: Uid, now_ms: u64) -> State {
+        let row = self.indexes.get(&uid).map(|at| &self.rows[*at as usize]);
+        let current = row.filter(|it| now_ms <= it.current_until_ms);
+        current.map_or(State::Unknown, |it| it.state)
     }
 
     /// Also closes the gaps.
@@ -165,7 +174,7 @@ mod tests {
             (1, &[7], (3, 327.0)),
             (4, &[9000], (3, 327.0)),
         ] {
-            table.copy(uid(agent), &series(sent, &mut layouts));
+            table.copy(uid(agent), &series(sent, &mut layouts), State::Flowing);
             assert_eq!(total(&table, 1000), (expected.0, Some(expected.1)));
         }
         table.retain(|it| *it != uid(2));
@@ -173,7 +182,12 @@ mod tests {
             (total(&table, 1000), table.rates.len()),
             ((2, Some(307.0)), 5)
         );
-        table.copy(uid(3), &Series::default());
+        let states = [(1, 1000), (2, 1000), (1, 3_600_000)];
+        assert_eq!(
+            states.map(|(agent, now_ms)| table.state(uid(agent), now_ms)),
+            [State::Flowing, State::Unknown, State::Unknown]
+        );
+        table.copy(uid(3), &Series::default(), State::Unknown);
         assert_eq!(total(&table, 1000), (1, Some(7.0)));
         assert_eq!(total(&table, 3_600_000), (0, None));
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 
 use fleet::flows::Cohort;
+use fleet::reasons::DeliveryFilter;
 use fleet::usage::Usage;
 use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
@@ -64,17 +65,18 @@ impl Usages {
         self.series.get(&uid).map(Box::as_ref)
     }
 
-    /// Adds the agents' rates and losses to their cohorts. Each agent comes with an index into `cohort_of`.
+    /// Adds the agents' rates and troubles to their cohorts. Each agent comes with an index into `cohort_of`.
     pub fn measure(&self, agents: &[(Uid, u32)], cohort_of: &[usize], cohorts: &mut [Cohort]) {
         let now_ms = now_ms();
         let with_cohort = |(uid, group): &(Uid, u32)| (*uid, cohort_of[*group as usize] as u32);
         let agents = agents.iter().map(with_cohort).collect();
         self.rates.measure(&agents, cohorts, now_ms);
         for (uid, troubles) in self.troubled(now_ms) {
-            let failing = Vec::from_iter(troubles.iter().filter(|it| it.is_failing()));
-            if let Some(at) = agents.get(&uid).filter(|_| !failing.is_empty()) {
-                let components = Vec::from_iter(failing.iter().filter_map(|it| it.key.as_ref()));
-                cohorts[*at as usize].add_losing(&components);
+            if let Some(at) = agents.get(&uid) {
+                let kinds = troubles
+                    .iter()
+                    .filter_map(|it| Some((DeliveryFilter::of(it)?, it.key.as_ref())));
+                cohorts[*at as usize].add_troubled(&Vec::from_iter(kinds));
             }
         }
     }
@@ -88,10 +90,9 @@ impl Usages {
         self.wrong_token_ms.contains_key(&uid)
     }
 
-    /// The agent's delivery status. It may have disconnected since its latest export.
+    /// The agent's delivery status as of its latest export, while that is current. It may have disconnected since.
     pub fn state(&self, uid: Uid, now_ms: u64) -> State {
-        let of = |series| State::of(series, self.troubles(uid, now_ms), now_ms);
-        self.series(uid).map_or(State::Unknown, of)
+        self.rates.state(uid, now_ms)
     }
 
     /// What lies behind its status, the worst first. Empty once its figures are no longer current.
@@ -140,12 +141,6 @@ impl Usages {
         let series = self.series.entry(uid).or_default();
         series.record_rejection(key.as_ref(), error.rejected, error.time_ms, now_ms);
         self.troubled.note(uid, series, now_ms);
-    }
-
-    /// All agents that have a [failing](Trouble::is_failing) component, in rising order.
-    pub fn losing_data(&self, now_ms: u64) -> impl Iterator<Item = Uid> {
-        let all = self.troubled(now_ms);
-        all.filter_map(|(uid, troubles)| troubles.iter().any(Trouble::is_failing).then_some(uid))
     }
 
     /// The agents that have logged a warning or an error during the last hour.
@@ -205,9 +200,11 @@ impl Partition {
             return;
         };
         series.forget_sources(setup.wiring);
-        match status::troubles(series, setup) {
-            troubles if troubles.is_empty() => usages.troubles.remove(&uid),
-            troubles => usages
+        let troubles = status::troubles(series, setup);
+        (usages.rates).copy(uid, series, State::of(series, &troubles, now_ms()));
+        match troubles.is_empty() {
+            true => usages.troubles.remove(&uid),
+            false => usages
                 .troubles
                 .insert(uid, (series.current_until_ms(), troubles)),
         };
@@ -235,7 +232,6 @@ impl Partition {
             let series = usages.series.entry(uid).or_default();
             let since_ms = series.latest().map_or(0, |it| it.to_ms);
             let counted = series.record(export, &mut usages.layouts);
-            usages.rates.copy(uid, series);
             usages.troubled.note(uid, series, since_ms);
             usages.unrecorded.take_if(|it| it.len() >= UNRECORDED_MAX);
             if let Some(queue) = &mut usages.unrecorded {
@@ -246,6 +242,9 @@ impl Partition {
             } else {
                 usages.troubles.remove(&uid);
             }
+            // A suspect keeps its troubles until it is judged again.
+            let troubles = usages.troubles.get(&uid).map_or(&[][..], |it| &it.1);
+            (usages.rates).copy(uid, series, State::of(series, troubles, now));
             if leads && row.draining().is_some() {
                 self.notify_agent(uid, notice::Kind::Pending);
             }

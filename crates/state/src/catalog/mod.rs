@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::{Difference, Snapshot};
+use fleet::reasons::DeliveryFilter;
 use foldhash::HashMap;
 use proto::store::Link;
 use proto::uid::Uid;
@@ -101,8 +102,8 @@ pub struct Catalog {
     basis: Option<Basis>,
     overdue: Vec<(Uid, bool)>,
     presence_ms: Option<u64>,
-    /// The agents whose own metrics show that they lose data, in rising order. The partition sets it before a query.
-    pub losing_data: Vec<Uid>,
+    /// The agents that each of [`DeliveryFilter::ALL`] finds, in rising order. The partition sets it before a query.
+    pub troubled: [Vec<Uid>; DeliveryFilter::ALL.len()],
 }
 
 impl Class {
