@@ -513,6 +513,11 @@ impl Tally {
         self.collecting * 10 > comparable || self.pending * 2 > comparable
     }
 
+    /// Those that have run the revision with traffic.
+    fn judged(&self) -> u32 {
+        self.passed + self.failed + self.collecting
+    }
+
     pub fn sampled(&self) -> u32 {
         self.passed
             + self.failed

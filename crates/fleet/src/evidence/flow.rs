@@ -4,19 +4,18 @@
 //! the one before its update. A finding counts against the revision if enough members have it and the control group does
 //! not. The members' [senders](super::senders) are judged too.
 
+mod losses;
 mod peers;
 
 use std::collections::BTreeMap;
 
 use super::compare::{Comparison, Rules};
-use super::losing::{Assessment, KnownLosses, commonly_known, shares};
+use super::losing::{Assessment, KnownLosses, commonly_known};
 use super::{
     Agent, Difference, DifferenceKind, DifferenceResult, ITEMS_MIN, Mean, Progress, Report, Status,
     Symptom, Wave, chance_of, count, first_sample_ms, items, seconds, senders,
 };
-use crate::reasons::{
-    describe_control_group, describe_finding, describe_loss, describe_regression,
-};
+use crate::reasons::{describe_control_group, describe_finding, describe_regression};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
 use crate::usage::balance::Balance;
@@ -81,10 +80,16 @@ pub fn flow(wave: &Wave) -> Report {
         ..wave.report(&Vec::from_iter(members.iter().map(|it| it.status)))
     };
 
-    let report = match (judge_losses(wave, &members, report), finding) {
-        (Ok(report), Some(finding)) => finding.stop(wave, report),
-        (Ok(report) | Err(report), _) => report,
-    };
+    // A failure comes first, and a question last, since the losses may end or explain it.
+    let verdicts = [
+        losses::judge(wave, &members, &report),
+        fail_by_totals(&members, &report),
+        finding.map(|it| it.stop(wave, report.clone())),
+    ];
+    let stops = verdicts.into_iter().flatten();
+    let report = stops
+        .min_by_key(|it| !matches!(it.answer, CheckResult::Fail(_)))
+        .unwrap_or(report);
     senders::judge(wave, report)
 }
 
@@ -155,10 +160,12 @@ impl<'a> Member<'a> {
         // Input that a sender holds or drops is in that sender's account.
         let is_with_senders = wave.senders.losing + wave.senders.failing > 0;
         let differences = self.comparison.as_ref()?.differences.iter().filter(|it| {
-            !matches!(
+            let is_counted_there = is_with_senders && it.kind == DifferenceKind::Source;
+            let is_intended = matches!(
                 it.result,
                 DifferenceResult::Stated | DifferenceResult::Accepted
-            ) && !(is_with_senders && it.kind == DifferenceKind::Source)
+            );
+            !is_counted_there && !is_intended
         });
         let rate: f64 = differences.map(Difference::missing).sum();
         let records = rate * wave.now_ms.saturating_sub(offered_ms) as f64 / 1000.0;
@@ -211,6 +218,21 @@ fn judge_totals(agent: &Agent, wave: &Wave, usage: &[Usage]) -> Option<Status> {
         _ if !has_lasted => Some(Status::Collecting),
         is_enough => is_enough.then_some(Status::Failed(Symptom::Dropping)),
     }
+}
+
+/// The report of a wave in which enough members have failed by [`judge_totals`].
+fn fail_by_totals(members: &[Member<'_>], report: &Report) -> Option<Report> {
+    let by_totals = members
+        .iter()
+        .filter(|it| it.episode.is_none() && it.comparison.is_none());
+    let failed = count(by_totals.filter(|it| matches!(it.status, Status::Failed(_))));
+    let judged = report.tally.judged();
+
+    (failed >= quorum(judged)).then(|| {
+        let problem = describe_regression(report, judged);
+        let summary = format!("{problem}. If that is intended, set `mayDrop`");
+        report.clone().with(CheckResult::Fail, summary)
+    })
 }
 
 /// Decides each difference for the wave as a whole, and marks the members that have one which stops it. Returns the worst.
@@ -310,75 +332,4 @@ impl Finding {
         };
         report.with(CheckResult::Fail, summary)
     }
-}
-
-/// `Err` if losses decide the report.
-fn judge_losses(wave: &Wave, members: &[Member<'_>], mut report: Report) -> Result<Report, Report> {
-    let tally = report.tally;
-    let judged = tally.passed + tally.failed + tally.collecting;
-    let has_failed = |it: &&Member<'_>| matches!(it.status, Status::Failed(_));
-
-    let by_totals = count(
-        members
-            .iter()
-            .filter(has_failed)
-            .filter(|it| it.episode.is_none() && it.comparison.is_none()),
-    );
-    let losing = Vec::from_iter(members.iter().filter(|it| it.episode.is_some()));
-    let worst = losing
-        .iter()
-        .copied()
-        .find(has_failed)
-        .or(losing.first().copied());
-    let Some(episode) = worst.and_then(|it| it.episode.as_ref()) else {
-        if by_totals < quorum(judged) {
-            return Ok(report);
-        }
-        let problem = describe_regression(&report, judged);
-        return Err(report.with(
-            CheckResult::Fail,
-            format!("{problem}. If that is intended, set `mayDrop`"),
-        ));
-    };
-
-    let peers = Vec::from_iter(wave.control.iter().filter_map(|it| shares(it, episode)));
-    report.control = count(peers.iter());
-    report.control_affected = count(peers.iter().filter(|it| **it));
-
-    // A backend's bad moment shows in the control group only with its next export.
-    let exported = wave.control.iter().filter_map(|it| it.current().last());
-    let is_due = |it: &&Usage| {
-        it.to_ms < episode.seen_ms
-            && wave.now_ms < it.to_ms + first_sample_ms(wave.interval_ms.unwrap_or(0))
-    };
-    let awaits_control = count(exported.clone().filter(is_due)) * 2 > count(exported);
-
-    // A config that has passed is blamed only in comparison with other agents.
-    let failed = count(losing.iter().copied().filter(has_failed));
-    let can_tell = !awaits_control && (!wave.has_passed || report.control > 0);
-    let is_failure = can_tell
-        && failed >= quorum(judged)
-        && is_blamed(failed, judged, [report.control_affected, report.control]);
-
-    let goes_on = losing
-        .iter()
-        .filter_map(|it| it.episode.as_ref())
-        .any(|it| it.is_open);
-    if !is_failure && !goes_on && !awaits_control {
-        return Ok(report);
-    }
-
-    let problem = describe_loss(episode, count(losing.iter()), judged);
-    let summary = format!(
-        "{problem}. {}",
-        describe_control_group(&report, wave.control_updated)
-    );
-    Err(report.with(
-        if is_failure {
-            CheckResult::Fail
-        } else {
-            CheckResult::Inconclusive
-        },
-        summary,
-    ))
 }

@@ -56,7 +56,7 @@ pub fn resources(wave: &Wave) -> Report {
     let affected =
         limits.map(|(symptom, _)| count(control(symptom).filter(|growth| *growth > GROWTH_MAX)));
     report.control_affected = affected[0].max(affected[1]);
-    let judged = report.tally.passed + report.tally.failed + report.tally.collecting;
+    let judged = report.tally.judged();
     match report.tally.failed * 2 > judged {
         true => {
             let problem = describe_regression(&report, judged);

@@ -85,14 +85,17 @@ pub struct Exporter {
 impl Wiring {
     pub fn of(config: &Value) -> Wiring {
         let config = Config::of(config);
-        let mut wiring = Wiring::default();
-        wiring.is_known = !config.hides_pipelines()
+        let is_known = !config.hides_pipelines()
             && config.pipelines().count() <= PIPELINES_MAX
             && config.pipelines().all(|it| it.is_known());
-        if !wiring.is_known {
-            return wiring;
+        if !is_known {
+            return Wiring::default();
         }
 
+        let mut wiring = Wiring {
+            is_known,
+            ..Wiring::default()
+        };
         let network = Network::of(config);
         for (at, pipeline) in network.pipelines().iter().enumerate() {
             if let Some(signal) = Signal::named(pipeline.signal()) {

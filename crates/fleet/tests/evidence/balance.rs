@@ -271,7 +271,7 @@ impl Case {
                 "{timing:?}: {shown:#?}"
             );
             for pattern in expected {
-                let pattern = regex::Regex::new(&format!("^{pattern}")).unwrap();
+                let pattern = regex::Regex::new(&format!("^{pattern}")).expect("a pattern");
                 assert!(
                     shown.iter().any(|it| pattern.is_match(it)),
                     "{timing:?}: no {pattern} in {shown:#?}"

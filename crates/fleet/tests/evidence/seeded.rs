@@ -257,12 +257,10 @@ impl Collector {
     }
 }
 
-/// Rolls a revision out with both checks. Returns the wave that stopped or paused it, from 1, and why.
-fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
-    let mut random = Random::new(seed);
+fn fleet(random: &mut Random, fault: Fault) -> Vec<Collector> {
     let size = 12 + random.below(30) as usize;
     let keeps = if random.one_in(3) {
-        between(&mut random, 0.1, 0.7)
+        between(random, 0.1, 0.7)
     } else {
         1.0
     };
@@ -272,13 +270,20 @@ fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
             Fault::SecondExporterUnreachable | Fault::SecondExporterSilent
         );
     let second = if has_second {
-        between(&mut random, 0.3, 1.0)
+        between(random, 0.3, 1.0)
     } else {
         0.0
     };
-    let mut fleet: Vec<_> = (0..size)
+    (0..size)
         .map(|_| Collector::new(Random::new(random.next()), keeps, second))
-        .collect();
+        .collect()
+}
+
+/// Rolls a revision out with both checks. Returns the wave that stopped or paused it, from 1, and why.
+fn roll_out(seed: u64, fault: Fault) -> Option<(usize, String)> {
+    let mut random = Random::new(seed);
+    let mut fleet = fleet(&mut random, fault);
+    let size = fleet.len();
     let mut now_ms = 12 * MINUTE;
     let outage_ms = now_ms + random.below(15 * MINUTE);
     let has_outage = fault == Fault::None && random.one_in(5);
