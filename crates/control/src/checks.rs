@@ -8,11 +8,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::source::{Kind, Object};
 use otelconfig::census::Census;
+use otelconfig::durability;
 use otelconfig::family::{Role, check_precedence};
 use otelconfig::validate::Policy;
 use otelconfig::variables::Variables;
+use primitives::memo::Memo;
 use proto::api::{Finding, FindingKind};
 use proto::store::{self, RevisionState};
+use state::control::config_map;
+use state::partition::merged_config;
 
 use crate::Context;
 use manifest::{FamilySpec, Manifest};
@@ -267,10 +271,22 @@ impl Query for TakeCensus {
 
 /// Why the revision's generated files should be refreshed, if they should.
 pub fn why_outdated(revision: &store::Revision) -> Option<&'static str> {
+    /// By the hash of a role's files, because every list of families asks.
+    static MISSIZED: Memo<Option<&'static str>> = Memo::new(32_768);
+
     revision.roles.iter().find_map(|role| {
-        let file = role.config.get(otelconfig::durability::FILE)?;
-        otelconfig::durability::why_outdated(&files::text(file))
+        let file = role.config.get(durability::FILE)?;
+        durability::why_outdated(&files::text(file))
+            .or_else(|| MISSIZED.get_or(files::delivery(&role.config), 1, || why_missized(role)))
     })
+}
+
+/// Covers the files of the role's add-ons too.
+fn why_missized(role: &store::Role) -> Option<&'static str> {
+    let mut all = config_map(&role.config);
+    let config = merged_config(&all)?;
+    all.retain(|key, _| durability::is_file(key));
+    durability::why_missized(&merged_config(&all)?, &config)
 }
 
 /// [`why_outdated`] as a warning.

@@ -17,7 +17,7 @@ use crate::value::{Map, Value};
 
 pub(crate) use batching::batches_in_queues;
 pub(crate) use coupling::coupled;
-pub use edition::{Edition, HEADER, why_outdated};
+pub use edition::{Edition, HEADER, why_missized, why_outdated};
 pub(crate) use unprotected::unprotected;
 
 /// It sorts after ordinary names and before the file of overlays, which builds on its lists of processors.

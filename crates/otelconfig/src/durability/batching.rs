@@ -4,6 +4,9 @@
 //!
 //! A queue batches when it is read, so after an outage its timeout no longer keeps batches small. Its sizes are therefore
 //! in bytes. A batch leaves once it has `min_size`, so it exceeds that by less than one incoming request.
+//!
+//! A queue counts the bytes of OTLP's protobuf. Any other encoding can be several times as large on the wire, so Muster
+//! chooses sizes only for exporters that send that protobuf.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,9 +27,6 @@ const FLUSH_BYTES_MAX: i64 = 500_000;
 /// records that the backend takes.
 const REQUEST_BYTES_MAX: i64 = 4 << 20;
 
-/// The default of `producer.max_message_bytes`, which also covers a message's framing.
-const KAFKA_MESSAGE_BYTES: i64 = 1_000_000;
-
 /// A small record. Converting counts with it gives batches that are seldom larger than the processor's.
 const RECORD_BYTES: i64 = 100;
 
@@ -46,7 +46,6 @@ struct Queue<'v> {
     exporter: &'v str,
     /// What it holds at least when it is full.
     capacity_bytes: i64,
-    request_bytes_max: i64,
 }
 
 impl Batch {
@@ -77,7 +76,7 @@ impl Batch {
     /// The value of `sending_queue.batch`.
     fn in_queue(self, queue: &Queue<'_>) -> Value {
         // Requests stay in the queue while their batch fills, so a batch must not need all of it.
-        let room = queue.capacity_bytes.min(queue.request_bytes_max) / 2;
+        let room = queue.capacity_bytes / 2;
         let wanted = self.min_items.saturating_mul(RECORD_BYTES);
         let settings = [
             ("sizer", "bytes".into()),
@@ -86,7 +85,7 @@ impl Batch {
                 "min_size",
                 Value::Int(wanted.min(room).min(FLUSH_BYTES_MAX)),
             ),
-            ("max_size", Value::Int(queue.request_bytes_max)),
+            ("max_size", Value::Int(REQUEST_BYTES_MAX)),
         ];
         Value::Map(settings.map(|(key, value)| (key.to_owned(), value)).into())
     }
@@ -101,7 +100,6 @@ impl<'v> Queue<'v> {
         let settings = config.at(&["exporters", exporter]).filter(|_| can_batch)?;
         queue_storage(settings)?;
         let size = number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?;
-        let message_bytes = settings.at(&["producer", "max_message_bytes"]);
         Some(Queue {
             exporter,
             capacity_bytes: match text(settings, &["sending_queue", "sizer"]) {
@@ -110,12 +108,35 @@ impl<'v> Queue<'v> {
                 // Its size would count incoming requests instead of batches, and so cover a shorter outage.
                 _ => return None,
             },
-            request_bytes_max: match type_of(exporter) {
-                "kafka" => number(message_bytes, KAFKA_MESSAGE_BYTES)? / 100 * 99,
-                _ => REQUEST_BYTES_MAX,
-            },
         })
     }
+
+    /// Whether its author has sized its batches, or Muster can.
+    fn has_known_sizes(&self, config: &Value) -> bool {
+        has_batch(config, self.exporter) || sends_protobuf(config, self.exporter)
+    }
+}
+
+/// Whether the exporter's requests have the size that its queue counts.
+pub(super) fn sends_protobuf(config: &Value, exporter: &str) -> bool {
+    let encoding = config.at(&["exporters", exporter, "encoding"]);
+    Kind::Exporter.has(exporter, Trait::SendsOtlp)
+        && encoding.is_none_or(|it| it.is_null() || it.as_str() == Some("proto"))
+}
+
+/// Whether a queue behind the processor could batch if its author sized its batches.
+pub(super) fn needs_authored_sizes(config: &Value, processor: &str) -> bool {
+    let has_processor = |it: &Pipeline<'_>| {
+        it.stage(Kind::Processor)
+            .visible()
+            .any(|id| id == processor)
+    };
+    let mut queues = Config::of(config)
+        .pipelines()
+        .filter(has_processor)
+        .filter_map(|it| queues_behind(config, it))
+        .flatten();
+    queues.any(|it| !it.has_known_sizes(config)) && !uses_metadata(config)
 }
 
 /// Leaves a pipeline as it is unless every exporter behind it can take the batching over. `may_move` gets the IDs of both.
@@ -147,10 +168,12 @@ pub(super) fn move_into_queues(
         let Some(queues) = queues_behind(config, pipeline).filter(|it| !it.is_empty()) else {
             continue;
         };
-        if queues
-            .iter()
-            .any(|it| limited.contains(it.exporter) || !may_move(pipeline.id, it.exporter))
-        {
+        let takes_over = |it: &Queue<'_>| {
+            it.has_known_sizes(config)
+                && !limited.contains(it.exporter)
+                && may_move(pipeline.id, it.exporter)
+        };
+        if !queues.iter().all(takes_over) {
             continue;
         }
         for queue in queues {

@@ -247,13 +247,73 @@ fn a_limit_on_records_keeps_the_processor_and_no_queue_joins_its_batches() {
 }
 
 #[test]
-fn a_batch_fits_into_a_kafka_message() {
-    for (producer, expected) in [("{}", 990_000), ("{max_message_bytes: 100000}", 99_000)] {
+fn batching_moves_only_where_the_size_on_the_wire_is_known() {
+    for (id, settings, moves) in [
+        ("otlp_grpc", "{endpoint: a}", true),
+        ("otlphttp/a", "{endpoint: a}", true),
+        ("otlp_http", "{encoding: proto}", true),
+        ("otlp_http", "{encoding: json}", false),
+        ("otlp_http", r#"{encoding: "${env:ENCODING}"}"#, false),
+        ("kafka", "{traces: {encoding: otlp_json}}", false),
+        ("kafka", "{brokers: [a]}", false),
+        ("clickhouse", "{endpoint: a}", false),
+        ("coralogix", "{domain: a}", false),
+        ("zipkin", "{endpoint: a}", false),
+    ] {
         let config = durable(&format!(
-            "{{exporters: {{kafka: {{producer: {producer}}}}}, service: {{pipelines: {{logs: {{exporters: [kafka]}}}}}}}}"
+            "{{exporters: {{{id}: {settings}}}, service: {{pipelines: {{logs: {{exporters: [otlp, {id}]}}}}}}}}"
         ));
-        let size = |key| config.at(&["exporters", "kafka", "sending_queue", "batch", key]);
-        assert_eq!(size("max_size"), Some(&Value::Int(expected)));
-        assert_eq!(size("min_size"), Some(&Value::Int(expected / 2)));
+
+        let processors = if moves { "[filter]" } else { "[filter, batch]" };
+        assert_eq!(
+            config.at(&PROCESSORS),
+            Some(&flow(processors)),
+            "{id}: {settings}"
+        );
+        for exporter in ["otlp", id] {
+            assert_eq!(
+                batching::has_batch(&config, exporter),
+                moves,
+                "{id}: {settings}"
+            );
+            let settings = config.at(&["exporters", exporter]).unwrap();
+            assert_eq!(queue_storage(settings), Some(STORAGE));
+        }
+        let is_named = named(&config).concat().contains("that its backend accepts");
+        assert_eq!(is_named, !moves, "{id}: {settings}");
+    }
+}
+
+#[test]
+fn a_queue_whose_author_sized_its_batches_replaces_the_processor() {
+    let batch = "{sizer: items, max_size: 500}";
+    let config = durable(&format!(
+        "{{exporters: {{kafka: {{sending_queue: {{batch: {batch}}}}}}}, service: {{pipelines: {{logs: {{exporters: [kafka]}}}}}}}}"
+    ));
+    let path = ["exporters", "kafka", "sending_queue", "batch"];
+    assert_eq!(config.at(&path), Some(&flow(batch)));
+    assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter]")));
+    assert_eq!(named(&config), [""; 0]);
+}
+
+#[test]
+fn only_generated_sizes_that_do_not_hold_on_the_wire_need_a_repair() {
+    let sized = "{sizer: bytes, min_size: 495000, max_size: 990000}";
+    for (id, settings, batch, is_named) in [
+        ("kafka", "{}", sized, true),
+        ("clickhouse/a", "{}", sized, true),
+        ("otlp_http", "{encoding: json}", sized, true),
+        ("otlp_http", "{}", sized, false),
+        ("otlp", "{}", sized, false),
+        // The author's batch gets only its unit.
+        ("kafka", "{}", "{sizer: items}", false),
+        ("kafka", "{}", "null", false),
+    ] {
+        let generated = flow(&format!(
+            "{{exporters: {{{id}: {{sending_queue: {{batch: {batch}}}}}}}}}"
+        ));
+        let config = flow(&format!("{{exporters: {{{id}: {settings}}}}}"));
+        let why = why_missized(&generated, &config);
+        assert_eq!(why.is_some(), is_named, "{id}: {settings}, {batch}");
     }
 }

@@ -1,6 +1,6 @@
 //! The components that can still lose accepted records in a config with durability.
 
-use super::batching::{is_zero, senders_behind};
+use super::batching::{is_zero, needs_authored_sizes, senders_behind};
 use super::exporters::{forwards_identity, may_wait_for_result};
 use super::{acknowledges_early, is_off, queue_storage, text};
 use crate::model::{Component, Config, Kind, Output, Trait};
@@ -19,7 +19,7 @@ pub(crate) fn unprotected(config: &Value, component: &Component<'_>) -> Option<&
         Kind::Processor
             if acknowledges_early(config, component.id) && feeds_queue(config, component.id) =>
         {
-            Some(why_buffering(component))
+            Some(why_buffering(config, component))
         }
         _ => None,
     }
@@ -33,7 +33,10 @@ fn lacks_position(receiver: &Component<'_>) -> bool {
         && !objects.is_some_and(|all| all.iter().all(is_pulled))
 }
 
-fn why_buffering(processor: &Component<'_>) -> &'static str {
+fn why_buffering(config: &Value, processor: &Component<'_>) -> &'static str {
+    if processor.is_one_of(&["batch"]) && needs_authored_sizes(config, processor.id) {
+        return "it drops accepted records when a queue behind it is full, and Muster can size batches only for OTLP exporters that send protobuf. Give each other exporter a sending_queue.batch that its backend accepts";
+    }
     match processor.settings.at(&["send_batch_max_size"]) {
         Some(Value::Int(1..)) => {
             "it drops accepted records when a queue behind it is full. Remove its send_batch_max_size, so that the queue can batch by bytes instead"

@@ -20,6 +20,8 @@ pub enum Trait {
     /// Its `sending_queue` is on by default, and so is `retry_on_failure` unless it has [`OwnRetries`]. Other exporters may
     /// refuse to start with those keys.
     Queues,
+    /// An exporter that sends each request from its queue as one OTLP request.
+    SendsOtlp,
     /// It hands records to a vendor's client, which decides about their batches and retries.
     OwnRetries,
     /// It also retries what can never succeed, so without a time limit a few such requests stop its queue.
@@ -125,7 +127,8 @@ fn of_exporter(name: &str) -> &'static [Trait] {
         "debug" | "logging" => &[Prints],
         "file" => &[WritesFile],
         "prometheus" => &[Listens],
-        "coralogix" | "kafka" | "otlpgrpc" | "otlphttp" => &[Queues],
+        "otlpgrpc" | "otlphttp" => &[Queues, SendsOtlp],
+        "coralogix" | "kafka" => &[Queues],
         "clickhouse" | "zipkin" => &[Queues, RetriesRejections],
         "datadog" | "googlecloud" => &[Queues, OwnRetries],
         "signalfx" | "splunkhec" => &[Queues, SplitsByToken],

@@ -31,21 +31,21 @@ fn the_authors_batch_keeps_its_unit() {
 
 #[test]
 fn only_exporters_that_give_up_on_rejections_retry_forever() {
-    for (id, processors, why) in [
-        ("zipkin", "[filter]", "also retries rejected"),
-        ("clickhouse", "[filter]", "also retries rejected"),
-        ("datadog", "[filter, batch]", "its own client"),
-        ("google_cloud", "[filter, batch]", "its own client"),
+    for (id, why) in [
+        ("zipkin", "also retries rejected"),
+        ("clickhouse", "also retries rejected"),
+        ("datadog", "its own client"),
+        ("google_cloud", "its own client"),
     ] {
         let config = only_to(id, "{timeout: 5s}");
         let settings = config.at(&["exporters", id]).unwrap();
         assert_eq!(queue_storage(settings), Some(STORAGE));
         assert_eq!(settings.at(&["retry_on_failure"]), None);
-        assert_eq!(config.at(&PROCESSORS), Some(&flow(processors)));
+        assert_eq!(config.at(&PROCESSORS), Some(&flow("[filter, batch]")));
         assert!(named(&config).concat().contains(why), "{id}");
     }
     let endless = only_to("zipkin", "{retry_on_failure: {max_elapsed_time: 0s}}");
-    assert!(named(&endless)[0].contains("can stop its queue"));
+    assert!(named(&endless).concat().contains("can stop its queue"));
 }
 
 #[test]
@@ -105,31 +105,37 @@ fn other_components_that_a_restart_affects_are_named() {
 
 #[test]
 fn destinations_behind_one_receiver_wait_for_each_other() {
-    let both = vec![("kafka", "otlp"), ("otlp", "kafka")];
+    let both = vec![("otlp", "otlp_http"), ("otlp_http", "otlp")];
     for (pipelines, expected) in [
-        ("logs: {exporters: [otlp, kafka]}", both.clone()),
+        ("logs: {exporters: [otlp, otlp_http]}", both.clone()),
         (
-            "logs/b: {receivers: [otlp], exporters: [kafka]}",
+            "logs/b: {receivers: [otlp], exporters: [otlp_http]}",
             both.clone(),
         ),
         (
-            "logs: {exporters: [otlp, forward]}, logs/b: {receivers: [forward], exporters: [kafka]}",
+            "logs: {exporters: [otlp, forward]}, logs/b: {receivers: [forward], exporters: [otlp_http]}",
             both,
         ),
         ("logs: {exporters: [otlp, file]}", vec![("otlp", "file")]),
         (
-            "logs/b: {receivers: [otlp], processors: [batch/b], exporters: [kafka]}",
-            vec![("otlp", "kafka")],
+            "logs/b: {receivers: [otlp], processors: [batch/b], exporters: [otlp_http]}",
+            vec![("otlp", "otlp_http")],
         ),
         (
-            "logs: {processors: [batch/b], exporters: [otlp, kafka]}",
+            "logs: {processors: [batch/b], exporters: [otlp, otlp_http]}",
             vec![],
         ),
-        ("logs/b: {receivers: [otlp/b], exporters: [kafka]}", vec![]),
-        ("traces: {receivers: [otlp], exporters: [kafka]}", vec![]),
+        (
+            "logs/b: {receivers: [otlp/b], exporters: [otlp_http]}",
+            vec![],
+        ),
+        (
+            "traces: {receivers: [otlp], exporters: [otlp_http]}",
+            vec![],
+        ),
     ] {
         let change = format!(
-            "{{exporters: {{kafka: {{brokers: [b]}}}}, connectors: {{forward: {{}}}},
+            "{{exporters: {{otlp_http: {{endpoint: b}}}}, connectors: {{forward: {{}}}},
                processors: {{batch/b: {{send_batch_max_size: 9000}}}}, service: {{pipelines: {{{pipelines}}}}}}}"
         );
         let config = durable(&change);
