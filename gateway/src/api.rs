@@ -1,12 +1,15 @@
 //! The operators' side: gRPC, gRPC-Web, JSON and pages on one port, with tokens, CORS, health and metrics.
 
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::Router;
 use axum::body::Body;
+use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
-use hyper::body::Incoming;
+use hyper::body::{Frame, Incoming, SizeHint};
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
 use tonic_web::GrpcWebLayer;
@@ -19,6 +22,7 @@ use crate::limits::Limits;
 use crate::link::{Access, Operator, Role};
 use crate::listen::{Connection, Shared, Socket};
 use crate::metrics::Metrics;
+use crate::stream::Active;
 use crate::{exposition, json, request, revocation};
 
 /// Names the person where no tokens are needed.
@@ -56,6 +60,12 @@ struct Api<A> {
     guard: Guard,
     cors: CorsLayer,
     header_bytes: usize,
+}
+
+/// A response's body. Its connection is not idle until it ends, so a client can make another call after a long stream.
+struct ActiveBody {
+    body: Body,
+    _active: Active,
 }
 
 /// Checks the settings, takes the address and reads the certificate. Needs a runtime.
@@ -106,8 +116,12 @@ impl<A: Access> BoundApi<A> {
         let handle = move |connection: Arc<Connection>, request| {
             let api = api.clone();
             async move {
-                let _active = connection.watch.begin();
-                api.respond(&connection, request).await
+                let active = connection.watch.begin();
+                let response = api.respond(&connection, request).await;
+                response.map(|body| ActiveBody {
+                    body,
+                    _active: active,
+                })
             }
         };
         tokio::select! {
@@ -117,6 +131,28 @@ impl<A: Access> BoundApi<A> {
         shared.drain.cancel();
         let by = tokio::time::Instant::now() + shared.limits.drain_timeout;
         shared.finish(by).await;
+    }
+}
+
+// === impl ActiveBody ===
+
+impl hyper::body::Body for ActiveBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
     }
 }
 

@@ -169,12 +169,31 @@ struct Api {
     drain: CancellationToken,
 }
 
+const STREAM_TIME: Duration = Duration::from_millis(1_500);
+
+/// Sends its headers at once, and its body after [`STREAM_TIME`].
+async fn slow_stream() -> impl axum::response::IntoResponse {
+    let body = futures::stream::once(async {
+        tokio::time::sleep(STREAM_TIME).await;
+        Ok::<_, std::convert::Infallible>("done")
+    });
+    (
+        [("content-length", "4")],
+        axum::body::Body::from_stream(body),
+    )
+}
+
 fn start_api(tokens: bool) -> Api {
+    start_api_with(Limits::default(), tokens)
+}
+
+fn start_api_with(limits: Limits, tokens: bool) -> Api {
     let who = |Extension(operator): Extension<Operator>| async move {
         format!("{} {:?}", operator.name, operator.role)
     };
     let router = Router::new()
         .route("/who", get(who))
+        .route("/stream", get(slow_stream))
         .route("/muster.v1.Agents/List", post_route(who))
         .route("/console/index.html", get(|| async { "page" }));
     let mut registry = Registry::default();
@@ -187,13 +206,7 @@ fn start_api(tokens: bool) -> Api {
     };
     let mut listener = Listener::loopback(0);
     listener.origins = vec!["https://console.example".to_owned()];
-    let bound = api::bind(
-        &listener,
-        Limits::default(),
-        Arc::new(TestAccess(tokens)),
-        services,
-    )
-    .unwrap();
+    let bound = api::bind(&listener, limits, Arc::new(TestAccess(tokens)), services).unwrap();
     let api = Api {
         address: bound.address(),
         drain: CancellationToken::new(),
@@ -212,6 +225,22 @@ async fn get_path(api: &Api, path: &str, headers: &str) -> (u16, String, Answer)
         String::from_utf8(answer.body.clone()).unwrap(),
         answer,
     )
+}
+
+#[tokio::test]
+async fn a_connection_is_idle_only_from_the_end_of_its_stream() {
+    let limits = Limits {
+        keep_alive: STREAM_TIME * 2 / 3,
+        ..Limits::default()
+    };
+    let api = start_api_with(limits, false);
+    let mut client = Http::connect(api.address).await;
+
+    assert_eq!(client.send("GET", "/stream", "", b"").await.body, b"done");
+    assert_eq!(client.send("GET", "/healthz", "", b"").await.body, b"ok\n");
+
+    let read = within(client.stream.read(&mut [0])).await;
+    assert_eq!(read.unwrap(), 0, "the idle connection is closed");
 }
 
 #[tokio::test]
