@@ -10,7 +10,7 @@ use super::*;
 
 use super::storage;
 
-const IN_FORMAT_2: [&str; 2] = ["97fe0a18", "fadbeff9"];
+const IN_FORMAT_2: [&str; 3] = ["97fe0a18", "fadbeff9", "a340e228"];
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 /// Each list command, the key of its items, and their fields that neither time nor a restore changes.
@@ -96,6 +96,9 @@ fn assert_whole(cli: &Cli, lists: &Path) {
         assert_durable_is_kept(cli, &recorded(lists, "durable"));
         assert_evidence_is_kept(cli, &recorded(lists, "leaks"));
     }
+    if lists.join("apps.json").exists() {
+        assert_addons_are_kept(cli, &recorded(lists, "apps"));
+    }
 }
 
 fn recorded(lists: &Path, name: &str) -> Value {
@@ -114,6 +117,30 @@ fn assert_durable_is_kept(cli: &Cli, recorded: &Value) {
     ] {
         let [now, recorded] = [&now, recorded].map(|it| it["revision"].pointer(field).unwrap());
         assert_eq!(now, recorded, "{field}");
+    }
+}
+
+fn assert_addons_are_kept(cli: &Cli, recorded: &Value) {
+    let now = cli.json(&["families", "get", "apps"]);
+    for field in [
+        "/hash",
+        "/roles/0/delivery_hash",
+        "/roles/0/config",
+        "/roles/0/addons",
+    ] {
+        let [now, recorded] = [&now, recorded].map(|it| it["revision"].pointer(field).unwrap());
+        assert_eq!(now, recorded, "{field}");
+    }
+
+    for (selector, has_addon) in [("role = web", true), ("role = db", false)] {
+        let listed = cli.json(&["agents", "list", "-l", selector]);
+        let agent = cli.json(&[
+            "agents",
+            "get",
+            listed["agents"][0]["uid"].as_str().unwrap(),
+        ]);
+        let config = agent["effective"][0]["body"].as_str().unwrap();
+        assert_eq!(config.contains("otlp/traces"), has_addon, "{config}");
     }
 }
 
@@ -295,6 +322,48 @@ fn the_data_and_the_backups_of_fadbeff9_open_with_their_evidence_and_durable_con
         assert_pods_have_their_own_configs(&cli);
         assert_durable_is_named_and_repaired(&cli);
     }
+}
+
+#[test]
+fn the_data_and_the_backups_of_a340e228_open_with_their_addons_and_kafka_batches() {
+    let commit = "a340e228";
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        for manifest in ["sites.yaml", "pods.yaml", "durable.yaml", "addons.yaml"] {
+            assert_unchanged(&cli, manifest);
+        }
+        assert_pods_have_their_own_configs(&cli);
+        assert_only_kafka_is_named_and_repaired(&cli);
+    }
+}
+
+fn assert_only_kafka_is_named_and_repaired(cli: &Cli) {
+    let listed = cli.run(&["families", "list"]).stdout;
+    assert!(
+        listed.contains("apps: release 0.5.0") && !listed.contains("durable: "),
+        "{listed}"
+    );
+
+    // The role and one add-on export OTLP. The other add-on's queue is Kafka's.
+    let sized_queues = || {
+        let latest = cli.json(&["families", "get", "apps"]);
+        let config = latest["revision"]["roles"][0].to_string();
+        ["max_size: 4194304", "max_size: 990000"].map(|it| config.contains(it))
+    };
+    assert_eq!(sized_queues(), [true, true]);
+    for (manifest, is_unchanged) in [("durable.yaml", true), ("addons.yaml", false)] {
+        let file = format!("{FIXTURES}/{manifest}");
+        let refreshed = cli.json(&["apply", "--refresh", "-f", &file]);
+        let change = &refreshed["results"][0]["change"];
+        assert_eq!(change == "unchanged", is_unchanged, "{refreshed}");
+    }
+    assert_eq!(sized_queues(), [true, false]);
+    assert_unchanged(cli, "addons.yaml");
 }
 
 fn assert_durable_is_named_and_repaired(cli: &Cli) {
