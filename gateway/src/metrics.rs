@@ -163,6 +163,7 @@ impl Refused {
 
 impl Metrics {
     /// Registers everything, under `muster_gateway_` and `muster_api_`.
+    #[expect(clippy::too_many_lines, reason = "a list of metrics")]
     pub fn register(&self, registry: &mut Registry) {
         self.api.register(registry);
         self.report_duration.register(registry);

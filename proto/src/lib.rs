@@ -18,7 +18,12 @@
 //! New input is read through a `yaml::Budget`. `yaml::parse` reads stored text, so its limits never shrink. Each
 //! release updates the protocol range and `PREVIOUS_RELEASE` in `protocol.rs`.
 
-#[allow(clippy::all, clippy::disallowed_types, reason = "generated")]
+#[allow(
+    clippy::all,
+    clippy::disallowed_types,
+    clippy::too_many_lines,
+    reason = "generated"
+)]
 mod generated {
     pub mod opamp {
         pub mod proto {

@@ -695,6 +695,7 @@ fn plans_are_frozen() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "it sets every field")]
 fn rollouts_are_frozen() {
     let progress = store::RoleProgress {
         role: text("agent"),

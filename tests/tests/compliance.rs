@@ -223,6 +223,7 @@ async fn a_new_violation_is_announced_for_its_family_and_an_overlay_completes_on
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "one scenario")]
 async fn the_certificate_of_an_overlay_names_every_agent_that_it_did_not_reach() {
     let roles = [("agent", 3), ("db", 1), ("lab", 1), ("spare", 1)];
     let scene = Scene::with(

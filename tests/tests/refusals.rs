@@ -568,6 +568,7 @@ fn refusal<T>(answer: Result<Response<T>, Status>) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "a list of refusals")]
 async fn what_only_a_client_of_the_api_can_get_wrong_is_refused_as_clearly() {
     let scene = Scene::of(2).await;
     scene.stable("one").await;

@@ -24,6 +24,7 @@ async fn slow_a_lost_region_of_three_nodes_is_abandoned_and_created_again() {
     abandon(3, &[2, 5, 8]).await;
 }
 
+#[expect(clippy::too_many_lines, reason = "one scenario")]
 async fn abandon(nodes_each: u64, lost: &[u64]) {
     let mut regions = Regions::start(nodes_each).await;
     let (cli, fleets) = (regions.cli.clone(), regions.fleets().await);

@@ -21,6 +21,7 @@ use super::{ms, world};
 const CHANGES: usize = 1000;
 
 /// Measures each query so many times over this many agents.
+#[expect(clippy::too_many_lines, reason = "a list of measurements")]
 pub async fn run(agents: usize, rounds: usize) -> serde_json::Value {
     let dir = tempfile::tempdir().expect("a directory");
     let node = world::start(dir.path()).await;

@@ -19,6 +19,7 @@ use super::{figure, ms, world};
 const CONFIGS: usize = 1000;
 const FAMILIES: usize = 300;
 
+#[expect(clippy::too_many_lines, reason = "a list of measurements")]
 pub async fn run(agents: usize, rounds: usize, with_flows: bool) -> serde_json::Value {
     let dir = tempfile::tempdir().expect("a directory");
     let node = world::start(dir.path()).await;

@@ -296,6 +296,7 @@ fn an_allowlist_judges_the_host_that_receives_the_data() {
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn a_setting_is_judged_by_what_it_is_for() {
     let (unknown, corp) = ("?", "*.corp.example");
     let cases: [(&str, &str, &str, &[&str]); 19] = [

@@ -158,6 +158,10 @@ fn sorted(selection: &Selection<'_>) -> Vec<Uid> {
 }
 
 #[test]
+#[expect(
+    clippy::too_many_lines,
+    reason = "one comparison for each kind of question"
+)]
 fn the_catalog_answers_as_a_scan_of_the_rows_does() {
     let mut states = BTreeSet::new();
     for seed in 0..4 {

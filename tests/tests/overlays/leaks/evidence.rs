@@ -317,6 +317,7 @@ async fn a_revision_that_sends_its_counts_elsewhere_does_not_pass() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::too_many_lines, reason = "one scenario")]
 async fn a_team_cannot_label_itself_into_an_exception_and_sees_only_its_own_evidence() {
     let server = Server::start(&["--require-tokens"]);
     let admin = server.cli().with_token(

@@ -281,6 +281,7 @@ fn counted_plainly(
 }
 
 #[test]
+#[expect(clippy::too_many_lines, reason = "one sequence of changes")]
 fn cached_statuses_equal_recomputed_ones() {
     const LIMIT_MS: u64 = 60_000;
     let mut draw = Draw(5);
