@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator
 
 import yaml
 
-from .configs import Config, without_port
+from .configs import Config, with_own_port
 from .exports import Export
 from .ledger import Ledger
 from .site import Site
@@ -58,7 +58,7 @@ class Agent:
                 command, stdout=log, stderr=log, env=self.env, cwd=self.directory, process_group=0
             )
         try:
-            await self._register()
+            await self._register(process)
             yield
         finally:
             await stop(process)
@@ -80,8 +80,8 @@ class Agent:
 
     def _supervisor_config(self, attributes: dict[str, str]) -> str:
         # Without a family's config, a collector would open the shared port 8888. The second file overrides the first.
-        storage, quiet = self.directory / "supervisor", self.directory / "quiet.yaml"
-        quiet.write_text(json.dumps(without_port({})))
+        storage, port = self.directory / "supervisor", self.directory / "port.yaml"
+        port.write_text(json.dumps(with_own_port({})))
         return self.site.server.cli(
             "supervisor-config",
             "--version=0.158",
@@ -89,14 +89,16 @@ class Agent:
             f"--executable={self.site.collector}",
             f"--storage={storage}",
             f"--apply-timeout={self.site.timing.apply_timeout_s}s",
-            *(f"--collector-arg=--config={file}" for file in (quiet, storage / "effective.yaml")),
+            *(f"--collector-arg=--config={file}" for file in (port, storage / "effective.yaml")),
             *(f"--attribute={key}={value}" for key, value in attributes.items()),
         )
 
-    async def _register(self) -> None:
+    async def _register(self, supervisor: subprocess.Popen[bytes]) -> None:
         async with asyncio.timeout(START_S):
             while True:
                 await asyncio.sleep(1)
+                if supervisor.poll() is not None:
+                    raise RuntimeError(f"the Supervisor ended: {(self.directory / 'supervisor.log').read_text()}")
                 listed = await self.site.call("AgentService/ListAgents", selector=f"host.name = {self.name}")
                 if listed.get("agents"):
                     break

@@ -69,9 +69,10 @@ def base(name: str) -> Config:
     return dict(yaml.safe_load((Path(__file__).parent / "bases" / f"{name}.yaml").read_text()))
 
 
-def without_port(config: Config) -> Config:
-    """Turns off the collector's Prometheus endpoint, because all collectors would compete for its port."""
-    return merged(config, {"service": {"telemetry": {"metrics": {"readers": []}}}})
+def with_own_port(config: Config) -> Config:
+    """Moves the collector's Prometheus endpoint to its own address, because all collectors share the default one."""
+    reader = {"pull": {"exporter": {"prometheus": {"host": "${env:HOST_IP}", "port": 8888}}}}
+    return merged(config, {"service": {"telemetry": {"metrics": {"readers": [reader]}}}})
 
 
 def merged(config: Config, edit: Config) -> Config:

@@ -7,7 +7,7 @@ from typing import Any
 
 import yaml
 
-from .configs import Config, without_port
+from .configs import Config, with_own_port
 from .site import Site
 
 Rollout = dict[str, Any]
@@ -46,7 +46,7 @@ class Family:
                 "name": role,
                 "selector": f"trial = {self.name}, role = {role}",
                 "after": list(configs)[:place],
-                "config": yaml.safe_dump(without_port(config), sort_keys=False),
+                "config": yaml.safe_dump(with_own_port(config), sort_keys=False),
             }
             for place, (role, config) in enumerate(configs.items())
         ]
