@@ -12,7 +12,6 @@ use proto::api::CollectorError;
 use proto::store::Link;
 use proto::uid::Uid;
 use proto::wire::Encoded;
-use state::Rising;
 
 use super::queries::Scope;
 use crate::local::Node;

@@ -282,7 +282,7 @@ async fn dispatch(
         Coverage(args) => coverage::run(args, &connect().await?, out).await,
         Notifications(command) => notifications::run(command, &connect().await?, out).await,
         Rollout(rollouts::Command::Verify(args)) => certificate::verify(&args, out),
-        Rollout(command) => rollouts::run(command, &connect().await?, out).await,
+        Rollout(command) => Box::pin(rollouts::run(command, &connect().await?, out)).await,
         Freeze(command) => freeze::run(command, &connect().await?, out).await,
         Pin(command) => pin::run(command, &connect().await?, out).await,
         Tokens(command) => tokens::run(command, &connect().await?, out).await,
