@@ -24,7 +24,7 @@ Case = TypeVar("Case")
 Result = TypeVar("Result")
 
 # Between the starts of two trials. Starting a collector costs more than running it.
-STAGGER_S = 2
+STAGGER_S = 7
 ATTEMPTS = 2
 
 
@@ -43,7 +43,7 @@ def arguments() -> argparse.Namespace:
     add("--interval", type=int, default=5, metavar="S", help="between the collectors' exports (%(default)s)")
     add("--scrape", type=int, metavar="S", help="replaces the bases' scrape interval")
     add("--batch", type=int, metavar="S", help="replaces the bases' batch timeout")
-    add("--apply-timeout", type=int, default=15, metavar="S", help="of the Supervisors (%(default)s)")
+    add("--apply-timeout", type=int, default=25, metavar="S", help="of the Supervisors (%(default)s)")
     add("--parallel", type=int, metavar="N", help="trials at a time (30, or 12 with --table)")
     add("--record", type=Path, metavar="DIR", help="write each mutant's configs and exports there, for a replay")
     add("--json", type=Path, metavar="FILE", help="write every result there, with its rollout")

@@ -19,6 +19,7 @@ from .site import Site
 from .sources import Source
 from .traffic import Sender
 
+NICE = shutil.which("nice") or "nice"
 START_S = 180
 STOP_S = 30
 
@@ -34,7 +35,8 @@ class Agent:
     @property
     def env(self) -> dict[str, str]:
         paths = {"LOGS": str(self.logs), "STATE": str(self.directory / "state")}
-        return {**paths, "HOST_IP": self.address, "HOST": self.name, "VENDOR_KEY": "not-a-key"}
+        # With more threads, Go spends most of a nearly idle collector's CPU time on waking them.
+        return {**paths, "GOMAXPROCS": "1", "HOST_IP": self.address, "HOST": self.name, "VENDOR_KEY": "not-a-key"}
 
     @property
     def exports(self) -> list[Export]:
@@ -52,7 +54,8 @@ class Agent:
         config = self.directory / "supervisor.yaml"
         config.write_text(await asyncio.to_thread(self._supervisor_config, {"host.name": self.name, **attributes}))
 
-        command = [str(self.site.server.programs.interop / "opampsupervisor"), f"--config={config}"]
+        # The backends and senders share one thread, which a hundred collectors would otherwise starve.
+        command = [NICE, "-n", "5", str(self.site.server.programs.interop / "opampsupervisor"), f"--config={config}"]
         with (self.directory / "supervisor.log").open("w") as log:
             process = subprocess.Popen(
                 command, stdout=log, stderr=log, env=self.env, cwd=self.directory, process_group=0

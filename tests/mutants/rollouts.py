@@ -66,7 +66,7 @@ class Family:
             while state(rollout := await self.rollout()) != "COMPLETED":
                 if state(rollout) in STOPPED:
                     raise RuntimeError(f"the rollout of the base stopped: {rollout.get('cause')}")
-                await asyncio.sleep(2)
+                await asyncio.sleep(5)
 
 
 def state(rollout: Rollout) -> str:

@@ -16,7 +16,7 @@ from .sources import Source
 WANDER = 0.4
 BURST_EVERY_S = 120
 # How often an SDK exports each signal.
-EXPORT_S = {"logs": 1, "traces": 2, "metrics": 5}
+EXPORT_S = {"logs": 2, "traces": 3, "metrics": 5}
 BATCH_RECORDS = 256
 RETRIED = (429, 502, 503, 504)
 RETRY_FOR_S = 60

@@ -42,12 +42,12 @@ class Watch:
     async def follow(self, family: Family, timing: Timing) -> None:
         while self.ended_s < self.opened_s + timing.observation_s * (1 if self.results else LONGEST):
             self._see(await family.rollout())
-            await asyncio.sleep(2 if self.applied_s else 0.5)
+            await asyncio.sleep(1 if not self.applied_s else 8 if self.results else 3)
             self.ended_s = time.time()
 
     def _see(self, rollout: Rollout) -> None:
         self.last = rollout
-        if rollouts.members(rollout, "waiting") < rollouts.members(rollout, "members"):
+        if rollouts.members(rollout, "waiting", "pendingPickup") < rollouts.members(rollout, "members"):
             self.offered_s = self.offered_s or time.time()
         if rollouts.members(rollout, "soaking", "converged", "unhealthy", "drifted", "flowLost"):
             self.applied_s = self.applied_s or time.time()
@@ -97,8 +97,8 @@ class Trial:
         senders = await asyncio.gather(*(it.feed(sources, f"{self.seed} {place}", tasks) for place, it in agents))
 
         steady_s = time.time()
+        await asyncio.sleep(self.site.timing.baseline_s)
         await self.family.wait_until_stable()
-        await asyncio.sleep(steady_s + self.site.timing.baseline_s - time.time())
         return [*senders[0], *senders[1]], steady_s
 
     async def _run_mutant(self, config: Config) -> Watch:
@@ -112,10 +112,13 @@ class Trial:
         starts = [it["start_ms"] / 1000 for it in self.canary.exports if it["start_ms"] > 1000 * watch.opened_s]
         has_started = bool(starts) and not watch.has_crashed
 
+        control = Window(self.control.ledger, steady_s + SETTLE_S, watch.ended_s - in_flight_s)
+        if not watch.offered_s or not control.is_punctual(in_flight_s):
+            raise RuntimeError("the base was not steady, so the machine is too busy: lower --parallel")
+
         found = truth.Truth(differences=["the collector did not run the mutant"])
         if has_started:
             before = Window(self.canary.ledger, steady_s + SETTLE_S, watch.opened_s - in_flight_s, cutoff_s=starts[0])
-            control = Window(self.control.ledger, steady_s + SETTLE_S, watch.ended_s - in_flight_s)
             after = Window(self.canary.ledger, starts[0] + SETTLE_S, watch.ended_s - in_flight_s)
             found = truth.compare([before, control], after, restart_s=before.end_s)
 

@@ -31,6 +31,9 @@ class Window:
     def records(self) -> Iterator[Record]:
         return (it for it in self.ledger.records if self.start_s <= it.sent_s < self.end_s)
 
+    def is_punctual(self, within_s: float) -> bool:
+        return all(at - it.sent_s < within_s for it in self.records() for _, at in it.arrivals)
+
 
 @dataclass(frozen=True)
 class Harm:

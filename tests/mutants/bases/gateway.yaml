@@ -9,7 +9,7 @@ receivers:
 processors:
   memory_limiter: {check_interval: 1s, limit_mib: 400}
   probabilistic_sampler: {sampling_percentage: 60}
-  batch: {timeout: 1s, send_batch_size: 2048}
+  batch: {timeout: 3s, send_batch_size: 2048}
 connectors:
   routing:
     error_mode: ignore

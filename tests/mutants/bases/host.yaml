@@ -43,7 +43,7 @@ processors:
     error_mode: ignore
     log_conditions:
       - log.severity_number > 0 and log.severity_number < 9
-  batch: {timeout: 1s, send_batch_size: 1024}
+  batch: {timeout: 3s, send_batch_size: 1024}
 exporters:
   otlp_http:
     endpoint: http://${env:HOST_IP}:9000

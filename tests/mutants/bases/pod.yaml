@@ -45,7 +45,7 @@ processors:
       - span.attributes["http.route"] == "/healthz"
     log_conditions:
       - log.severity_text == "DEBUG"
-  batch: {timeout: 1s, send_batch_size: 512, send_batch_max_size: 1024}
+  batch: {timeout: 3s, send_batch_size: 512, send_batch_max_size: 1024}
 exporters:
   otlp_http:
     endpoint: http://${env:HOST_IP}:9000
