@@ -3,6 +3,7 @@
 import argparse
 import asyncio
 import dataclasses
+import gc
 import json
 import tempfile
 import traceback
@@ -44,7 +45,7 @@ def arguments() -> argparse.Namespace:
     add("--scrape", type=int, metavar="S", help="replaces the bases' scrape interval")
     add("--batch", type=int, metavar="S", help="replaces the bases' batch timeout")
     add("--apply-timeout", type=int, default=25, metavar="S", help="of the Supervisors (%(default)s)")
-    add("--parallel", type=int, metavar="N", help="trials at a time (30, or 12 with --table)")
+    add("--parallel", type=int, metavar="N", help="trials at a time (24, or 12 with --table)")
     add("--record", type=Path, metavar="DIR", help="write each mutant's configs and exports there, for a replay")
     add("--json", type=Path, metavar="FILE", help="write every result there, with its rollout")
     return parser.parse_args()
@@ -80,7 +81,7 @@ async def run_mutants(place: Site, options: argparse.Namespace) -> dict[str, Any
             (options.record / f"{outcome.name}.json").write_text(json.dumps(recording, separators=(",", ":")) + "\n")
         return outcome
 
-    outcomes, not_run = await run_all(options.seeds, options.parallel or 30, run)
+    outcomes, not_run = await run_all(options.seeds, options.parallel or 24, run)
     score = Score(outcomes)
     print(f"\n{score.report()}")
     listed = [{"verdict": it.truth.verdict, "grade": it.grade, **dataclasses.asdict(it)} for it in outcomes]
@@ -106,7 +107,10 @@ async def main(options: argparse.Namespace) -> bool:
     if Path("/proc/net/route").read_text().splitlines()[1:]:
         raise SystemExit("This network has routes. Use scripts/mutants, which makes one with only loopback.")
 
+    # The ledgers hold millions of objects, and each full collection stalls all backends.
+    gc.set_threshold(200_000, 50, 1000)
     asyncio.get_running_loop().set_default_executor(ThreadPoolExecutor(32))
+
     timing = Timing(options.interval, options.apply_timeout, Tuning(options.scrape, options.batch))
     with tempfile.TemporaryDirectory(prefix="muster-mutants-") as work:
         async with site.opened(Path(work), timing) as place:
