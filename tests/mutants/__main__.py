@@ -29,9 +29,10 @@ STAGGER_S = 7
 ATTEMPTS = 2
 
 
-def seeds(text: str) -> range:
-    first, _, last = text.partition("..")
-    return range(int(first), int(last or first) + 1)
+def seeds(text: str) -> list[int]:
+    """Such as `1..30` or `4,7..9`."""
+    ranges = (part.partition("..") for part in text.split(","))
+    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
 
 
 def arguments() -> argparse.Namespace:
