@@ -67,11 +67,7 @@ pub async fn promote(
 
 /// Whether the rollout has paused for a difference. An overlay's goes on running while one of its families has.
 fn has_question(documents: &Documents, id: &str) -> bool {
-    let asks = |it: &store::Rollout| {
-        let mut reasons = it.reasons().into_iter();
-        it.state() == store::RolloutState::Paused
-            && reasons.any(|it| it.kind() == api::ReasonKind::Unexplained)
-    };
+    let asks = |it: &store::Rollout| it.question().is_some();
 
     let Some(named) = documents.rollouts.get(id).map(|it| &*it.value) else {
         return false;

@@ -47,6 +47,8 @@ pub(super) struct Rules<'a> {
     pub sample: Vec<&'a Balance>,
     /// Otherwise too much time has passed since the baseline to compare rates with it.
     pub is_recent: bool,
+    /// Otherwise no wave waits for what could only ask.
+    pub may_ask: bool,
 }
 
 #[derive(Debug, Default)]
@@ -120,6 +122,11 @@ impl Comparison {
     }
 }
 
+/// Whether a wave waits for a stream that the edit has not touched. It does not for a sparse one.
+fn is_worth_waiting(traffic: &Traffic, patience_seconds: f32) -> bool {
+    patience_seconds <= UNTOUCHED_WAIT_SECONDS_MAX && traffic.rate.mean * 60.0 >= ITEMS_MIN
+}
+
 /// Whether two rates differ by enough to state it.
 fn is_notable(before: f32, after: f32) -> bool {
     (after - before).abs() > NOTABLE * before
@@ -191,7 +198,7 @@ impl Pair<'_> {
         });
         let pauses = Vec::from_iter(pauses);
         let [usual, long] =
-            [0.5, 0.9].map(|share| quantile(pauses.iter().copied(), share).unwrap_or(0.0) as f32);
+            [0.75, 0.9].map(|share| quantile(pauses.iter().copied(), share).unwrap_or(0.0) as f32);
 
         // A few peers with long pauses make it wait longer, but do not keep it from being judged.
         (SILENT_PAUSES * own.pause_seconds.max(usual))

@@ -56,6 +56,7 @@ pub fn flow(wave: &Wave) -> Report {
             .filter_map(|it| it.balance_before.as_ref())
             .collect(),
         is_recent: !wave.has_passed,
+        may_ask: wave.may_ask,
     };
     let common = commonly_known(wave);
     let mut members = Vec::from_iter(

@@ -152,6 +152,18 @@ impl Difference {
         {
             write!(f, ", {part}")?;
         }
+
+        // If the load has changed too, the rates alone hide what a route or a filter does.
+        let shares = [before / self.input[0], after / self.input[1]];
+        let is_comparable =
+            self.before.is_some() && shares.iter().all(|it| it.is_normal() && *it <= 1.0);
+        if is_comparable
+            && describe_change(self.input, "").is_some()
+            && describe_change(shares, "").is_some()
+        {
+            let (then, now) = (share(before, self.input[0]), share(after, self.input[1]));
+            write!(f, " ({now} of the input, {then} before)")?;
+        }
         Ok(())
     }
 }

@@ -417,7 +417,7 @@ fn a_route_to_another_exporter_is_stated_and_one_to_nowhere_asks() {
 
     let mut urgent = leaking();
     urgent.wave.may_ask = false;
-    urgent.is(Stated, &shown);
+    urgent.is(Stated, &["logs to vendor.example"]);
 
     let mut promoted = leaking();
     promoted

@@ -167,14 +167,18 @@ impl Reporter {
     }
 
     pub fn read(&self, agent: &mut Agent) {
+        agent.progress = Progress::Running {
+            offered_ms: self.totals.start_ms,
+            applied_ms: self.totals.start_ms,
+        };
+        if agent.usage.last() == self.series.latest().as_ref() {
+            return;
+        }
+
         let configs = Configs {
             running: &self.config.ends,
             written: &self.config.ends,
             version: self.version,
-        };
-        agent.progress = Progress::Running {
-            offered_ms: self.totals.start_ms,
-            applied_ms: self.totals.start_ms,
         };
         agent.usage = self.series.recent().collect();
         agent.episodes = Some(self.series.episodes().clone());

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    CONFIRM_SECONDS, NOTABLE, Pair, UNTOUCHED_WAIT_SECONDS_MAX, WAIT_SECONDS_MAX, is_notable,
-};
+use super::{CONFIRM_SECONDS, NOTABLE, Pair, WAIT_SECONDS_MAX, is_notable, is_worth_waiting};
 use crate::evidence::{Difference, DifferenceKind, DifferenceResult};
 use crate::usage::balance::{Balance, Destination};
 use crate::usage::components::Signal;
@@ -138,9 +136,25 @@ impl<'a> Pair<'a> {
         found.any(|it| kinds.contains(&it.kind) && !it.is_within_variation && is_before(it))
     }
 
+    /// Whether the edit has changed its sources by enough to show in its own rate, and that has followed.
+    fn follows_sources(&self, before: &Destination, after: &Destination) -> bool {
+        let sources = self.found.differences.iter().filter(|it| {
+            let is_own = it.after.is_none() || after.sources.contains(&it.name);
+            it.kind == DifferenceKind::Source && is_own && !it.is_within_variation
+        });
+        let change: f64 = sources
+            .map(|it| it.after.unwrap_or_default() - it.before.unwrap_or_default())
+            .sum();
+
+        let (usual, rate) = (before.traffic.rate.mean, after.traffic.rate.mean);
+        is_notable(usual, usual + change as f32)
+            && is_notable(usual, rate)
+            && (change > 0.0) == (rate > usual)
+    }
+
     /// Whether its rate has changed because of the edit.
     fn has_changed(&mut self, before: &Destination, after: &Destination) -> bool {
-        use DifferenceKind::{Filter, Repeated, Source, Undelivered};
+        use DifferenceKind::{Filter, Repeated, Undelivered};
 
         let (usual, rate) = (before.traffic.rate, after.traffic.rate.mean);
         let is_stalled = after.traffic.records == 0.0 && after.has_queued;
@@ -168,7 +182,7 @@ impl<'a> Pair<'a> {
         let has_cause = is_rerouted
             || self.follows(before, after, &[Filter, Undelivered, Repeated])
             || is_touched && is_clear;
-        self.follows(before, after, &[Source]) || has_moved && has_cause
+        self.follows_sources(before, after) || has_moved && has_cause
     }
 
     /// For a destination that has got nothing since the update, although its sources have.
@@ -191,12 +205,11 @@ impl<'a> Pair<'a> {
             Some(&it.destination(&before.name)?.traffic)
         });
         let patience = patience + 2.0 * self.after.hold_seconds.floor();
-        let longest = if is_touched {
-            WAIT_SECONDS_MAX
-        } else {
-            UNTOUCHED_WAIT_SECONDS_MAX
+        let is_judged = match is_touched {
+            true => patience <= WAIT_SECONDS_MAX,
+            false => is_worth_waiting(&before.traffic, patience),
         };
-        if !self.is_own || patience > longest {
+        if !self.is_own || !is_judged {
             return None;
         }
         if self.age_seconds < patience {

@@ -16,8 +16,9 @@ const REMAINDER_MIN: f32 = 0.005;
 /// Where records went missing before, their share depends on the traffic. This much of the rest must be kept.
 const REMAINDER_KEPT: f32 = 2.0 / 3.0;
 
-/// A wave waits for the timing error of a remainder to fall below this share, but no longer than this.
-const ERROR_MAX: f32 = 0.02;
+/// A wave waits for a remainder to become clear if it is over this part of its timing error, which is what records on
+/// their way usually amount to. It waits no longer than this, and four times as long as they take.
+const USUAL_ERROR: f32 = 1.0 / 6.0;
 const REMAINDER_SECONDS_MAX: f32 = 170.0;
 
 impl<'a> Pair<'a> {
@@ -63,8 +64,8 @@ impl<'a> Pair<'a> {
                 Some(before) if before.settings == after.settings => {
                     self.judge_unedited(before, after)
                 }
-                Some(before) => ((after.kept.mean - before.kept.mean).abs()
-                    > 0.005 * before.kept.mean)
+                Some(before) => self
+                    .has_new_share(before, after)
                     .then_some(DifferenceResult::Stated),
                 None => (after.kept.mean != 1.0 || is_filter(&after.id))
                     .then_some(DifferenceResult::Stated),
@@ -93,6 +94,14 @@ impl<'a> Pair<'a> {
         for destination in &self.after.destinations {
             self.check_declared(destination);
         }
+    }
+
+    /// For an edited filter. One that only has other sources than before must also be beyond its own variation.
+    fn has_new_share(&self, before: &Filter, after: &Filter) -> bool {
+        let [old, new] =
+            [self.before, self.after].map(|it| it.sources.iter().map(|source| &source.id));
+        let may_be_noise = !old.eq(new) && before.kept.contains(after.kept.mean);
+        (after.kept.mean - before.kept.mean).abs() > 0.005 * before.kept.mean && !may_be_noise
     }
 
     fn filter_difference(&self, before: Option<&Filter>, after: Option<&Filter>) -> Difference {
@@ -221,7 +230,9 @@ impl<'a> Pair<'a> {
             false => {
                 let has_time =
                     self.age_seconds < REMAINDER_SECONDS_MAX + 4.0 * self.after.hold_seconds;
-                self.found.awaits_records |= after.error > ERROR_MAX && has_time;
+                self.found.awaits_records |= self.rules.may_ask
+                    && after.share - usual > USUAL_ERROR * after.error
+                    && has_time;
                 return;
             }
         };

@@ -1,9 +1,10 @@
 //! What each receiver accepts, and how many copies of it the config makes.
 
 use super::{
-    FALL_SECONDS, Pair, SILENT_PAUSES, UNTOUCHED_WAIT_SECONDS_MAX, WAIT_SECONDS_MAX, is_notable,
+    FALL_SECONDS, Pair, SILENT_PAUSES, WAIT_SECONDS_MAX, is_beyond_chance, is_notable,
+    is_worth_waiting,
 };
-use crate::evidence::{Difference, DifferenceKind, DifferenceResult};
+use crate::evidence::{Difference, DifferenceKind, DifferenceResult, ITEMS_MIN};
 use crate::usage::balance::Source;
 
 impl<'a> Pair<'a> {
@@ -115,7 +116,10 @@ impl<'a> Pair<'a> {
             false => self.judge_fall(before, after).filter(|_| is_touched),
         };
         let is_explained = before.schedule != after.schedule;
-        let is_stated = is_edited && is_notable(usual.mean, rate);
+        let is_enough = usual.mean.max(rate) * self.age_seconds >= ITEMS_MIN
+            || is_explained
+            || before.period_seconds > 0.0;
+        let is_stated = is_edited && is_notable(usual.mean, rate) && is_enough;
         if result.is_some() || is_stated {
             self.found.differences.push(Difference {
                 result: result.unwrap_or(DifferenceResult::Stated),
@@ -150,7 +154,7 @@ impl<'a> Pair<'a> {
             return (patience <= WAIT_SECONDS_MAX).then(|| self.after_seconds(patience, result));
         }
 
-        if !is_steady || patience > UNTOUCHED_WAIT_SECONDS_MAX {
+        if !is_steady || !is_worth_waiting(&before.traffic, patience) {
             return None;
         }
         if self.age_seconds < patience {
@@ -186,7 +190,7 @@ impl<'a> Pair<'a> {
         };
         let is_clear = rate < floor
             && patience <= WAIT_SECONDS_MAX
-            && super::is_beyond_chance((usual.mean - rate) * seconds, usual.mean * seconds);
+            && is_beyond_chance((usual.mean - rate) * seconds, usual.mean * seconds);
         is_clear.then(|| self.after_seconds(seconds, DifferenceResult::Asks))
     }
 }

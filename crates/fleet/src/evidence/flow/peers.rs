@@ -1,7 +1,7 @@
 //! What the other sampled agents show about a member's difference.
 
 use crate::evidence::{Agent, Difference, DifferenceKind, Wave};
-use crate::usage::balance::{Balance, SignalBalance, Traffic};
+use crate::usage::balance::{Balance, Traffic};
 
 /// The traffic of the source or destination that a difference is about.
 fn traffic<'a>(balance: &'a Option<Balance>, difference: &Difference) -> Option<&'a Traffic> {
@@ -13,27 +13,29 @@ fn traffic<'a>(balance: &'a Option<Balance>, difference: &Difference) -> Option<
     }
 }
 
-/// Whether a member has the component, and records for it. Only some have the source of an add-on.
-pub(super) fn could_have(member: &Agent, difference: &Difference) -> bool {
-    let has_records = |balance: &SignalBalance| match difference.kind {
-        DifferenceKind::Filter => balance
-            .filter(&difference.name)
-            .is_some_and(|it| it.records > 0.0),
-        _ if difference.name.is_empty() => balance.input() > 0.0,
-        _ => balance
-            .source(&difference.name)
-            .is_some_and(|it| it.traffic.records > 0.0),
+/// Whether an agent that runs the revision has or had records for the component. Only some have the source of an add-on.
+pub(super) fn could_have(agent: &Agent, difference: &Difference) -> bool {
+    let has_records = |it: &Traffic| it.records > 0.0;
+    let Some(now) = agent
+        .balance
+        .as_ref()
+        .and_then(|it| it.signal(difference.signal))
+    else {
+        return false;
     };
 
     match difference.kind {
         DifferenceKind::Source | DifferenceKind::Destination => {
-            traffic(&member.balance_before, difference).is_some_and(Traffic::is_active)
+            traffic(&agent.balance_before, difference).is_some_and(Traffic::is_active)
+                || traffic(&agent.balance, difference).is_some_and(has_records)
         }
-        _ => member
-            .balance
-            .as_ref()
-            .and_then(|it| it.signal(difference.signal))
-            .is_some_and(has_records),
+        DifferenceKind::Filter => now
+            .filter(&difference.name)
+            .is_some_and(|it| it.records > 0.0),
+        _ if difference.name.is_empty() => now.input() > 0.0,
+        _ => now
+            .source(&difference.name)
+            .is_some_and(|it| has_records(&it.traffic)),
     }
 }
 

@@ -18,8 +18,8 @@ use crate::usage::wiring::{Processor, Receiver, SignalWiring, combine, fingerpri
 const TRANSIT_SECONDS: f32 = 0.2;
 const RETRY_SECONDS: f32 = 3.0;
 
-/// Within a batch's time, records can come at this many times the highest rate that a whole span has had.
-const BURST: f32 = 2.0;
+/// For this long, records can come at twice the highest rate that a whole span has had.
+const BURST_SECONDS: f32 = 10.0;
 
 /// What an agent runs.
 #[derive(Clone, Copy)]
@@ -347,8 +347,8 @@ impl Reader<'_> {
                 .period_seconds
                 .max(it.traffic.pause_seconds - self.pipeline.interval_seconds);
             let is_recent = queued > 0 || it.traffic.silent_seconds < transit_seconds;
-            f32::from(is_recent)
-                * (BURST * ceiling.min(4.0 * mean) * transit_seconds + mean * burst_seconds)
+            let peak_seconds = transit_seconds + transit_seconds.min(BURST_SECONDS);
+            f32::from(is_recent) * (ceiling.min(4.0 * mean) * peak_seconds + mean * burst_seconds)
         };
 
         let is_uncounted =

@@ -150,7 +150,7 @@ impl<'a> Network<'a> {
             exporters: own.into_iter().map(|id| (id, 1)).collect(),
         };
 
-        for connector in pipeline.connectors(Kind::Exporter) {
+        for connector in BTreeSet::from_iter(pipeline.connectors(Kind::Exporter)) {
             let mut next = self.joined(Kind::Receiver, connector);
             next.retain(|to| self.forwards(at, *to));
 
@@ -197,13 +197,13 @@ impl<'a> Network<'a> {
     fn follow_back(&self, at: usize) -> Feed<'a> {
         let pipeline = self.pipelines[at];
         let mut feed = Feed::default();
-        for id in pipeline.ends(Kind::Receiver) {
+        for id in BTreeSet::from_iter(pipeline.ends(Kind::Receiver)) {
             let settings = Settings::of(self.config, Kind::Receiver, id);
             feed.receivers.insert(id);
             feed.all = combine(feed.all, [settings.fingerprint()]);
         }
 
-        for id in pipeline.connectors(Kind::Receiver) {
+        for id in BTreeSet::from_iter(pipeline.connectors(Kind::Receiver)) {
             let settings = Settings::of(self.config, Kind::Connector, id);
             let own = settings.fingerprint();
             for from in self.joined(Kind::Exporter, id) {

@@ -45,8 +45,11 @@ pub fn fingerprint<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u32 {
 
 /// Adds one member to the fingerprint of a set, whose order does not matter. The empty set has 0.
 pub fn combine<const N: usize>(set: u32, member: [u32; N]) -> u32 {
-    let parts = member.map(u32::to_be_bytes);
-    set.wrapping_add(fingerprint(parts.iter().map(|it| &it[..])))
+    // The parts are hashes already, so they only have to be mixed.
+    let mix = |hash: u64, part: u32| {
+        (hash.rotate_left(29) ^ u64::from(part)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    };
+    set.wrapping_add((member.into_iter().fold(1, mix) >> 32) as u32)
 }
 
 /// A duration as a config has it, or in nanoseconds as some collectors report it.
