@@ -139,8 +139,12 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
         .ok(&["rollout", "rollback", FAMILY, "--reason", "test"]);
     eventually_blocking(ROLLOUT, "the repair", || {
         let detail = site.agent("web-1");
+        // The loss is still recent, but has ended.
+        let conditions = detail["agent"]["conditions"].as_array().unwrap();
+        let has_ended = |it: &Value| it.as_str().unwrap().contains(", and none for ");
         let is_well = causes(&detail["collector_errors"]).is_empty()
-            && detail["agent"]["conditions"] == json!([]);
+            && conditions.len() == 1
+            && conditions.iter().all(has_ended);
         holds(
             is_well && detail["agent"]["state"] == "converged",
             &detail["agent"],
