@@ -197,8 +197,12 @@ impl Pair<'_> {
             (it.rate.mean * pause >= ITEMS_MIN).then_some(f64::from(pause))
         });
         let pauses = Vec::from_iter(pauses);
-        let [usual, long] =
-            [0.75, 0.9].map(|share| quantile(pauses.iter().copied(), share).unwrap_or(0.0) as f32);
+
+        // Pauses that differ between agents follow no schedule, so the next one may be much longer.
+        let [usual, long] = [0.75, 0.9].map(|share| {
+            let pause = quantile(pauses.iter().copied(), share).unwrap_or(0.0) as f32;
+            pause + (pause - own.pause_seconds).max(0.0)
+        });
 
         // A few peers with long pauses make it wait longer, but do not keep it from being judged.
         (SILENT_PAUSES * own.pause_seconds.max(usual))

@@ -128,6 +128,13 @@ impl Agent {
         !is_burst && latest.queue_fill > 2.0 * baseline.mean.queue_fill + QUEUE_NOISE
     }
 
+    /// A collector that sends more than before the update is short of capacity, and has not been slowed down.
+    fn sends_more(&self, usage: &[Usage]) -> bool {
+        let mut latest = usage.iter().rev().take(3);
+        self.baseline
+            .is_some_and(|before| latest.any(|it| it.sent > before.mean.sent))
+    }
+
     /// The status that a new episode causes. `had_trouble`: its component lost less before, but not nothing.
     fn judge_episode(
         &self,
@@ -151,7 +158,9 @@ impl Agent {
 
             _ if !episode.is_open => None,
             Fault::Lags if !self.is_falling_behind(usage) => None,
-            Fault::Lags if has_lasted(LASTING_SECONDS) => Some(Status::Failed(symptom)),
+            Fault::Lags if has_lasted(LASTING_SECONDS) && !self.sends_more(usage) => {
+                Some(Status::Failed(symptom))
+            }
             Fault::Lags => Some(Status::Collecting),
 
             // An exporter that has worked with this config is probably waiting for its backend. A rollback would drop its queue.

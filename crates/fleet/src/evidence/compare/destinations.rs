@@ -10,6 +10,9 @@ use crate::usage::components::Signal;
 /// The mix of signals moves the mean size of an exporter's records, so it takes a larger change to state that.
 const SHARED_BYTES_NOTABLE: f32 = 0.25;
 
+/// So many records must be missing after a filter that the edit has not changed.
+const SELECTED_RECORDS_MIN: f32 = 100.0;
+
 impl<'a> Pair<'a> {
     /// A new destination succeeds one that the edit has removed.
     pub(super) fn destination_before(&self, after: &Destination) -> Option<&'a Destination> {
@@ -204,6 +207,12 @@ impl<'a> Pair<'a> {
         let patience = self.patience(&before.traffic, |it| {
             Some(&it.destination(&before.name)?.traffic)
         });
+        // A filter may pass a few records in bursts, of which the baseline has seen only one.
+        let is_selective = before.route == after.route && !after.filters.is_empty();
+        let patience = match is_selective {
+            true => patience.max(SELECTED_RECORDS_MIN / before.traffic.rate.mean),
+            false => patience,
+        };
         let patience = patience + 2.0 * self.after.hold_seconds.floor();
         let is_judged = match is_touched {
             true => patience <= WAIT_SECONDS_MAX,

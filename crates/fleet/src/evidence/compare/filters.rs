@@ -10,6 +10,9 @@ use crate::usage::episodes::PERSISTS_SECONDS;
 /// A filter with sparse input is judged by its first records after this long.
 const SETTLE_SECONDS: f32 = 145.0;
 
+/// Four exports at the default interval, of which the first does not count.
+const NEAR_FLOOR_SECONDS: f32 = 235.0;
+
 /// Counters are read one after the other, so even an idle collector's need not add up exactly.
 const REMAINDER_MIN: f32 = 0.005;
 
@@ -134,11 +137,15 @@ impl<'a> Pair<'a> {
         let is_large = missing >= NOTABLE * expected && self.rules.is_recent;
         let is_excused = self.is_declared(&after.id, after.kept.mean)
             || self.is_within_declared_share(after.kept.mean);
+
+        // Its share varies with the traffic, so it takes longer to tell if it is near its floor.
+        let is_near = floor - after.kept.mean < before.kept.mean - floor;
+        let seconds = match is_near {
+            true => NEAR_FLOOR_SECONDS,
+            false => FALL_SECONDS,
+        };
         is_clear.then(|| match is_large && !is_excused {
-            true => self.after_seconds(
-                self.settle_seconds(after, FALL_SECONDS),
-                DifferenceResult::Asks,
-            ),
+            true => self.after_seconds(self.settle_seconds(after, seconds), DifferenceResult::Asks),
             false => DifferenceResult::Stated,
         })
     }
@@ -148,7 +155,7 @@ impl<'a> Pair<'a> {
         let seconds = if filter.is_settled {
             least
         } else {
-            SETTLE_SECONDS
+            least.max(SETTLE_SECONDS)
         };
         seconds + 2.0 * self.after.hold_seconds.floor()
     }

@@ -146,10 +146,11 @@ impl<'a> Pair<'a> {
         let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
         let patience = patience.max(SILENT_PAUSES * after.period_seconds);
         if is_touched {
-            let result = if is_steady {
-                DifferenceResult::Fails
-            } else {
-                DifferenceResult::Asks
+            let (result, patience) = match is_steady {
+                true => (DifferenceResult::Fails, patience),
+                false if is_pulled(after) => (DifferenceResult::Asks, patience),
+                // Its senders' pauses are not known yet.
+                false => (DifferenceResult::Asks, 2.0 * patience),
             };
             return (patience <= WAIT_SECONDS_MAX).then(|| self.after_seconds(patience, result));
         }
