@@ -128,11 +128,19 @@ impl Agent {
         !is_burst && latest.queue_fill > 2.0 * baseline.mean.queue_fill + QUEUE_NOISE
     }
 
-    /// A collector that sends more than before the update is short of capacity, and has not been slowed down.
-    fn sends_more(&self, usage: &[Usage]) -> bool {
-        let mut latest = usage.iter().rev().take(3);
-        self.baseline
-            .is_some_and(|before| latest.any(|it| it.sent > before.mean.sent))
+    /// An exporter that sends more than before the update is short of capacity, and has not been slowed down.
+    fn sends_more(&self, episode: &Episode) -> bool {
+        let Some((before, key)) = self.balance_before.as_ref().zip(episode.key.as_ref()) else {
+            return false;
+        };
+
+        let seconds = episode.to_ms.saturating_sub(episode.from_ms) as f64 / 1000.0;
+        let signal = before.signal(key.signal);
+        let mut destinations = signal.iter().flat_map(|it| &it.destinations);
+        destinations.any(|it| {
+            it.exporters.contains(&key.id)
+                && episode.passed > f64::from(it.traffic.rate.mean) * seconds
+        })
     }
 
     /// The status that a new episode causes. `had_trouble`: its component lost less before, but not nothing.
@@ -158,7 +166,7 @@ impl Agent {
 
             _ if !episode.is_open => None,
             Fault::Lags if !self.is_falling_behind(usage) => None,
-            Fault::Lags if has_lasted(LASTING_SECONDS) && !self.sends_more(usage) => {
+            Fault::Lags if has_lasted(LASTING_SECONDS) && !self.sends_more(episode) => {
                 Some(Status::Failed(symptom))
             }
             Fault::Lags => Some(Status::Collecting),
