@@ -159,10 +159,10 @@ fn folding_keeps_the_totals_and_shows_a_small_role_that_loses_data() {
 
 #[test]
 fn an_exporter_beyond_the_limit_of_components_is_unknown_and_not_zero() {
-    let exporters = Vec::from_iter((10..40).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
+    let exporters = Vec::from_iter((10..50).map(|n| format!("otlp/{n}: {{endpoint: h{n}}}")));
     let lines = edges(&[agent("f/a", &exporters.join(", "), Some(5))], &[], 99);
     assert_eq!(
-        [&lines[0], &lines[29]],
-        ["f/a > h10: 5 from 1/1", "f/a > h39: unknown from 0/1"]
+        [&lines[0], &lines[39]],
+        ["f/a > h10: 5 from 1/1", "f/a > h49: unknown from 0/1"]
     );
 }

@@ -40,7 +40,7 @@ pub(super) fn declare(
         put(&mut telemetry, &["bytes"], Value::Bool(true));
     }
 
-    file.set(&path, &[], telemetry)
+    file.set(&Path::of(["spec"]), &["telemetry"], telemetry)
 }
 
 fn is_on(telemetry: &Value) -> bool {
