@@ -170,6 +170,12 @@ async fn enrol(http: &mut Http, name: &str) -> Script {
     agent
 }
 
+/// The server may close a connection after one export.
+async fn post(server: &Server, path: &str, export: &[u8]) {
+    let mut http = Http::connect(server.opamp).await;
+    assert_eq!(http.post_to(path, export).await.status, 200);
+}
+
 async fn until_metric(api: SocketAddr, series: &str, expected: u64) {
     eventually(SOON, series, async || {
         let (_, page) = get(api, "/metrics").unwrap();
@@ -192,11 +198,11 @@ async fn run_collectors(server: &Server) {
         for (name, agent, totals) in &mut agents {
             if *name == "rejected" {
                 let logged = rejection(agent, minute);
-                assert_eq!(http.post_to("/v1/logs", &logged).await.status, 200);
+                post(server, "/v1/logs", &logged).await;
             }
             totals.add_minute(name, minute);
             let export = metrics(agent, totals, minute);
-            assert_eq!(http.post_to("/v1/metrics", &export).await.status, 200);
+            post(server, "/v1/metrics", &export).await;
         }
         let accepted = r#"muster_usage_samples_total{outcome="accepted"}"#;
         until_metric(server.api, accepted, minute * agents.len() as u64).await;

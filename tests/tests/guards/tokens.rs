@@ -126,7 +126,11 @@ async fn a_node_requires_tokens_whatever_its_gateway_says() {
         ..Default::default()
     }];
     let sent = [
-        upward::What::Hello(edge::Hello::default()),
+        upward::What::Hello(edge::Hello {
+            protocol: proto::protocol::LOWEST,
+            protocol_highest: proto::protocol::HIGHEST,
+            ..Default::default()
+        }),
         upward::What::Asks(edge::Asks { asks }),
     ];
     let sent = futures::stream::iter(sent.map(|what| edge::Upward { what: Some(what) }))
