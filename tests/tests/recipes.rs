@@ -1,7 +1,9 @@
 //! `muster add` and `muster rollout result` together with overlays and changed labels.
 
 use serde_json::json;
+use system_tests::manifest::plan;
 use system_tests::scene::{Scene, plans};
+use system_tests::wait::{SOON, eventually, holds};
 
 const CONFIG: &str = "
 receivers: {otlp: {protocols: {http: {endpoint: '127.0.0.1:4318'}}}}
@@ -81,8 +83,8 @@ async fn a_relabelled_agent_is_named_with_the_command_that_accepts_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_filter_is_declared_once_an_overlay_has_turned_metrics_on() {
-    const MASKING: &str = "{apiVersion: muster/v1, kind: Overlay, metadata: {name: pii}, \
-        spec: {sensitive: {action: mask, patterns: [email]}}}";
+    const COUNTING: &str = "{apiVersion: muster/v1, kind: Overlay, metadata: {name: pii}, \
+        spec: {sensitive: {action: count, patterns: [email]}}}";
     let scene = scene().await;
     let with_filter = || {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -97,15 +99,18 @@ async fn a_filter_is_declared_once_an_overlay_has_turned_metrics_on() {
     };
     assert_eq!(with_filter(), None);
 
-    scene.apply(MASKING);
-    scene.cli.ok(&[
-        "rollout",
-        "start",
-        "overlay/pii",
-        "--plan=quick",
-        "--yes",
-        "--wait",
-    ]);
+    // An enforced flow check would wait a minute for the first export, and so would `--wait`.
+    let wave = "size: 100%, gate: {checks: [{check: flow, observe: true}]}";
+    scene.apply(&plan("observing", &[wave], ""));
+    scene.apply(COUNTING);
+    let start = ["rollout", "start", "overlay/pii", "--plan=observing"];
+    scene.cli.ok(&[&start[..], &["--yes"]].concat());
+    eventually(SOON, "the overlay's revision", async || {
+        let family = scene.cli.json(&["families", "get", "edge"])["family"].take();
+        holds(family["stable"] == 3, &family)
+    })
+    .await;
+
     let declared = "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%}}}";
     assert_eq!(with_filter(), proto::yaml::parse(declared).ok());
 }
