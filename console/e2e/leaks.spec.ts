@@ -21,10 +21,13 @@ async function rollOut(page: Page, revision: string) {
 
 test('one page leads from where data leaks to a chart that falls to zero', async ({ page, server }) => {
   await server.simulate({ gateway: 1, agent: 1 }, 'agents: [{role: agent, does: [sensitive_data]}]')
-  const spec = 'telemetry: {interval: 1s}'
-  await server.apply(
-    [plan('quick'), family({ spec }), family({ name: 'edge', role: 'gateway', precedence: 200, spec })].join('---\n'),
-  )
+  const logs = {
+    spec: 'telemetry: {interval: 1s}',
+    exporter: 'otlp',
+    exporterSettings: '{endpoint: "backend.test:4317"}',
+  }
+  const edge = { ...logs, name: 'edge', role: 'gateway', precedence: 200 }
+  await server.apply([plan('quick'), family(logs), family(edge)].join('---\n'))
   await Promise.all([server.rollOut('logs', 'quick'), server.rollOut('edge', 'quick')])
   await page.goto('/leaks')
   await signIn(page, await server.operatorToken('editor'))
