@@ -1,6 +1,7 @@
 //! Every view of the fleet shows the same delivery status.
 
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use system_tests::cli::Cli;
@@ -11,6 +12,8 @@ use system_tests::wait::{SOON, eventually, holds};
 use crate::notifications::Receiver;
 
 const MINUTES: u64 = 8;
+/// On the server's clock. An export stays current for two and a half intervals, which must cover all the views.
+const LAST_INTERVAL: Duration = Duration::from_secs(20);
 /// What each agent's `otlp` receiver takes in a minute, in requests of 50 records.
 const RECORDS: u64 = 4_500;
 const REQUEST: u64 = 50;
@@ -195,6 +198,9 @@ async fn run_collectors(server: &Server) {
     }
 
     for minute in 1..=MINUTES {
+        if minute == MINUTES {
+            tokio::time::sleep(LAST_INTERVAL).await;
+        }
         for (name, agent, totals) in &mut agents {
             if *name == "rejected" {
                 let logged = rejection(agent, minute);
@@ -336,7 +342,7 @@ async fn assert_notifications(receiver: &Receiver, cli: &Cli) {
 #[tokio::test(flavor = "multi_thread")]
 async fn all_views_agree_on_five_backends_a_dead_source_and_a_sparse_one() {
     let receiver = Receiver::start(200).await;
-    let server = Server::start(&["--webhook-hosts", &receiver.host]);
+    let server = Server::start(&["--webhook-hosts", &receiver.host, "--agent-interval=1m"]);
     let cli = server.cli();
     run_collectors(&server).await;
 

@@ -100,8 +100,9 @@ async fn a_filter_is_declared_once_an_overlay_has_turned_metrics_on() {
     assert_eq!(with_filter(), None);
 
     // An enforced flow check would wait a minute for the first export, and so would `--wait`.
-    let wave = "size: 100%, gate: {checks: [{check: flow, observe: true}]}";
-    scene.apply(&plan("observing", &[wave], ""));
+    let gate = "gate: {checks: [{check: flow, observe: true}]}";
+    let [canary, all] = ["1", "100%"].map(|size| format!("size: {size}, {gate}"));
+    scene.apply(&plan("observing", &[&canary, &all], ""));
     scene.apply(COUNTING);
     let start = ["rollout", "start", "overlay/pii", "--plan=observing"];
     scene.cli.ok(&[&start[..], &["--yes"]].concat());
