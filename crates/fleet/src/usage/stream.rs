@@ -101,7 +101,8 @@ impl Spans {
 
     /// The sum of its spans' `per`.
     pub fn length(&self) -> f32 {
-        self.used().iter().map(|it| it.per).sum()
+        // An empty `sum` is -0.0, which would reach the API.
+        self.used().iter().fold(0.0, |sum, it| sum + it.per)
     }
 
     /// 0 if it has none.

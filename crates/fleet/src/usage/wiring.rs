@@ -1,7 +1,7 @@
 //! What a config says about the components that a collector counts: where each one's records go, and what comes before it.
 //!
 //! Two configs are compared by fingerprints, so that a baseline need not store one. A fingerprint ignores a component's
-//! name, and covers the extensions that its settings name.
+//! name, and covers the settings that Muster has delivered and the extensions that those name.
 
 mod paths;
 mod settings;
@@ -12,7 +12,7 @@ use otelconfig::model::{self, Config, Trait};
 use otelconfig::value::Value;
 
 use self::paths::{Network, Paths};
-use self::settings::Settings;
+use self::settings::{Documents, Settings};
 pub(super) use self::settings::{combine, fingerprint};
 use super::components::Signal;
 
@@ -84,7 +84,12 @@ pub struct Exporter {
 
 impl Wiring {
     pub fn of(config: &Value) -> Wiring {
-        let config = Config::of(config);
+        Wiring::on_host(config, config)
+    }
+
+    /// `running` is an agent's effective config, with its local files. `written` is what Muster has delivered.
+    pub fn on_host(running: &Value, written: &Value) -> Wiring {
+        let config = Config::of(running);
         let is_known = !config.hides_pipelines()
             && config.pipelines().count() <= PIPELINES_MAX
             && config.pipelines().all(|it| it.is_known());
@@ -96,10 +101,14 @@ impl Wiring {
             is_known,
             ..Wiring::default()
         };
-        let network = Network::of(config);
+        let configs = Documents {
+            running: config,
+            written: Config::of(written),
+        };
+        let network = Network::of(configs);
         for (at, pipeline) in network.pipelines().iter().enumerate() {
             if let Some(signal) = Signal::named(pipeline.signal()) {
-                wiring.signals[signal as usize].add_pipeline(config, &network, at);
+                wiring.signals[signal as usize].add_pipeline(configs, &network, at);
             }
         }
         wiring
@@ -111,7 +120,7 @@ impl Wiring {
 }
 
 impl SignalWiring {
-    fn add_pipeline(&mut self, config: Config<'_>, network: &Network<'_>, at: usize) {
+    fn add_pipeline(&mut self, configs: Documents<'_>, network: &Network<'_>, at: usize) {
         let pipeline = network.pipelines()[at];
         let (feed, paths) = (network.feed(at), network.paths(at));
         self.hold_seconds = self.hold_seconds.max(feed.hold_seconds);
@@ -120,7 +129,7 @@ impl SignalWiring {
         let receivers: BTreeSet<&str> = pipeline.ends(model::Kind::Receiver).collect();
         for id in receivers {
             if !model::Kind::Receiver.has(id, Trait::Inert) {
-                let settings = Settings::of(config, model::Kind::Receiver, id);
+                let settings = Settings::of(configs, model::Kind::Receiver, id);
                 let receiver = self.receivers.entry(id.to_owned());
                 receiver
                     .or_insert_with(|| Receiver::of(&settings))
@@ -143,7 +152,7 @@ impl SignalWiring {
         }
 
         for id in paths::backends(pipeline) {
-            let settings = Settings::of(config, model::Kind::Exporter, id);
+            let settings = Settings::of(configs, model::Kind::Exporter, id);
             let exporter = self.exporters.entry(id.to_owned()).or_default();
             exporter.target = settings.target();
             exporter.route = combine(exporter.route, [place, feed.connectors]);
@@ -156,13 +165,11 @@ impl SignalWiring {
 
 impl Receiver {
     fn of(settings: &Settings<'_>) -> Receiver {
-        let periods = settings.scrape_periods();
-        let bytes = Vec::from_iter(periods.iter().map(|it| it.to_be_bytes()));
         Receiver {
             settings: settings.fingerprint(),
             origin: settings.origin(),
-            schedule: fingerprint(bytes.iter().map(|it| &it[..])),
-            period_seconds: periods.into_iter().fold(0.0, f32::max),
+            schedule: settings.schedule(),
+            period_seconds: settings.period_seconds(),
             reads_files: model::Kind::Receiver.has(settings.id, Trait::KeepsPosition),
             ..Receiver::default()
         }

@@ -16,6 +16,8 @@ use crate::random::Random;
 #[derive(Clone)]
 struct Host {
     config: Value,
+    /// What its effective config has beyond that.
+    reported: Value,
     /// Logs by receiver.
     sources: Vec<(&'static str, u64)>,
     /// Of each scrape, and the seconds between two.
@@ -49,6 +51,7 @@ fn host() -> Host {
                 "metrics": {"receivers": ["host_metrics"], "processors": ["batch"], "exporters": ["otlp_http"]},
             }},
         }),
+        reported: json!({}),
         sources: vec![("otlp", 100), ("file_log/app", 850), ("file_log/audit", 50)],
         points: [76, 60],
         filters: vec![("filter/debug", 80)],
@@ -122,6 +125,8 @@ impl Process {
             .clone()
             .with(json!({"processors": {"batch": {"timeout": format!("{}s", timing.batch)}}}));
         collector.start(collector.totals.time_ms + 1_000, &host.config);
+        let running = host.clone().with(host.reported.clone());
+        collector.configure_on_host(&running.config, &host.config);
         Process {
             host,
             random: Random::new(seed),
@@ -282,6 +287,16 @@ impl Case {
 }
 
 use DifferenceResult::{Asks, Fails, Stated};
+
+#[test]
+fn a_value_that_only_the_effective_config_has_is_no_edit() {
+    let mut after = host().with_source("otlp", 20);
+    after.reported = json!({
+        "receivers": {"otlp": {"protocols": {"http": {"endpoint": "10.0.0.7:4318"}}}},
+        "exporters": {"otlp_http": {"endpoint": "https://agent-specific-text"}},
+    });
+    edit(after).is(Stated, &[]);
+}
 
 fn misspelt_glob() -> Host {
     let patch = json!({"receivers": {"file_log/audit": {"include": ["/var/log/audti.log"]}}});

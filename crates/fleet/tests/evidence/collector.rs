@@ -7,6 +7,7 @@ use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
 use fleet::usage::ends::Ends;
 use fleet::usage::series::{Export, Series, Totals};
 use fleet::usage::status::{self, Setup, State, Trouble};
+use fleet::usage::wiring::Wiring;
 use otelconfig::value::{Float, Value};
 use serde_json::Value as Json;
 
@@ -16,6 +17,8 @@ pub struct Reporter {
     pub totals: Totals,
     pub version: &'static str,
     config: Parsed,
+    /// With the written config, if the running one differs from it.
+    on_host: Option<(Wiring, Ends)>,
     layouts: Layouts,
     components: Vec<Counters>,
 }
@@ -82,6 +85,12 @@ impl Reporter {
             ends: Ends::of(&config),
             exporters: Exporters::of(&config),
         };
+    }
+
+    pub fn configure_on_host(&mut self, running: &Json, written: &Json) {
+        self.configure(running);
+        let [running, written] = [running, written].map(value);
+        self.on_host = Some((Wiring::on_host(&running, &written), Ends::of(&written)));
     }
 
     fn counters(&mut self, key: Key) -> &mut Counters {
@@ -175,9 +184,11 @@ impl Reporter {
             return;
         }
 
+        let on_host = self.on_host.as_ref();
         let configs = Configs {
+            wiring: on_host.map_or(&self.config.ends.wiring, |it| &it.0),
             running: &self.config.ends,
-            written: &self.config.ends,
+            written: on_host.map_or(&self.config.ends, |it| &it.1),
             version: self.version,
         };
         agent.usage = self.series.recent().collect();

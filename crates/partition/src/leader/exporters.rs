@@ -7,9 +7,11 @@ use fleet::desired_state::Desired;
 use fleet::queues::Exporters;
 use fleet::usage::balance::{self, Balance};
 use fleet::usage::ends::Ends;
+use fleet::usage::wiring::Wiring;
 use otelconfig::family::ConfigMap;
 use otelconfig::restart::abandoned_queues;
 use otelconfig::value::Value;
+use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::store;
 use proto::uid::Uid;
@@ -27,6 +29,8 @@ pub(super) struct Cache {
     configs: BTreeMap<Vec<u8>, Arc<Parsed>>,
     /// By the old and the new delivery hash.
     abandoned: BTreeMap<Vec<u8>, Vec<String>>,
+    /// By the key of an effective config and the delivery hash. Only sampled agents need these.
+    wirings: BTreeMap<(Arc<str>, Option<Digest>), Arc<Wiring>>,
 }
 
 #[derive(Default)]
@@ -61,18 +65,45 @@ impl Partition {
 
     /// As [`Partition::exporters_of`]. It reads the agent's record only if a config is not cached.
     pub fn configs(&self, uid: Uid) -> Option<Configs> {
-        let (effective, hash) = self.index.read().rows.get(&uid).map(|row| {
-            (
-                row.effective.clone(),
-                row.delivery.as_ref().map(|it| it.hash),
-            )
-        })?;
+        let (effective, hash) = self.config_keys(uid)?;
         let cached = |key: &[u8]| self.cached(key, || None);
         let written = hash.map_or_else(|| Some(Arc::default()), |it| cached(it.as_bytes()));
         match cached(effective.as_bytes()).zip(written) {
             Some((running, written)) => Some(Configs { running, written }),
             None => Some(self.exporters_of(&self.agent(uid).ok()??.1)),
         }
+    }
+
+    /// The key of an agent's effective config, and the hash of its last delivery.
+    fn config_keys(&self, uid: Uid) -> Option<(Arc<str>, Option<Digest>)> {
+        let columns = self.index.read();
+        let row = columns.rows.get(&uid)?;
+        let hash = row.delivery.as_ref().map(|it| it.hash);
+        Some((row.effective.clone(), hash))
+    }
+
+    fn wiring(&self, uid: Uid) -> Option<Arc<Wiring>> {
+        let key = self.config_keys(uid)?;
+        if let Some(cached) = self.exporters_cache().wirings.get(&key) {
+            return Some(cached.clone());
+        }
+
+        let (_, agent) = self.agent(uid).ok()??;
+        let delivered = agent.delivery.as_ref();
+        let written = delivered.and_then(|it| merged_config(&self.config_of(it)?));
+        let running = searchable_config(self, &agent).filter(|it| !it.is_null());
+        let wiring = Arc::new(Wiring::on_host(
+            running.as_ref().or(written.as_ref())?,
+            written.as_ref().unwrap_or(&Value::Null),
+        ));
+
+        // The record may be ahead of the row, and a config may not be readable yet.
+        let is_current = *key.0 == effective_key(&agent)
+            && key.1.as_ref().map(|it| &it.as_bytes()[..]) == delivered.map(|it| &it.hash[..]);
+        if is_current && written.is_some() == delivered.is_some() {
+            self.exporters_cache().wirings.insert(key, wiring.clone());
+        }
+        Some(wiring)
     }
 
     /// `None` if the agent sends no metrics, or has too many components.
@@ -87,7 +118,9 @@ impl Partition {
             .get("service.version")
             .unwrap_or_default()
             .to_owned();
+        let wiring = self.wiring(uid)?;
         let configs = balance::Configs {
+            wiring: &wiring,
             running: &running.ends,
             written: &written.ends,
             version: &version,
@@ -146,7 +179,12 @@ impl Partition {
             .exporters
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        if cache.configs.len().max(cache.abandoned.len()) > CACHED_MAX {
+        let sizes = [
+            cache.configs.len(),
+            cache.abandoned.len(),
+            cache.wirings.len(),
+        ];
+        if sizes.iter().any(|it| *it > CACHED_MAX) {
             *cache = Cache::default();
         }
         cache

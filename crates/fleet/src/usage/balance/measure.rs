@@ -12,7 +12,7 @@ use crate::usage::components::{COMPONENTS_MAX, Components, Key, Kind, Measured, 
 use crate::usage::ends::Ends;
 use crate::usage::series::Series;
 use crate::usage::stream::Level;
-use crate::usage::wiring::{Processor, Receiver, SignalWiring, combine, fingerprint};
+use crate::usage::wiring::{Processor, Receiver, SignalWiring, Wiring, combine, fingerprint};
 
 /// The time that a record takes through a collector that does not hold it, and the same with a request to retry.
 const TRANSIT_SECONDS: f32 = 0.2;
@@ -24,7 +24,9 @@ const BURST_SECONDS: f32 = 10.0;
 /// What an agent runs.
 #[derive(Clone, Copy)]
 pub struct Configs<'a> {
-    /// From the effective config, which hides the secrets and the agent's own values that the `written` one has.
+    /// See [`Wiring::on_host`].
+    pub wiring: &'a Wiring,
+    /// From its effective config, and from its last delivery.
     pub running: &'a Ends,
     pub written: &'a Ends,
     pub version: &'a str,
@@ -34,17 +36,16 @@ pub struct Configs<'a> {
 struct Reader<'a> {
     series: &'a Series,
     pipeline: &'a Components,
-    ends: &'a Ends,
+    configs: Configs<'a>,
     signal: Signal,
     wiring: &'a SignalWiring,
-    written: &'a SignalWiring,
 }
 
 impl Balance {
     /// `None` if the config is unknown, or the collector has too many receivers and exporters.
     pub fn of(series: &Series, configs: Configs<'_>) -> Option<Balance> {
         let pipeline = series.pipeline();
-        if !pipeline.is_complete() || !configs.running.wiring.is_known {
+        if !pipeline.is_complete() || !configs.wiring.is_known {
             return None;
         }
 
@@ -53,10 +54,9 @@ impl Balance {
             let reader = Reader {
                 series,
                 pipeline,
-                ends: configs.running,
+                configs,
                 signal,
-                wiring: configs.running.wiring.signal(signal),
-                written: configs.written.wiring.signal(signal),
+                wiring: configs.wiring.signal(signal),
             };
             if !reader.wiring.receivers.is_empty() || !reader.wiring.exporters.is_empty() {
                 signals.push(reader.balance());
@@ -71,9 +71,15 @@ impl Balance {
     }
 }
 
-/// One fingerprint from both configs. A host's local files have components that the written one lacks.
-fn both<T>(running: &T, written: Option<&T>, field: fn(&T) -> u32) -> u32 {
-    combine(0, [field(running), written.map_or(0, field)])
+impl<'a> Configs<'a> {
+    /// An exporter's written hosts. It is the ID if those depend on the agent, or a local file sends the records elsewhere.
+    fn destination(self, exporter: &'a str) -> &'a str {
+        let [running, written] = [self.running, self.written].map(|it| it.destination(exporter));
+        match running == written || running == exporter {
+            true => written,
+            false => exporter,
+        }
+    }
 }
 
 impl Reader<'_> {
@@ -142,15 +148,9 @@ impl Reader<'_> {
 
     fn source(&self, id: &str, receiver: &Receiver) -> Source {
         // Another receiver that reads the same files, or scrapes the same target, delivers the same records.
-        let origin = |id: &str, it| {
-            both(it, self.written.receivers.get(id), |it: &Receiver| {
-                it.origin
-            })
-        };
         let twins = self.wiring.receivers.iter().filter(|(other, it)| {
             *other == id
                 || it.origin == receiver.origin
-                    && origin(other, it) == origin(id, receiver)
                     && self
                         .measured(Kind::Receiver, other)
                         .is_some_and(|it| it.passed > 0.0)
@@ -159,10 +159,7 @@ impl Reader<'_> {
         let mut by_target: BTreeMap<u32, (u32, &str)> = BTreeMap::new();
         for (exporter, copies) in twins.flat_map(|(_, it)| &it.exporters) {
             if let Some(running) = self.wiring.exporters.get(exporter) {
-                let target = both(running, self.written.exporters.get(exporter), |it| {
-                    it.target
-                });
-                let sum = by_target.entry(target).or_insert((0, exporter));
+                let sum = by_target.entry(running.target).or_insert((0, exporter));
                 sum.0 = sum.0.saturating_add(*copies);
             }
         }
@@ -170,18 +167,17 @@ impl Reader<'_> {
 
         Source {
             id: id.to_owned(),
-            settings: both(receiver, self.written.receivers.get(id), |it| it.settings),
+            settings: receiver.settings,
             schedule: receiver.schedule,
             traffic: self.traffic(Kind::Receiver, id, receiver.period_seconds),
             copies,
-            copied_to: self.ends.destination(exporter).to_owned(),
+            copied_to: self.configs.destination(exporter).to_owned(),
             period_seconds: receiver.period_seconds,
             reads_files: receiver.reads_files,
         }
     }
 
     fn filter(&self, id: &str, processor: &Processor, balance: &SignalBalance) -> Filter {
-        let written = self.written.processors.get(id);
         let before = balance
             .sources
             .iter()
@@ -190,8 +186,8 @@ impl Reader<'_> {
         let accepted: f32 = before.clone().map(|it| it.traffic.records).sum();
         let mut filter = Filter {
             id: id.to_owned(),
-            settings: both(processor, written, |it| it.settings),
-            upstream: both(processor, written, |it| it.upstream),
+            settings: processor.settings,
+            upstream: processor.upstream,
             input: rate,
             records: accepted,
             kept: Filter::ALL_KEPT,
@@ -219,7 +215,7 @@ impl Reader<'_> {
     fn destinations(&self, balance: &SignalBalance) -> Vec<Destination> {
         let mut by_name: BTreeMap<&str, Destination> = BTreeMap::new();
         for (id, exporter) in self.wiring.exporters.iter().take(COMPONENTS_MAX) {
-            let (name, written) = (self.ends.destination(id), self.written.exporters.get(id));
+            let name = self.configs.destination(id);
             let destination = by_name.entry(name).or_default();
             let traffic = self.traffic(Kind::Exporter, id, 0.0);
             let key = Key {
@@ -229,12 +225,8 @@ impl Reader<'_> {
             };
 
             destination.name = name.to_owned();
-            destination.route =
-                combine(destination.route, [both(exporter, written, |it| it.route)]);
-            destination.upstream = combine(
-                destination.upstream,
-                [both(exporter, written, |it| it.upstream)],
-            );
+            destination.route = combine(destination.route, [exporter.route]);
+            destination.upstream = combine(destination.upstream, [exporter.upstream]);
             destination.traffic.add(&traffic);
             if let Some(size) = self.pipeline.record_bytes(id) {
                 *destination.bytes.get_or_insert(0.0) += size * traffic.rate.mean;

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use otelconfig::model::{Config, Kind, Output, Pipeline, Trait};
+use otelconfig::model::{Kind, Output, Pipeline, Trait};
 use otelconfig::sensitive::branch;
 use otelconfig::value::Value;
 
-use super::settings::{Settings, combine};
+use super::settings::{Documents, Settings, combine};
 
 /// Where the records go that leave one pipeline's processors.
 #[derive(Clone, Debug, Default)]
@@ -40,7 +40,7 @@ pub(super) struct Step<'a> {
 
 /// The pipelines that a config runs, apart from those that count sensitive data.
 pub(super) struct Network<'a> {
-    config: Config<'a>,
+    configs: Documents<'a>,
     pipelines: Vec<Pipeline<'a>>,
     paths: Vec<Paths<'a>>,
     feeds: Vec<Feed<'a>>,
@@ -77,10 +77,11 @@ impl<'a> Paths<'a> {
 }
 
 impl<'a> Network<'a> {
-    pub fn of(config: Config<'a>) -> Self {
-        let pipelines = Vec::from_iter(config.pipelines().filter(|it| !branch::is_pipeline(*it)));
+    pub fn of(configs: Documents<'a>) -> Self {
+        let pipelines = configs.running.pipelines();
+        let pipelines = Vec::from_iter(pipelines.filter(|it| !branch::is_pipeline(*it)));
         let mut network = Network {
-            config,
+            configs,
             paths: vec![Paths::default(); pipelines.len()],
             feeds: vec![Feed::default(); pipelines.len()],
             pipelines,
@@ -169,7 +170,7 @@ impl<'a> Network<'a> {
 
     /// The groups of pipelines between which a connector chooses.
     fn routes(&self, connector: &'a str, next: Vec<usize>) -> Vec<Vec<usize>> {
-        let settings = Settings::of(self.config, Kind::Connector, connector);
+        let settings = Settings::of(self.configs, Kind::Connector, connector);
         if settings.type_name() == "forward" {
             return vec![next];
         }
@@ -198,13 +199,13 @@ impl<'a> Network<'a> {
         let pipeline = self.pipelines[at];
         let mut feed = Feed::default();
         for id in BTreeSet::from_iter(pipeline.ends(Kind::Receiver)) {
-            let settings = Settings::of(self.config, Kind::Receiver, id);
+            let settings = Settings::of(self.configs, Kind::Receiver, id);
             feed.receivers.insert(id);
             feed.all = combine(feed.all, [settings.fingerprint()]);
         }
 
         for id in BTreeSet::from_iter(pipeline.connectors(Kind::Receiver)) {
-            let settings = Settings::of(self.config, Kind::Connector, id);
+            let settings = Settings::of(self.configs, Kind::Connector, id);
             let own = settings.fingerprint();
             for from in self.joined(Kind::Exporter, id) {
                 let earlier = &self.feeds[from];
@@ -222,7 +223,7 @@ impl<'a> Network<'a> {
         }
 
         for id in pipeline.stage(Kind::Processor).visible() {
-            let settings = Settings::of(self.config, Kind::Processor, id);
+            let settings = Settings::of(self.configs, Kind::Processor, id);
             feed.hold_seconds += settings.hold_seconds();
             if Kind::Processor.has(id, Trait::OnlyDelays) {
                 continue;

@@ -31,11 +31,21 @@ const HOLDS: [(&str, &str, f32); 9] = [
     ("exceptions", "metrics_flush_interval", 60.0),
 ];
 
+/// The config that an agent runs, and the part of it that Muster has delivered.
+#[derive(Clone, Copy)]
+pub(super) struct Documents<'a> {
+    pub running: Config<'a>,
+    pub written: Config<'a>,
+}
+
 pub(super) struct Settings<'a> {
-    config: Config<'a>,
+    configs: Documents<'a>,
     kind: Kind,
     pub id: &'a str,
+    /// As it runs.
     pub value: &'a Value,
+    /// `None` if only a local file has the component.
+    written: Option<&'a Value>,
 }
 
 pub fn fingerprint<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> u32 {
@@ -64,13 +74,37 @@ fn seconds(value: &Value) -> Option<f32> {
     }
 }
 
+fn scrape_periods(receiver: &Value) -> Vec<f32> {
+    let mut periods = Vec::new();
+    for (path, value) in receiver.leaves() {
+        let Some(Segment::Key(key)) = path.segments().last() else {
+            continue;
+        };
+        periods.extend(match key.as_str() {
+            "collection_interval" | "scrape_interval" => seconds(value).or(Some(SCRAPE_SECONDS)),
+            "poll_interval" | "initial_delay" => {
+                seconds(value).filter(|it| *it >= DELAY_SECONDS_MIN)
+            }
+            _ => None,
+        });
+    }
+
+    let scrapes = receiver.at(&["scrapers"]).is_some()
+        || receiver.at(&["config", "scrape_configs"]).is_some();
+    if periods.is_empty() && scrapes {
+        periods.push(SCRAPE_SECONDS);
+    }
+    periods
+}
+
 impl<'a> Settings<'a> {
-    pub fn of(config: Config<'a>, kind: Kind, id: &'a str) -> Self {
+    pub fn of(configs: Documents<'a>, kind: Kind, id: &'a str) -> Self {
         Settings {
-            config,
+            configs,
             kind,
             id,
-            value: config.settings(kind, id).unwrap_or(&Value::Null),
+            value: configs.running.settings(kind, id).unwrap_or(&Value::Null),
+            written: configs.written.settings(kind, id),
         }
     }
 
@@ -84,60 +118,60 @@ impl<'a> Settings<'a> {
         for (_, leaf) in value.leaves() {
             let named = leaf
                 .as_str()
-                .and_then(|id| self.config.settings(Kind::Extension, id));
+                .and_then(|id| self.configs.written.settings(Kind::Extension, id));
             parts.extend(named.map(Value::canonical_bytes));
         }
         fingerprint(parts.iter().map(Vec::as_slice))
     }
 
+    /// Of the written settings, which are all that a rollout changes. The running ones can differ without an edit, because
+    /// a value that is special to one agent is replaced by a placeholder once a second agent has reported the config.
     pub fn fingerprint(&self) -> u32 {
-        self.fingerprint_of(self.value)
+        self.fingerprint_of(self.written.unwrap_or(&Value::Null))
+    }
+
+    /// Equal for two components of one config if `part` of their settings is. The running settings hide secrets and an
+    /// agent's own values, so a component that has no others equals none.
+    fn identity(&self, part: fn(&Value) -> Value) -> u32 {
+        match self.written {
+            Some(written) => combine(
+                0,
+                [written, self.value].map(|it| self.fingerprint_of(&part(it))),
+            ),
+            None => fingerprint([self.id.as_bytes()]),
+        }
     }
 
     /// Of a receiver's files, or else of all its settings.
     pub fn origin(&self) -> u32 {
-        let files = self
-            .value
-            .at(&["include"])
-            .filter(|it| it.as_list().is_some());
-        let Some(files) = files else {
-            return self.fingerprint();
-        };
-        let excluded = self.value.at(&["exclude"]).cloned().unwrap_or_default();
-        self.fingerprint_of(&Value::List(vec![files.clone(), excluded]))
+        self.identity(|value| match value.at(&["include"]) {
+            Some(files @ Value::List(_)) => {
+                let excluded = value.at(&["exclude"]).cloned().unwrap_or_default();
+                Value::List(vec![files.clone(), excluded])
+            }
+            _ => value.clone(),
+        })
     }
 
     /// Of the settings that say where an exporter writes.
     pub fn target(&self) -> u32 {
-        let mut own = self.value.as_map().cloned().unwrap_or_default();
-        own.retain(|key, _| !TRANSPORT.contains(&key.as_str()));
-        self.fingerprint_of(&Value::Map(own))
+        self.identity(|value| {
+            let mut own = value.as_map().cloned().unwrap_or_default();
+            own.retain(|key, _| !TRANSPORT.contains(&key.as_str()));
+            Value::Map(own)
+        })
     }
 
-    /// In seconds. Empty unless the receiver scrapes, or seldom polls.
-    pub fn scrape_periods(&self) -> Vec<f32> {
-        let mut periods = Vec::new();
-        for (path, value) in self.value.leaves() {
-            let Some(Segment::Key(key)) = path.segments().last() else {
-                continue;
-            };
-            periods.extend(match key.as_str() {
-                "collection_interval" | "scrape_interval" => {
-                    seconds(value).or(Some(SCRAPE_SECONDS))
-                }
-                "poll_interval" | "initial_delay" => {
-                    seconds(value).filter(|it| *it >= DELAY_SECONDS_MIN)
-                }
-                _ => None,
-            });
-        }
+    /// The longest time between two scrapes, in seconds. 0 unless the receiver scrapes, or seldom polls.
+    pub fn period_seconds(&self) -> f32 {
+        scrape_periods(self.value).into_iter().fold(0.0, f32::max)
+    }
 
-        let scrapes = self.value.at(&["scrapers"]).is_some()
-            || self.value.at(&["config", "scrape_configs"]).is_some();
-        if periods.is_empty() && scrapes {
-            periods.push(SCRAPE_SECONDS);
-        }
-        periods
+    /// Of the written scrape intervals.
+    pub fn schedule(&self) -> u32 {
+        let periods = self.written.map(scrape_periods).unwrap_or_default();
+        let bytes = Vec::from_iter(periods.iter().map(|it| it.to_be_bytes()));
+        fingerprint(bytes.iter().map(|it| &it[..]))
     }
 
     /// How long a record can wait in it, while all is well.
