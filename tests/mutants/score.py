@@ -10,6 +10,8 @@ from .truth import Harm, Truth
 
 LEAST_CAUGHT = 0.95
 MOST_ASKED = 0.02
+# A stated amount may be off by this factor, since the load is uneven and its period is another than the backend's.
+AMOUNT_ERROR = 2
 CAUGHT = ("fails", "asks", "states")
 
 
@@ -33,7 +35,7 @@ class Outcome:
         if self.results[0] in CAUGHT:
             return self.results[0]
 
-        stated = [it for it in differences(self.decided) if any(shows(it, harm) for harm in self.truth.harms)]
+        stated = [it for it in differences(self.decided) if shows(it, self.truth.harms)]
         if any(not it.get("withinVariation") for it in stated):
             return "states"
         return "states within variation" if stated else "missed"
@@ -58,18 +60,21 @@ def differences(rollout: Rollout) -> list[dict[str, Any]]:
     ]
 
 
-def shows(difference: dict[str, Any], harm: Harm) -> bool:
-    """Whether it is about the harmed signal, and points in the harm's direction."""
-    kind = difference.get("kind", "").removeprefix("DIFFERENCE_KIND_")
+def shows(difference: dict[str, Any], harms: list[Harm]) -> bool:
+    """Whether it states the amount of one harm, or of all of that kind in its signal."""
+    gain = records_gained(difference)
+    kind = "repeated" if gain > 0 else "lost"
+    amounts = [it.per_s for it in harms if (it.signal, it.kind) == (difference.get("signal"), kind)]
+    return any(it / AMOUNT_ERROR < abs(gain) < it * AMOUNT_ERROR for it in (*amounts, sum(amounts)))
+
+
+def records_gained(difference: dict[str, Any]) -> float:
+    """How many more records a second the backends get, by this difference."""
     before, after = (float(difference.get(side) or 0) for side in ("before", "after"))
-    if difference.get("signal") != harm.signal:
-        return False
-    if kind in ("FILTER", "UNDELIVERED"):
+    if difference.get("kind") in ("DIFFERENCE_KIND_FILTER", "DIFFERENCE_KIND_UNDELIVERED"):
         inputs = [float(difference.get(side) or 1) for side in ("inputBefore", "inputAfter")]
-        return harm.kind == "lost" and after / inputs[1] > before / inputs[0]
-    if kind == "REPEATED":
-        return harm.kind == "repeated"
-    return after < before if harm.kind == "lost" else after > before
+        return before / inputs[0] * inputs[1] - after
+    return after - before
 
 
 class Score:

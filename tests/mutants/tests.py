@@ -92,9 +92,9 @@ class ScoreTest(unittest.TestCase):
         rollout = {"comparison": {"differences": [difference]}}
         return Outcome("host-1", "an edit", found, True, results, rollout, rollout)
 
-    def test_a_statement_counts_with_the_right_signal_and_direction(self) -> None:
+    def test_a_statement_counts_with_the_right_signal_direction_and_amount(self) -> None:
         def grade(kind: str, signal: str, before: int, after: int, **more: Any) -> str:
-            lost = Truth([Harm("app.log", "logs", "lost", 0.5)])
+            lost = Truth([Harm("app.log", "logs", "lost", 0.5, per_s=5)])
             figures = {"kind": f"DIFFERENCE_KIND_{kind}", "signal": signal, "before": before, "after": after}
             return self.outcome(lost, ["passes", "fails"], **figures, **more).grade
 
@@ -103,6 +103,7 @@ class ScoreTest(unittest.TestCase):
         self.assertEqual(grade("SOURCE", "logs", 10, 5, withinVariation=True), "states within variation")
         self.assertEqual(grade("SOURCE", "logs", 5, 10), "missed")
         self.assertEqual(grade("SOURCE", "traces", 10, 5), "missed")
+        self.assertEqual(grade("SOURCE", "logs", 10, 9), "missed")
 
     def test_no_harmless_edit_may_fail_and_few_may_ask(self) -> None:
         passes, asks, fails = (self.outcome(Truth(), it) for it in (["passes"], ["asks"], ["passes", "fails"]))

@@ -41,6 +41,7 @@ class Harm:
     signal: str
     kind: Literal["lost", "repeated"]
     share: float
+    per_s: float
 
 
 @dataclass
@@ -111,16 +112,18 @@ def tallies(windows: list[Window]) -> dict[Source, Tally]:
 
 def compare_numbered(truth: Truth, source: Source, base: Tally, now: Tally, after: Window, restart_s: float) -> None:
     expected, noise = now.expected(base, None)
-    total = max(1, sum(expected.values()))
+    total, seconds = max(1, sum(expected.values())), after.end_s - after.start_s
 
     # More records of one kind do not make up for the loss of another. Records without numbers may be the missing ones.
     lost = sum(max(0, count - now.arrived[kind, None]) for kind, count in expected.items())
     lost -= sum(signal == source.signal and at >= after.start_s for signal, at in after.ledger.unnumbered)
     if is_lost := lost > noise + 0.5:
-        truth.note(Harm(source.name, source.signal, "lost", round(lost / total, 3)), source.is_steady)
+        harm = Harm(source.name, source.signal, "lost", round(lost / total, 3), lost / seconds)
+        truth.note(harm, source.is_steady)
 
     if repeated := repeats(source, after, restart_s):
-        truth.note(Harm(source.name, source.signal, "repeated", round(repeated / total, 3)), source.is_steady)
+        harm = Harm(source.name, source.signal, "repeated", round(repeated / total, 3), repeated / seconds)
+        truth.note(harm, source.is_steady)
 
     for backend in sorted({backend for _, backend in base.arrived + now.arrived if backend}):
         expected, noise = now.expected(base, backend)
@@ -149,13 +152,14 @@ def compare_produced(truth: Truth, source: str, base: list[Window], after: Windo
     usual, now = rates(source, max(base, key=lambda it: it.end_s - it.start_s)), rates(source, after)
     before, total = (sum(it.per_s for it in side.values()) for side in (usual, now))
     if total < before * (1 - RATE_ERROR):
-        truth.note(Harm(source, "metrics", "lost", round(1 - total / before, 3)))
+        truth.note(Harm(source, "metrics", "lost", round(1 - total / before, 3), before - total))
         return
 
     for backend in sorted(usual.keys() | now.keys()):
         old, new = usual[backend], now[backend]
         if old.per_round and new.per_round > 1.9 * old.per_round:
-            truth.note(Harm(source, "metrics", "repeated", round(new.per_round / old.per_round - 1, 3)))
+            share = round(new.per_round / old.per_round - 1, 3)
+            truth.note(Harm(source, "metrics", "repeated", share, share * old.per_s))
         elif abs(new.per_s - old.per_s) > RATE_ERROR * old.per_s:
             truth.differences.append(f"{source}: {old.per_s:.1f} to {new.per_s:.1f} points/s at port {backend}")
 
