@@ -45,6 +45,8 @@ pub(super) struct Rules<'a> {
     pub declared: &'a Declared,
     /// The balances of all sampled agents from before the wave.
     pub sample: Vec<&'a Balance>,
+    /// The control group's balances now.
+    pub control: Vec<&'a Balance>,
     /// Otherwise too much time has passed since the baseline to compare rates with it.
     pub is_recent: bool,
     /// Otherwise no wave waits for what could only ask.
@@ -171,50 +173,46 @@ impl Pair<'_> {
         declared.is_some_and(|it| kept >= (1.0 - *it as f32) / 2.0)
     }
 
-    /// One figure of each sampled agent that has it.
-    fn of_sample<'s, T>(
-        &'s self,
-        read: impl Fn(&'s SignalBalance) -> Option<T> + 's,
-    ) -> impl Iterator<Item = T> + 's {
-        self.rules
-            .sample
-            .iter()
-            .filter_map(move |it| read(it.signal(self.signal)?))
-    }
-
     /// For how long a stream must be silent. One that comes in bursts can look steady on one agent, but not on most.
     fn patience(
         &self,
         own: &Traffic,
         traffic_of: impl Fn(&SignalBalance) -> Option<&Traffic>,
     ) -> f32 {
-        let sample = self
-            .of_sample(traffic_of)
-            .filter(|it| it.observed_seconds > 0.0);
-        let pauses = sample.filter_map(|it| {
-            let pause = it.pause_seconds.max(it.silent_seconds);
-            // The pauses of a sparse peer say nothing about a busy one.
-            (it.rate.mean * pause >= ITEMS_MIN).then_some(f64::from(pause))
-        });
-        let pauses = Vec::from_iter(pauses);
+        let pauses_of = |balances: &[&Balance]| {
+            let all = balances
+                .iter()
+                .filter_map(|it| traffic_of(it.signal(self.signal)?));
+            let pauses = all.filter(|it| it.observed_seconds > 0.0).filter_map(|it| {
+                let pause = it.pause_seconds.max(it.silent_seconds);
+                // The pauses of a sparse peer say nothing about a busy one.
+                (it.rate.mean * pause >= ITEMS_MIN).then_some(f64::from(pause))
+            });
+            Vec::from_iter(pauses)
+        };
+        let earlier = pauses_of(&self.rules.sample);
 
         // Pauses that differ between agents follow no schedule, so the next one may be much longer.
-        let [usual, long] = [0.75, 0.9].map(|share| {
-            let pause = quantile(pauses.iter().copied(), share).unwrap_or(0.0) as f32;
-            pause + (pause - own.pause_seconds).max(0.0)
-        });
+        let usual = quantile(earlier.iter().copied(), 0.75).unwrap_or(0.0) as f32;
+        let usual = usual + (usual - own.pause_seconds).max(0.0);
 
-        // A few peers with long pauses make it wait longer, but do not keep it from being judged.
+        // One peer with long pauses makes it wait longer, but keeps it from being judged only if it pauses for long itself.
+        let all = earlier.into_iter().chain(pauses_of(&self.rules.control));
+        let longest = all.fold(0.0, f64::max) as f32;
+        let limit = WAIT_SECONDS_MAX.max(2.0 * SILENT_PAUSES * own.pause_seconds);
+
         (SILENT_PAUSES * own.pause_seconds.max(usual))
-            .max((SILENT_PAUSES * long).min(WAIT_SECONDS_MAX))
+            .max((SILENT_PAUSES * longest).min(limit))
             .max(CONFIRM_SECONDS)
             .max(ITEMS_MIN / own.rate.mean)
     }
 
     /// The lowest value that is within its own variation, or within that of a quarter of the sample.
     fn floor(&self, own: Level, level_of: impl Fn(&SignalBalance) -> Option<Level>) -> f32 {
-        let levels = self.of_sample(level_of).filter(|it| it.mean > 0.0);
-        let usual = quantile(levels.map(|it| f64::from(it.floor / it.mean)), 0.25);
+        let sample = self.rules.sample.iter();
+        let levels = sample.filter_map(|it| level_of(it.signal(self.signal)?));
+        let shares = levels.map(|it| it.floor / it.mean.max(f32::MIN_POSITIVE));
+        let usual = quantile(shares.map(f64::from), 0.25);
         own.floor.min(own.mean * usual.unwrap_or(1.0) as f32)
     }
 }

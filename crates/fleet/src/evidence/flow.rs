@@ -55,6 +55,7 @@ pub fn flow(wave: &Wave) -> Report {
         sample: sampled
             .filter_map(|it| it.balance_before.as_ref())
             .collect(),
+        control: Vec::from_iter(wave.control.iter().filter_map(|it| it.balance.as_ref())),
         is_recent: !wave.has_passed,
         may_ask: wave.may_ask,
     };

@@ -73,11 +73,11 @@ fn growth(usage: &[Usage], baseline: &Baseline, symptom: Symptom) -> Vec<f64> {
     let growth = |usage: &Usage| {
         let load = ((usage.accepted + 1.0) / (before.accepted + 1.0)).max(1.0);
         peak_load = peak_load.max(load);
-        // Memory stays high after a burst. Much of it does not depend on load, hence the root.
+        // Memory stays high after a burst. Much of it does not depend on load, hence the root, until the data outweighs that.
         let (now, expected, negligible) = match symptom {
             Symptom::Memory => (
                 usage.rss_bytes as f64,
-                before.rss_bytes * peak_load.sqrt(),
+                before.rss_bytes * peak_load.sqrt().max(peak_load / 2.0),
                 RSS_BYTES_MIN,
             ),
             _ => (usage.cpu_cores, before.cpu_cores * load, CPU_CORES_MIN),

@@ -122,7 +122,9 @@ impl<'a> Pair<'a> {
     /// An edit before a filter can make it match other records.
     fn judge_unedited(&self, before: &Filter, after: &Filter) -> Option<DifferenceResult> {
         let is_touched = before.upstream != after.upstream || self.has_new_version;
-        let floor = self.floor(before.kept, |it| Some(it.filter(&before.id)?.kept));
+        let floor = self.floor(before.kept, |it| {
+            Some(it.filter(&before.id).filter(|it| it.input > 0.0)?.kept)
+        });
         let expected = after.records * before.kept.mean;
         let missing = expected - after.records * after.kept.mean;
         if !self.is_own || !is_touched || before.input == 0.0 || after.kept.mean >= floor {
@@ -138,14 +140,21 @@ impl<'a> Pair<'a> {
         let is_excused = self.is_declared(&after.id, after.kept.mean)
             || self.is_within_declared_share(after.kept.mean);
 
-        // Its share varies with the traffic, so it takes longer to tell if it is near its floor.
+        // Its share varies with the traffic. Near its floor, it must stay low over several measurements.
         let is_near = floor - after.kept.mean < before.kept.mean - floor;
         let seconds = match is_near {
             true => NEAR_FLOOR_SECONDS,
             false => FALL_SECONDS,
         };
+        let stays_low = after.kept.floor < after.kept.ceiling
+            && after.kept.ceiling < before.kept.mean
+            && after.latest_kept < floor;
+        let result = match is_near && !stays_low {
+            true => DifferenceResult::Stated,
+            false => DifferenceResult::Asks,
+        };
         is_clear.then(|| match is_large && !is_excused {
-            true => self.after_seconds(self.settle_seconds(after, seconds), DifferenceResult::Asks),
+            true => self.after_seconds(self.settle_seconds(after, seconds), result),
             false => DifferenceResult::Stated,
         })
     }

@@ -181,7 +181,9 @@ impl<'a> Pair<'a> {
             return None;
         }
 
-        let floor = self.floor(usual, |it| Some(it.source(&before.id)?.traffic.rate));
+        let floor = self.floor(usual, |it| {
+            Some(it.source(&before.id)?.traffic.rate).filter(|it| it.mean > 0.0)
+        });
         let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
         // A scrape has about the same size every time, but other sources have quiet minutes.
         let seconds = if after.period_seconds > 0.0 && !after.reads_files {
@@ -192,6 +194,14 @@ impl<'a> Pair<'a> {
         let is_clear = rate < floor
             && patience <= WAIT_SECONDS_MAX
             && is_beyond_chance((usual.mean - rate) * seconds, usual.mean * seconds);
+
+        // A lull lowers its mean for a while, so it must outlast that too.
+        let now = after.traffic;
+        let lull_seconds = match now.is_active() {
+            true => now.pause_seconds,
+            false => now.pause_seconds + now.silent_seconds,
+        };
+        let seconds = seconds.max(SILENT_PAUSES * lull_seconds);
         is_clear.then(|| self.after_seconds(seconds, DifferenceResult::Asks))
     }
 }
