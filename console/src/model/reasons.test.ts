@@ -63,7 +63,7 @@ test('health names the worst problem that the server states', () => {
 
   expect(health({ healthy: true, deliveryStatus: { state: FLOWING } })).toBe('ok healthy')
   expect(having(LOSING, true)).toBe('bad losing data')
-  expect(having(BACKLOG, true)).toBe('bad losing data')
+  expect(having(BACKLOG, true)).toBe('bad stalled backlog')
   expect(having(BACKLOG, true, true)).toBe('bad queuing on disk')
   expect(having(BACKLOG)).toBe('warn backlog')
   expect(having(SOURCE_STOPPED)).toBe('warn source stopped')

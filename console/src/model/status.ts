@@ -85,8 +85,8 @@ const deliveryState = statusOf<DeliveryState>(
 )
 
 export function problemStatus({ state, failing, onDisk }: Problem): Status {
-  if (failing && onDisk) return { label: 'queuing on disk', tone: 'bad' }
-  return deliveryState(failing ? DeliveryState.LOSING : state)
+  if (!failing || state !== DeliveryState.BACKLOG) return deliveryState(state)
+  return { label: onDisk ? 'queuing on disk' : 'stalled backlog', tone: 'bad' }
 }
 
 export function dataStatus(status: HasHealth['deliveryStatus']): Status {

@@ -297,10 +297,14 @@ fn difference(paused: &store::Rollout, parent: Option<&store::Rollout>) -> Optio
 }
 
 fn approval(rollout: &store::Rollout, kind: &str, reason: &str, command: &str) -> Condition {
+    let need = match kind {
+        "difference" => "has paused for a difference that its change does not explain",
+        _ => "needs approval",
+    };
     Condition {
         // The reason for a revision changes with each approval that it gets.
         key: key(&[&rollout.id, if kind == "revision" { kind } else { reason }]),
-        text: format!("The rollout of {} needs approval", target(rollout)),
+        text: format!("The rollout of {} {need}", target(rollout)),
         data: json!({
             "rollout": rollout.id,
             "family": rollout.family,

@@ -24,10 +24,12 @@ fn state_label(state: DeliveryState) -> (Tone, &'static str) {
 }
 
 fn problem_label(problem: &DeliveryProblem) -> (Tone, &'static str) {
-    match (problem.failing, problem.on_disk) {
-        (true, true) => (Tone::Bad, "queuing on disk"),
-        (true, false) => state_label(DeliveryState::Losing),
-        (false, _) => state_label(problem.state()),
+    match problem.state() {
+        DeliveryState::Backlog if problem.failing && problem.on_disk => {
+            (Tone::Bad, "queuing on disk")
+        }
+        DeliveryState::Backlog if problem.failing => (Tone::Bad, "stalled backlog"),
+        state => state_label(state),
     }
 }
 
@@ -109,7 +111,7 @@ mod tests {
         let behind = problem(Backlog, false, false);
         for (problems, expected) in [
             (vec![problem(Losing, true, false)], "losing data"),
-            (vec![problem(Backlog, true, false)], "losing data"),
+            (vec![problem(Backlog, true, false)], "stalled backlog"),
             (vec![behind.clone()], "backlog"),
             (
                 vec![behind.clone(), problem(Backlog, true, true)],
