@@ -59,8 +59,17 @@ fn the_parts_of_a_balance_are_frozen() {
         traffic: Some(Default::default()),
         copies: 3,
         period_seconds: 2.0,
+        ..Default::default()
     };
     assert_eq!(hex(&source), "0a016115010000001d02000000220028033500000040");
+
+    let reader = store::SourceBalance {
+        starts_at_beginning: true,
+        position: 1,
+        is_local: true,
+        ..Default::default()
+    };
+    assert_eq!(hex(&reader), "380145010000004801");
 
     let filter = store::FilterBalance {
         id: "a".into(),

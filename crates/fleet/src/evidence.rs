@@ -399,7 +399,7 @@ impl Agent {
 
 impl Wave {
     fn has_accepted(&self, difference: &Difference) -> bool {
-        self.accepted.contains(&difference.id())
+        difference.is_among(&self.accepted)
     }
 
     /// A member's status. `judge` gets its intervals with the revision, and returns `None` if it needs more.

@@ -1,6 +1,7 @@
 //! One way in which a change has affected the flow of records, and what that means for its rollout.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::Symptom;
 use crate::usage::components::Signal;
@@ -13,6 +14,8 @@ pub const DIFFERENCES_MAX: usize = 20;
 pub enum DifferenceKind {
     /// What a receiver accepts.
     Source,
+    /// What a receiver has read again after its restart.
+    Reread,
     /// What a processor removes.
     Filter,
     /// What reaches no exporter, although no filter removes it.
@@ -57,6 +60,8 @@ pub struct Difference {
     pub destination: String,
     /// The change edits this source, whose rate varied as much before.
     pub is_within_variation: bool,
+    /// An estimate of those that were read again. That happens once, so it has no rates.
+    pub records: u64,
 }
 
 impl Difference {
@@ -75,25 +80,46 @@ impl Difference {
             has_shared_bytes: false,
             destination: String::new(),
             is_within_variation: false,
+            records: 0,
         }
     }
 
     /// Identifies it across agents and waves. A rollout stores those that an operator has accepted.
     pub fn id(&self) -> String {
+        self.id_if(self.is_silence())
+    }
+
+    /// To accept a stream's silence is to accept its fall too, but not the other way round.
+    pub(super) fn is_among(&self, accepted: &BTreeSet<String>) -> bool {
+        accepted.contains(&self.id()) || accepted.contains(&self.id_if(true))
+    }
+
+    /// Whether it is more than a statement, about a stream that has no records at all.
+    fn is_silence(&self) -> bool {
+        let is_stream = matches!(
+            self.kind,
+            DifferenceKind::Source | DifferenceKind::Destination
+        );
+        is_stream && self.result > DifferenceResult::Stated && self.after == Some(0.0)
+    }
+
+    fn id_if(&self, is_silence: bool) -> String {
+        let state = if is_silence { "silent " } else { "" };
         let kind = match self.kind {
             DifferenceKind::Source => "source",
+            DifferenceKind::Reread => "reread",
             DifferenceKind::Filter => "filter",
             DifferenceKind::Undelivered => "undelivered",
             DifferenceKind::Repeated => "repeated",
             DifferenceKind::Destination => "destination",
         };
-        format!("{kind} {} {}", self.signal.name(), self.name)
+        format!("{state}{kind} {} {}", self.signal.name(), self.name)
     }
 
     pub(super) fn symptom(&self) -> Symptom {
         match self.kind {
             DifferenceKind::Source => Symptom::NoInput,
-            DifferenceKind::Repeated => Symptom::Repeating,
+            DifferenceKind::Reread | DifferenceKind::Repeated => Symptom::Repeating,
             _ => Symptom::Dropping,
         }
     }
@@ -104,7 +130,7 @@ impl Difference {
         let missing = match self.kind {
             DifferenceKind::Source | DifferenceKind::Destination => before - after,
             DifferenceKind::Filter | DifferenceKind::Undelivered => after - before,
-            DifferenceKind::Repeated => 0.0,
+            DifferenceKind::Reread | DifferenceKind::Repeated => 0.0,
         };
         missing.max(0.0)
     }
@@ -115,6 +141,7 @@ impl Difference {
 
         self.result = self.result.max(other.result);
         self.agents += other.agents;
+        self.records += other.records;
         self.before = sum(self.before, other.before);
         self.after = sum(self.after, other.after);
         self.input = pair(self.input, other.input);
@@ -131,6 +158,7 @@ impl Difference {
         for part in parts {
             let is_same = |it: &&mut Difference| {
                 (it.kind, it.signal, &it.name) == (part.kind, part.signal, &part.name)
+                    && it.is_silence() == part.is_silence()
             };
             match all.iter_mut().find(is_same) {
                 Some(sum) => sum.add(&part),

@@ -49,6 +49,11 @@ impl fmt::Display for Difference {
 
         match self.kind {
             DifferenceKind::Source => self.describe_source(f, &records),
+            DifferenceKind::Reread => write!(
+                f,
+                "source {name} has read its files again from the beginning: about {}",
+                plural(self.records, self.signal.noun())
+            ),
             DifferenceKind::Filter => self.describe_filter(f, &records),
             DifferenceKind::Undelivered if name.is_empty() => {
                 write!(

@@ -65,6 +65,9 @@ pub struct Source {
     /// 0 unless it scrapes.
     pub period_seconds: f32,
     pub reads_files: bool,
+    pub starts_at_beginning: bool,
+    pub position: u32,
+    pub is_local: bool,
 }
 
 /// A processor that could remove records.

@@ -51,6 +51,11 @@ pub struct Receiver {
     /// The longest of those. 0 unless it scrapes.
     pub period_seconds: f32,
     pub reads_files: bool,
+    pub starts_at_beginning: bool,
+    /// Of the place where it stores how far it has read. 0 if it has none.
+    pub position: u32,
+    /// Only a local file puts it into a pipeline.
+    pub is_local: bool,
     /// By exporter, the most copies of one record that it can get.
     pub exporters: BTreeMap<String, u32>,
     /// The fewest copies that all exporters together get of a record that reaches any.
@@ -171,6 +176,9 @@ impl Receiver {
             schedule: settings.schedule(),
             period_seconds: settings.period_seconds(),
             reads_files: model::Kind::Receiver.has(settings.id, Trait::KeepsPosition),
+            starts_at_beginning: settings.starts_at_beginning(),
+            position: settings.position(),
+            is_local: settings.is_local(),
             ..Receiver::default()
         }
     }

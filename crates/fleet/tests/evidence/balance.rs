@@ -26,6 +26,10 @@ struct Host {
     filters: Vec<(&'static str, u64)>,
     /// The percentage of the rest that each gets.
     exporters: Vec<(&'static str, u64)>,
+    /// Logs that `file_log/audit` reads at the start.
+    backlog: u64,
+    /// The percentage of those logs that `filter/overlay` keeps in a pipeline of their own, which ends in the archive.
+    archived: Option<u64>,
 }
 
 fn host() -> Host {
@@ -56,6 +60,8 @@ fn host() -> Host {
         points: [76, 60],
         filters: vec![("filter/debug", 80)],
         exporters: vec![("otlp_http", 100)],
+        backlog: 0,
+        archived: None,
     }
 }
 
@@ -144,8 +150,20 @@ impl Process {
 
         let mut logs = 0;
         for (id, rate) in &self.host.sources {
-            collector.accept(id, Logs, rate * self.load / 100);
-            logs += rate * self.load / 100;
+            let is_audit = *id == "file_log/audit";
+            let backlog = u64::from(is_audit && self.age == 1) * self.host.backlog;
+            let records = rate * self.load / 100 + backlog;
+            collector.accept(id, Logs, records);
+
+            let Some(kept) = self.host.archived.filter(|_| is_audit) else {
+                logs += records;
+                continue;
+            };
+            if self.host.filters.iter().any(|it| it.0 == "filter/overlay") {
+                collector.process("filter/overlay", Logs, records, records * kept / 100);
+            }
+            let archive = exporter("otlp_http/archive", Logs);
+            *self.batched.entry(archive).or_default() += records * kept / 100;
         }
         for (id, kept) in &self.host.filters {
             collector.process(id, Logs, logs, logs * kept / 100);
@@ -181,6 +199,7 @@ impl Process {
 
 /// A canary beside one agent of the control group.
 struct Case {
+    before: Host,
     after: Host,
     peer: Host,
     wave: Wave,
@@ -190,6 +209,7 @@ struct Case {
 
 fn edit(after: Host) -> Case {
     Case {
+        before: host(),
         after,
         peer: host(),
         wave: Wave {
@@ -202,6 +222,12 @@ fn edit(after: Host) -> Case {
 }
 
 impl Case {
+    fn of(mut self, before: Host) -> Case {
+        self.peer = before.clone();
+        self.before = before;
+        self
+    }
+
     fn declaring(mut self, signals: f64, components: &[(&str, f64)]) -> Case {
         self.wave.declared = Declared {
             signals: [0.0, 0.0, signals],
@@ -218,7 +244,7 @@ impl Case {
     fn run(&self, timing: Timing) -> Report {
         let mut collectors = [Reporter::default(), Reporter::default()];
         let mut processes =
-            [0, 1].map(|at| Process::start(&mut collectors[at], &host(), timing, at as u64));
+            [0, 1].map(|at| Process::start(&mut collectors[at], &self.before, timing, at as u64));
         for _ in 0..600 {
             (0..2).for_each(|at| processes[at].second(&mut collectors[at], timing));
         }
@@ -462,4 +488,146 @@ fn a_destination_that_gets_a_source_twice_asks() {
         .with_logs(json!({"receivers": ["otlp", "file_log/app", "file_log/audit", "file_log/copy"]}));
     twin.sources.push(("file_log/copy", 50));
     edit(twin).is(Asks, &shown);
+}
+
+#[test]
+fn a_second_exporter_repeats_records_also_if_the_first_has_its_address_from_the_environment() {
+    let endpoint = |it: &str| json!({"exporters": {"otlp_http": {"endpoint": it}}});
+    let mut before = host().with(endpoint("${env:BACKEND}"));
+    before.reported = endpoint("https://vendor.example");
+
+    let mut after = before
+        .clone()
+        .with(json!({"exporters": {"otlp_http/new": {"endpoint": "https://vendor.example"}}}))
+        .with_logs(json!({"exporters": ["otlp_http", "otlp_http/new"]}));
+    after.exporters.push(("otlp_http/new", 100));
+    edit(after.clone())
+        .of(before.clone())
+        .is(Asks, &[".* gets the logs from otlp more than once"]);
+
+    // Two secrets look the same in an effective config.
+    let keys = |one: &str, other: &str| json!({"exporters": {"otlp_http": {"key": one}, "otlp_http/new": {"key": other}}});
+    let mut tenants = after.with(keys("${env:ONE}", "${env:OTHER}"));
+    tenants.reported = keys("[REDACTED]", "[REDACTED]");
+    tenants.reported["exporters"]["otlp_http"]["endpoint"] = "https://vendor.example".into();
+    edit(tenants)
+        .of(before)
+        .is(Stated, &["logs to vendor.example: 0 → "]);
+}
+
+#[test]
+fn accepting_a_fall_does_not_accept_silence() {
+    let accepting = |mut case: Case, id: &str| {
+        case.wave.accepted.insert(id.to_owned());
+        case
+    };
+    let fallen = || edit(misspelt_glob().with_source("file_log/audit", 10));
+    let (fall, silence) = (
+        "source logs file_log/audit",
+        "silent source logs file_log/audit",
+    );
+    let timing = Timing {
+        interval: 60,
+        batch: 1,
+    };
+    assert_eq!(fallen().run(timing).differences[0].id(), fall);
+    assert_eq!(
+        edit(misspelt_glob()).run(timing).differences[0].id(),
+        silence
+    );
+
+    let shown = ["source file_log/audit"];
+    accepting(fallen(), fall).is(Stated, &shown);
+    accepting(edit(misspelt_glob()), fall).is(Fails, &shown);
+    accepting(edit(misspelt_glob()), silence).is(Stated, &shown);
+    accepting(fallen(), silence).is(Stated, &shown);
+}
+
+#[test]
+fn a_filter_in_two_pipelines_is_judged_for_each_destination() {
+    let audit = |processors: Value| {
+        let pipeline = json!({"receivers": ["file_log/audit"], "processors": processors, "exporters": ["otlp_http/archive"]});
+        json!({"service": {"pipelines": {"logs/audit": pipeline}}})
+    };
+    let mut before = host()
+        .with_logs(json!({"receivers": ["otlp", "file_log/app"]}))
+        .with(audit(json!(["batch"])));
+    before.archived = Some(100);
+
+    let keeping = |percent: u64| {
+        let after = before.clone().with_filter("filter/overlay", 100);
+        let mut after = after.with(audit(json!(["filter/overlay", "batch"])));
+        after.archived = Some(percent);
+        edit(after).of(before.clone())
+    };
+    let shown = ["processor filter/overlay removes .* on their way to otlp_http/archive"];
+    keeping(0).is(Fails, &shown);
+    keeping(20).is(Fails, &shown);
+    keeping(80).is(Stated, &["processor filter/overlay removes"]);
+    keeping(0)
+        .declaring(0.0, &[("filter/overlay", 0.1)])
+        .is(Stated, &["logs to archive.example"]);
+}
+
+#[test]
+fn a_silent_source_that_replaces_a_steady_one_asks() {
+    let replaced = |rate: u64| {
+        let mut after = host()
+            .with(json!({"receivers": {"file_log/security": {"include": ["/var/log/audti.log"]}}}))
+            .with_logs(json!({"receivers": ["otlp", "file_log/app", "file_log/security"]}))
+            .with_source("file_log/audit", 0);
+        after.sources.push(("file_log/security", rate));
+        edit(after)
+    };
+    replaced(0).is(Asks, &[r"source file_log/security: \d+ → 0 logs/s"]);
+    replaced(10).is(
+        Stated,
+        &[
+            "source file_log/security is new",
+            "source file_log/audit is removed",
+        ],
+    );
+}
+
+#[test]
+fn a_local_source_that_disappears_asks() {
+    let written = || host().with_logs(json!({"receivers": ["otlp", "file_log/app"]}));
+    let local = json!({"receivers": ["file_log/audit"], "processors": ["batch"], "exporters": ["otlp_http"]});
+    let mut before = written();
+    before.reported = json!({"service": {"pipelines": {"logs/local": local}}});
+
+    edit(written().with_source("file_log/audit", 0))
+        .of(before)
+        .is(Asks, &["source file_log/audit is removed"]);
+}
+
+#[test]
+fn a_source_that_loses_its_position_asks_and_one_that_never_had_any_is_stated() {
+    let reading = |directory: Option<&str>, backlog: u64| {
+        let storage = directory.map(|_| "file_storage");
+        let mut host = host().with(json!({
+            "extensions": {"file_storage": {"directory": directory}},
+            "receivers": {"file_log/audit": {"start_at": "beginning", "storage": storage}},
+        }));
+        host.backlog = backlog;
+        host
+    };
+    let stored = || reading(Some("/a"), 0);
+    let shown = [
+        r"source file_log/audit has read its files again from the beginning: about (29|30|31),\d+ logs",
+    ];
+
+    edit(reading(Some("/b"), 30_000))
+        .of(stored())
+        .is(Asks, &shown);
+    edit(reading(None, 30_000)).of(stored()).is(Asks, &shown);
+    edit(reading(None, 30_000)).is(Asks, &shown);
+    edit(reading(Some("/a"), 30_000))
+        .of(reading(None, 0))
+        .is(Stated, &shown);
+
+    // It catches up from its position.
+    edit(reading(Some("/a"), 30_000))
+        .of(stored())
+        .is(Stated, &[]);
 }

@@ -132,6 +132,7 @@ fn states(difference: &Difference, harm: &Value) -> bool {
             after < before
         }
         DifferenceKind::Filter | DifferenceKind::Undelivered => after > before,
+        DifferenceKind::Reread => false,
     };
     harm["signal"] == difference.signal.name()
         && !difference.is_within_variation

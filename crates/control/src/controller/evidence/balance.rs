@@ -32,6 +32,9 @@ pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
         traffic: Some(traffic_to_store(it.traffic)),
         copies: it.copies,
         period_seconds: it.period_seconds,
+        starts_at_beginning: it.starts_at_beginning,
+        position: it.position,
+        is_local: it.is_local,
     };
     let filter = |it: Filter| store::FilterBalance {
         id: it.id,
@@ -72,6 +75,9 @@ pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
         traffic: traffic(it.traffic.unwrap_or_default()),
         copies: it.copies,
         period_seconds: it.period_seconds,
+        starts_at_beginning: it.starts_at_beginning,
+        position: it.position,
+        is_local: it.is_local,
         ..Source::default()
     };
     let filter = |it: store::FilterBalance| Filter {

@@ -17,6 +17,11 @@ pub(super) fn of_wave(
     role: &str,
     is_accepted: bool,
 ) -> Option<api::FlowComparison> {
+    // What an exporter drops is no difference, but "no clear change" would mislead beside it.
+    if report.differences.is_empty() && !report.examples.is_empty() {
+        return None;
+    }
+
     let mut differences = report.differences.clone();
     for difference in differences.iter_mut().filter(|_| is_accepted) {
         difference.result = difference.result.min(DifferenceResult::Accepted);
@@ -78,6 +83,7 @@ pub(super) fn stopping(comparison: &api::FlowComparison) -> impl Iterator<Item =
 fn to_api(difference: &Difference, role: &str) -> api::FlowDifference {
     let kind = match difference.kind {
         DifferenceKind::Source => api::DifferenceKind::Source,
+        DifferenceKind::Reread => api::DifferenceKind::Reread,
         DifferenceKind::Filter => api::DifferenceKind::Filter,
         DifferenceKind::Undelivered => api::DifferenceKind::Undelivered,
         DifferenceKind::Repeated => api::DifferenceKind::Repeated,
@@ -107,6 +113,7 @@ fn to_api(difference: &Difference, role: &str) -> api::FlowDifference {
         bytes_after: difference.bytes.map(|it| it[1]),
         shared_bytes: difference.has_shared_bytes,
         destination: difference.destination.clone(),
+        records: difference.records,
     }
 }
 
@@ -115,6 +122,7 @@ fn from_api(shown: &api::FlowDifference) -> Option<Difference> {
     let kind = match shown.kind() {
         api::DifferenceKind::Unspecified => return None,
         api::DifferenceKind::Source => DifferenceKind::Source,
+        api::DifferenceKind::Reread => DifferenceKind::Reread,
         api::DifferenceKind::Filter => DifferenceKind::Filter,
         api::DifferenceKind::Undelivered => DifferenceKind::Undelivered,
         api::DifferenceKind::Repeated => DifferenceKind::Repeated,
@@ -142,6 +150,7 @@ fn from_api(shown: &api::FlowDifference) -> Option<Difference> {
         has_shared_bytes: shown.shared_bytes,
         destination: shown.destination.clone(),
         is_within_variation: shown.within_variation,
+        records: shown.records,
     })
 }
 

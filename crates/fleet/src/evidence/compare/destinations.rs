@@ -44,6 +44,9 @@ impl<'a> Pair<'a> {
 
     /// The share of its expected records that it gets, or that the edit has sent to other destinations.
     pub(super) fn still_delivered(&self, before: &Destination, after: &Destination) -> f32 {
+        let shares_a_source =
+            |other: &Destination| other.sources.iter().any(|it| after.sources.contains(it));
+
         let mut delivered = after.traffic.rate.mean;
         for other in self
             .after
@@ -53,7 +56,7 @@ impl<'a> Pair<'a> {
         {
             delivered += match self.before.destination(&other.name) {
                 None => other.traffic.rate.mean,
-                Some(old) if old.upstream == other.upstream => 0.0,
+                Some(old) if old.upstream == other.upstream || !shares_a_source(other) => 0.0,
                 Some(old) => {
                     (other.traffic.rate.mean - (1.0 + NOTABLE) * self.expected(old, other)).max(0.0)
                 }

@@ -2,7 +2,7 @@
 
 use otelconfig::drops::is_filter;
 
-use super::{CONFIRM_SECONDS, FALL_SECONDS, NOTABLE, Pair, is_beyond_chance};
+use super::{CONFIRM_SECONDS, FALL_SECONDS, NOTABLE, Pair, WAIT_SECONDS_MAX, is_beyond_chance};
 use crate::evidence::{Difference, DifferenceKind, DifferenceResult, ITEMS_MIN};
 use crate::usage::balance::{Destination, Filter, Remainder};
 use crate::usage::episodes::PERSISTS_SECONDS;
@@ -193,10 +193,21 @@ impl<'a> Pair<'a> {
             1.0
         };
         let least = self.required(kept_before) / 2.0;
-        if kept_by_others >= least
-            || self.still_delivered(before, destination) >= least * kept_by_declared
-        {
+        if self.still_delivered(before, destination) >= least * kept_by_declared {
             return;
+        }
+
+        // A filter in several pipelines can remove little of all its input, and yet all of one pipeline's. Only the
+        // destination's own counts show that, so they must outlast its pauses.
+        let mut least_seconds = 0.0;
+        if kept_by_others >= least {
+            least_seconds = self.patience(&before.traffic, |it| {
+                Some(&it.destination(&before.name)?.traffic)
+            });
+            let is_judged = self.is_own && least_seconds <= WAIT_SECONDS_MAX;
+            if !is_judged || self.least_kept_for(destination, &undeclared) >= least {
+                return;
+            }
         }
 
         let Some((filter, _)) = undeclared.into_iter().min_by(|a, b| a.1.total_cmp(&b.1)) else {
@@ -209,7 +220,7 @@ impl<'a> Pair<'a> {
             CONFIRM_SECONDS
         };
         let result = self.after_seconds(
-            self.settle_seconds(filter, seconds),
+            self.settle_seconds(filter, seconds.max(least_seconds)),
             DifferenceResult::Fails,
         );
         let is_its_own =
@@ -218,6 +229,21 @@ impl<'a> Pair<'a> {
             difference.result = difference.result.max(result);
             difference.destination = destination.exporters.join(", ");
         }
+    }
+
+    /// The share that these filters leave a destination, if all that they newly remove came from its own sources.
+    fn least_kept_for(&self, destination: &Destination, filters: &[(&Filter, f32)]) -> f32 {
+        let sources = destination.sources.iter();
+        let sources = sources.filter_map(|id| Some(self.after.source(id)?.traffic));
+        let input: f32 = sources.clone().map(|it| it.rate.mean).sum();
+        if destination.is_derived || sources.map(|it| it.records).sum::<f32>() < ITEMS_MIN {
+            return 1.0;
+        }
+
+        let kept = |(filter, kept): &(&Filter, f32)| {
+            (1.0 - (1.0 - kept) * (filter.input / input).max(1.0)).max(0.0)
+        };
+        filters.iter().map(kept).product()
     }
 
     /// Finds the records that a router or an unknown processor loses.

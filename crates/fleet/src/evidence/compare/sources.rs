@@ -1,5 +1,7 @@
 //! What each receiver accepts, and how many copies of it the config makes.
 
+use otelconfig::model::{Kind, is_same_type, type_of};
+
 use super::{
     FALL_SECONDS, Pair, SILENT_PAUSES, WAIT_SECONDS_MAX, is_beyond_chance, is_notable,
     is_worth_waiting,
@@ -17,10 +19,27 @@ impl<'a> Pair<'a> {
             .or_else(|| self.before.sources.iter().find(is_renamed))
     }
 
+    /// The source that a new one replaces: one of its type that is gone, while none of the new ones of that type has had a record.
+    fn source_replaced_by(&self, source: &Source) -> Option<&'a Source> {
+        let is_alike =
+            |it: &&Source| is_same_type(Kind::Receiver, type_of(&it.id), type_of(&source.id));
+        let alike = self.after.sources.iter().filter(is_alike);
+        let mut new = alike.filter(|it| self.before.source(&it.id).is_none());
+        if new.any(|it| it.traffic.records > 0.0) {
+            return None;
+        }
+
+        let alike = self.before.sources.iter().filter(is_alike);
+        alike
+            .filter(|it| self.after.source(&it.id).is_none() && it.traffic.is_active())
+            .max_by(|a, b| a.traffic.rate.mean.total_cmp(&b.traffic.rate.mean))
+    }
+
     pub(super) fn compare_sources(&mut self) {
         let mut kept = Vec::new();
         for after in &self.after.sources {
-            let Some(before) = self.source_before(after) else {
+            let before = self.source_before(after);
+            let Some(before) = before.or_else(|| self.source_replaced_by(after)) else {
                 self.state_source(None, Some(after));
                 continue;
             };
@@ -29,6 +48,7 @@ impl<'a> Pair<'a> {
             self.check_copies(before, after);
             if self.is_own {
                 self.check_volume(before, after);
+                self.check_position(before, after);
             }
         }
 
@@ -56,16 +76,48 @@ impl<'a> Pair<'a> {
 
     /// For one that is added or removed. A receiver such as `otlp` is often in pipelines of signals that it never gets.
     fn state_source(&mut self, before: Option<&Source>, after: Option<&Source>) {
-        let is_pulled = after.is_some_and(is_pulled);
-        if is_pulled
-            || after
-                .or(before)
-                .is_some_and(|it| it.traffic.rate.mean > 0.0)
-        {
-            self.found
-                .differences
-                .push(self.source_difference(before, after));
+        let has_records = |it: &Source| it.traffic.rate.mean > 0.0;
+        if !after.is_some_and(is_pulled) && !after.or(before).is_some_and(has_records) {
+            return;
         }
+
+        // The edit does not show that it takes a local file's source away, as by a pipeline of the same name.
+        let is_unseen = |it: &Source| {
+            self.is_own && it.is_local && it.traffic.is_active() && !self.is_declared(&it.id, 0.0)
+        };
+        let result = match before.is_some_and(is_unseen) {
+            true => DifferenceResult::Asks,
+            false => DifferenceResult::Stated,
+        };
+        self.found.differences.push(Difference {
+            result,
+            ..self.source_difference(before, after)
+        });
+    }
+
+    /// The config says whether a receiver reads its files again after the restart, and the counts say how much that was.
+    fn check_position(&mut self, before: &Source, after: &Source) {
+        let has_position = after.position != 0 && after.position == before.position;
+        if !after.starts_at_beginning || has_position || !before.traffic.is_active() {
+            return;
+        }
+
+        let (usual, now) = (before.traffic.rate, after.traffic);
+        let expected = usual.mean.min(now.rate.mean) * self.age_seconds;
+        let extra = now.records - expected;
+        if now.records <= usual.ceiling * self.age_seconds || !is_beyond_chance(extra, expected) {
+            return;
+        }
+
+        let did_at_every_restart = before.starts_at_beginning && before.position == 0;
+        self.found.differences.push(Difference {
+            result: match did_at_every_restart {
+                true => DifferenceResult::Stated,
+                false => DifferenceResult::Asks,
+            },
+            records: extra.round() as u64,
+            ..self.difference(DifferenceKind::Reread, &after.id)
+        });
     }
 
     /// The wiring says how many copies of each record a backend gets, so no rate has to be compared.
@@ -143,10 +195,20 @@ impl<'a> Pair<'a> {
 
         let is_steady =
             before.traffic.is_steady() || before.period_seconds > 0.0 && !after.reads_files;
+
+        // A handful of records tells neither its rate nor its pauses.
+        let usual = before.traffic;
+        let seen = usual.rate.mean * usual.observed_seconds.max(usual.pause_seconds);
+        if !is_steady && seen < ITEMS_MIN {
+            return None;
+        }
+
         let patience = self.patience(&before.traffic, |it| Some(&it.source(&before.id)?.traffic));
         let patience = patience.max(SILENT_PAUSES * after.period_seconds);
         if is_touched {
+            let is_replaced = before.id != after.id && before.settings != after.settings;
             let (result, patience) = match is_steady {
+                true if is_replaced => (DifferenceResult::Asks, patience),
                 true => (DifferenceResult::Fails, patience),
                 false if is_pulled(after) => (DifferenceResult::Asks, patience),
                 // Its senders' pauses are not known yet.

@@ -174,6 +174,9 @@ impl Reader<'_> {
             copied_to: self.configs.destination(exporter).to_owned(),
             period_seconds: receiver.period_seconds,
             reads_files: receiver.reads_files,
+            starts_at_beginning: receiver.starts_at_beginning,
+            position: receiver.position,
+            is_local: receiver.is_local,
         }
     }
 

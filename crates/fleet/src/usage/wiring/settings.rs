@@ -1,6 +1,8 @@
 //! Reads one component's settings for what the balance needs of them.
 
 use otelconfig::model::{Config, Kind, type_of};
+use otelconfig::redact::is_marked;
+use otelconfig::search::AGENT_SPECIFIC;
 use otelconfig::value::{Segment, Value};
 use primitives::digest::Digest;
 
@@ -130,16 +132,45 @@ impl<'a> Settings<'a> {
         self.fingerprint_of(self.written.unwrap_or(&Value::Null))
     }
 
-    /// Equal for two components of one config if `part` of their settings is. The running settings hide secrets and an
-    /// agent's own values, so a component that has no others equals none.
+    /// Equal for two components of one config if `part` of their settings is. Where the running settings hide a secret or
+    /// an agent's own value, the written ones must be equal too, so a component that has none equals no other.
     fn identity(&self, part: fn(&Value) -> Value) -> u32 {
+        let running = part(self.value);
+        let is_hidden = |text: &str| is_marked(text) || text.contains(AGENT_SPECIFIC);
+        let mut leaves = running.leaves().into_iter();
+        if !leaves.any(|(_, it)| it.as_str().is_some_and(is_hidden)) {
+            return self.fingerprint_of(&running);
+        }
+
         match self.written {
             Some(written) => combine(
                 0,
-                [written, self.value].map(|it| self.fingerprint_of(&part(it))),
+                [&part(written), &running].map(|it| self.fingerprint_of(it)),
             ),
             None => fingerprint([self.id.as_bytes()]),
         }
+    }
+
+    /// Whether only a local file puts this receiver into a pipeline.
+    pub fn is_local(&self) -> bool {
+        let mut pipelines = self.configs.written.pipelines();
+        !pipelines.any(|it| it.ends(self.kind).any(|id| id == self.id))
+    }
+
+    /// Whether a receiver without a stored position reads all that its files hold.
+    pub fn starts_at_beginning(&self) -> bool {
+        self.value.at(&["start_at"]).and_then(Value::as_str) == Some("beginning")
+    }
+
+    /// Of the file in which a receiver stores its position, which is named after its ID. 0 if it has none.
+    pub fn position(&self) -> u32 {
+        let Some(storage) = self.value.at(&["storage"]).and_then(Value::as_str) else {
+            return 0;
+        };
+
+        let extension = self.configs.written.settings(Kind::Extension, storage);
+        let directory = extension.and_then(|it| it.at(&["directory"])?.as_str());
+        fingerprint([self.id, directory.unwrap_or_default()].map(str::as_bytes))
     }
 
     /// Of a receiver's files, or else of all its settings.
