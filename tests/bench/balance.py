@@ -18,13 +18,13 @@ MEASURED_EXPORTS = 3
 
 
 def config() -> str:
-    files = {f"file_log/{at}": {"include": [f"/var/log/app-{at}.log"]} for at in range(RECEIVERS)}
-    pipeline = {"receivers": list(files), "processors": ["memory_limiter", "resource"], "exporters": ["otlp_http"]}
+    files = {f"filelog/{at}": {"include": [f"/var/log/app-{at}.log"]} for at in range(RECEIVERS)}
+    pipeline = {"receivers": list(files), "processors": ["memory_limiter", "resource"], "exporters": ["otlphttp"]}
     return json.dumps(
         {
             "receivers": files,
             "processors": {"memory_limiter": {"check_interval": "1s", "limit_mib": 400}, "resource": {}},
-            "exporters": {"otlp_http": {"endpoint": "https://otlp.example.com"}},
+            "exporters": {"otlphttp": {"endpoint": "https://otlp.example.com"}},
             "service": {"pipelines": {"logs": pipeline}},
         }
     )
