@@ -61,7 +61,7 @@ func (c *Config) rules() scan.Rules {
 		Patterns: c.Patterns, Keys: c.Keys,
 		AllowedKeys: c.Allow.Keys, AllowedValues: c.Allow.Values,
 		Hashed: c.Hash.Patterns, HashKey: string(c.Hash.Key),
-		HasWideIP: c.MatcherVersion == 1,
+		Version: c.MatcherVersion,
 	}
 	for _, custom := range c.CustomPatterns {
 		rules.Custom = append(rules.Custom, scan.Custom(custom))

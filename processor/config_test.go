@@ -79,13 +79,13 @@ func assertSpellings(t *testing.T, cfg *Config, rows map[string]string) {
 
 func TestSpellingsOfTheReadme(t *testing.T) {
 	rows := spellings(read(t, "README.md"))
-	require.Len(t, rows, 43)
+	require.Len(t, rows, 45)
 	assertSpellings(t, readmeConfig(t), rows)
 }
 
 func TestSpellingsOfTheStockEngine(t *testing.T) {
 	rows := recorded(t, "testdata/stock.jsonl")
-	require.Len(t, rows, 63)
+	require.Len(t, rows, 79)
 	assertSpellings(t, parse(t, `{patterns: [email, card, token, us-ssn], keys: [pin, "*secret*"],
   allow: {keys: [message_id], values: ['[^@]+@mq[0-9]+\.example\.com']}}`), rows)
 }
@@ -124,6 +124,13 @@ func TestWhichAddressesAConfigMasks(t *testing.T) {
 		"{patterns: [later], custom_patterns: [{name: later, regex: '(?P<fallback>jar)'}]}":           "192.0.2.7 10.0.1.5 fd00::7 a-2.13.4.2.****",
 	} {
 		assertSpellings(t, parse(t, yaml), map[string]string{sent: arrives})
+	}
+}
+
+func TestAnEarlierMatcherVersionLeavesFormsAsItDid(t *testing.T) {
+	sent := "card=4111+1111+1111+1111&token=" + strings.Repeat("0", 16)
+	for version, arrives := range map[string]string{"1": sent, "2": sent, "3": "card=****&token=****", "4": "card=****&token=****"} {
+		assertSpellings(t, parse(t, "{patterns: [card, token], matcher_version: "+version+"}"), map[string]string{sent: arrives})
 	}
 }
 

@@ -1,6 +1,7 @@
 # Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family, and counts what still leaves.
 # To find out first where they occur, change the action to `count`, which changes no data.
 # docs/reference/masking.md lists what each pattern finds and what it costs.
+# It runs on stock collectors, and leaves passwords and cookies. With Muster's processor, use personal-data-native.yaml.
 #
 #   muster apply -f personal-data.yaml
 #   muster rollout start overlay/personal-data
@@ -13,7 +14,8 @@ metadata:
 spec:
   sensitive:
     action: mask
-    tolerance: 0.1%   # of agent time may lack counts, as when a pod is killed; exposure has no tolerance
+    # Covers brief unknown time, as while a queue from before masking drains. Exposure has no tolerance.
+    tolerance: 0.1%
     patterns:
       - email
       - card

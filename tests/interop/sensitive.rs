@@ -57,7 +57,7 @@ fn every_spelling(is_native: bool) {
     let [host] = Host::start(&site, [("web", None)]);
     deliver(&site, &[("web", spec("web", 1, &[]))]);
     let (mut overlay, mut rows) = manual();
-    assert_eq!(rows.len(), 63);
+    assert_eq!(rows.len(), 79);
     if is_native {
         overlay = overlay.replace("action:", "native: ['*']\n    action:");
         for (_, arrives) in &mut rows {

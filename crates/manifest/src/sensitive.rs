@@ -213,7 +213,19 @@ pub fn why_outdated(overlay: &Overlay) -> Option<&'static str> {
     let (mut current, mut written) = (overlay.clone(), overlay.sensitive.clone()?);
     written.native_config.clear();
     generate(&mut current, written, overlay.min_version.clone()?);
-    (current != *overlay).then(|| overlay.reason_to_refresh())
+    let is_current = current == *overlay || differs_only_in_counter(&current, overlay);
+    (!is_current).then(|| overlay.reason_to_refresh())
+}
+
+/// The counter also changes with the stock engine's statements, which is no reason to refresh an overlay that has none.
+fn differs_only_in_counter(current: &Overlay, stored: &Overlay) -> bool {
+    let native = |overlay: &Overlay| {
+        let it = overlay.sensitive.as_ref()?;
+        Some(it.native_config.replace(&format!("{:08x}", it.counter), ""))
+    };
+    (&current.config, &current.tests, &current.insert)
+        == (&stored.config, &stored.tests, &stored.insert)
+        && native(current) == native(stored)
 }
 
 /// For each engine, a manifest with what the patterns stand for. Empty if there are none. It cannot be applied, since only
@@ -316,6 +328,29 @@ mod tests {
     }
 
     #[test]
+    fn only_an_overlay_that_would_find_more_in_forms_asks_for_a_refresh() {
+        let mut stock = with("sensitive: {action: mask, patterns: [card]}").unwrap();
+        stock.config += "# earlier\n";
+        assert!(why_outdated(&stock).unwrap().contains("form-encoded cards"));
+
+        let mut native =
+            with("sensitive: {action: mask, native: ['*'], patterns: [card]}").unwrap();
+        let stored = native.sensitive.as_mut().unwrap();
+        let counter = format!("{:08x}", std::mem::take(&mut stored.counter));
+        stored.native_config = stored.native_config.replace(&counter, "00000000");
+        assert_eq!(why_outdated(&native), None);
+        assert!(native.limits().unwrap().contains("before version 3"));
+
+        let config = &mut native.sensitive.as_mut().unwrap().native_config;
+        *config = config.replace("    patterns:", "    matcher_version: 1\n    patterns:");
+        assert!(
+            why_outdated(&native)
+                .unwrap()
+                .contains("form-encoded cards")
+        );
+    }
+
+    #[test]
     fn a_stored_ip_pattern_masks_private_addresses_until_it_is_refreshed() {
         let of = |patterns| {
             with(&format!(
@@ -397,6 +432,11 @@ mod tests {
         assert_is_recorded(&overlay, "generated.yaml");
         let shipped = read(include_str!("../../../deploy/overlays/personal-data.yaml")).unwrap();
         assert_is_recorded(&shipped, "personal-data.generated.yaml");
+        let native = include_str!("../../../deploy/overlays/personal-data-native.yaml");
+        assert_is_recorded(
+            &read(native).unwrap(),
+            "personal-data-native.generated.yaml",
+        );
     }
 
     fn assert_is_recorded(overlay: &Overlay, file: &str) {

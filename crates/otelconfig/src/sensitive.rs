@@ -11,6 +11,7 @@ pub mod gap;
 pub mod keys;
 pub mod masks;
 mod native;
+mod parameters;
 mod statements;
 pub mod status;
 #[cfg(test)]

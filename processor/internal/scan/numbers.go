@@ -4,7 +4,8 @@ import "strings"
 
 var (
 	// After a letter from a to f, digits are probably part of a hexadecimal ID. B also starts a card's magnetic track.
-	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456", digit}}, around: aroundCard, find: findCard}
+	card               = matcher{triggers: []trigger{{except(digits + "abcdefACDEF"), "23456", digit}}, around: aroundCard, find: plainCards.find}
+	formCard           = matcher{triggers: card.triggers, around: layout{4: oneOf("+")}, find: formCards.find}
 	ssn                = matcher{triggers: []trigger{{digit, "-", digit}}, around: aroundSSN, find: findSSN}
 	iban               = matcher{triggers: []trigger{{upper, digits, digit}}, find: findIBAN}
 	internationalPhone = matcher{triggers: []trigger{{oneOf("+"), "123456789", anyByte}}, find: findInternationalPhone}
@@ -14,11 +15,16 @@ var (
 	aroundSSN  = layout{-4: except(alnums), -3: digit, -2: digit, 2: digit, 3: oneOf("-")}
 	aroundArea = layout{-4: except(alnums), -3: oneOf("23456789"), -2: digit, 2: digit, 3: digit}
 
-	longCards  = []string{"################", "#### #### #### ####", "####-####-####-####"}
-	shortCards = []string{
-		"###############", "#### ###### #####", "####-######-#####",
-		"##############", "#### ###### ####", "####-######-####",
+	plainCards = cardLayouts{
+		long: []string{"################", "#### #### #### ####", "####-####-####-####"},
+		short: []string{
+			"###############", "#### ###### #####", "####-######-#####",
+			"##############", "#### ###### ####", "####-######-####",
+		},
 	}
+	// A form encodes a space as a plus sign.
+	formCards = cardLayouts{long: []string{"####+####+####+####"}, short: []string{"####+######+#####", "####+######+####"}}
+
 	phoneSeparator = oneOf(" .-()")
 	// The countries of the IBAN registry, by the length of their numbers.
 	ibanCountries = [...]string{
@@ -50,30 +56,33 @@ func continuesNumber(text string, start, end int, separator byte) bool {
 	return at(text, start-1) == separator && digit[at(text, start-2)] || at(text, end) == separator && digit[at(text, end+1)]
 }
 
-func cardLayouts(first, second byte) []string {
+// cardLayouts has the ways to write 16 digits, and 14 or 15.
+type cardLayouts struct{ long, short []string }
+
+func (c cardLayouts) ofIssuer(first, second byte) []string {
 	among := func(seconds string) bool { return strings.IndexByte(seconds, second) >= 0 }
 	switch {
 	case first == '3' && among("04678"):
-		return shortCards
+		return c.short
 	case first == '4', first == '5' && among("12345"), first == '2' && among("234567"),
 		first == '3' && among("5"), first == '6' && among("0245"):
-		return longCards
+		return c.long
 	default:
 		return nil
 	}
 }
 
-func findCard(text string, i int) (start, end int, ok bool) {
+func (c cardLayouts) find(text string, i int) (start, end int, ok bool) {
 	if !digit[at(text, i+3)] || !digit[at(text, i+13)] || at(text, i-1) == 'B' && at(text, i-2) != '%' {
 		return 0, 0, false
 	}
-	end = layoutEnd(text, i, cardLayouts(text[i], text[i+1])...)
+	end = layoutEnd(text, i, c.ofIssuer(text[i], text[i+1])...)
 	isFraction := at(text, i-1) == '.' && digit[at(text, i-2)] && digit[text[i+4]]
 	if end == 0 || isFraction || letter[at(text, end)] || !passesLuhn(text[i:end]) {
 		return 0, 0, false
 	}
 	// Four digits before a card can pass the check with its first three groups, which would leave the last.
-	if next := layoutEnd(text, i+5, longCards[1:]...); next != 0 && passesLuhn(text[i+5:next]) {
+	if next := layoutEnd(text, i+5, c.long...); next != 0 && passesLuhn(text[i+5:next]) {
 		end = next
 	}
 	return i, end, true

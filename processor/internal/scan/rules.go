@@ -2,6 +2,7 @@
 package scan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -12,7 +13,7 @@ import (
 
 const (
 	// Version rises when a built-in pattern starts to match other text.
-	Version = 2
+	Version = 3
 	// fallbackPrefix starts the regex of a custom pattern that is meant for builds without the built-in one of its name.
 	fallbackPrefix = "(?P<fallback>"
 	// KeysPattern is the name under which values are counted that Rules.Keys masks.
@@ -34,8 +35,8 @@ type Rules struct {
 	Hashed        []string
 	// Without a key, hashed patterns are masked like the others.
 	HashKey string
-	// The ip pattern finds all that it did in version 1: private addresses too, and in any field.
-	HasWideIP bool
+	// The version of the built-in patterns, or 0 for this build's. In version 1, ip also finds private addresses, in any field.
+	Version int
 }
 
 // Strict returns the same patterns, with nothing allowed or hashed.
@@ -65,7 +66,8 @@ var (
 		"ip":          public.matchers(),
 		"private-ip":  private.matchers(),
 	}
-	patternName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+	sinceVersion3 = map[string][]matcher{"card": {formCard}, "token": {tokenParameter}}
+	patternName   = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
 )
 
 // New checks the rules and compiles them.
@@ -116,7 +118,7 @@ func (s *Scanner) addPatterns(rules Rules) (err error) {
 			err = s.addCustom(unlisted[i])
 			unlisted = slices.Delete(unlisted, i, i+1)
 		} else {
-			err = s.addBuiltIn(name, rules.HasWideIP)
+			err = s.addBuiltIn(name, cmp.Or(rules.Version, Version))
 		}
 		if err != nil {
 			return err
@@ -140,7 +142,7 @@ func (s *Scanner) addPatterns(rules Rules) (err error) {
 	return nil
 }
 
-func (s *Scanner) addBuiltIn(name string, hasWideIP bool) error {
+func (s *Scanner) addBuiltIn(name string, version int) error {
 	if builtIns[name] == nil {
 		return fmt.Errorf("unknown pattern %q: choose from %v", name, BuiltIns())
 	}
@@ -149,8 +151,11 @@ func (s *Scanner) addBuiltIn(name string, hasWideIP bool) error {
 		return err
 	}
 	matchers := builtIns[name]
+	if version >= 3 {
+		matchers = slices.Concat(matchers, sinceVersion3[name])
+	}
 	switch {
-	case name == "ip" && hasWideIP:
+	case name == "ip" && version == 1:
 		matchers = (public | private | lookAlike).matchers()
 	case name == "ip", name == "private-ip":
 		s.addresses |= pattern

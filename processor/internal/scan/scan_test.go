@@ -17,7 +17,7 @@ import (
 var (
 	planted = []string{
 		"kim@example.org", "zoë.o'neil@example.com", "4111111111111111", "5555-5555-5555-4444", "AKIA" + strings.Repeat("0", 16),
-		"DE89370400440532013000", "078-05-1120", "+442079460958", "415-555-0132", "192.0.2.7", "2001:db8::7",
+		"DE89370400440532013000", "078-05-1120", "+442079460958", "415-555-0132", "192.0.2.7", "2001:db8::7", "3782+822463+10005",
 	}
 	clean = []string{
 		"", "http://orders:8080", "@timestamp", "java.base@21.0.2/java.util.List", "2026-03-04T10:11:12.000Z", "100% done",
@@ -28,6 +28,7 @@ var (
 		"://a:", "a@b.svc:", `pin="`, `"pin":[`, `a":`, "-----BEGIN ", "npm_", "a=", " :", "a@b.cc ", "\x1b[1",
 		"pin=)", "pin=a;A ", `'pin':a`, " pin:a", "{pin:", "pin=(", "pin: [", `pin=("`, ", pin=a", "pin: a ", "pin:`a ", "--pin ", `--pin "`,
 		"('pin','", "]]></pin>", "name:pin value:", "pin: <Buffer ", "{a=1,pin=a&", "value", "(pin=a)",
+		"4111+", "token=", "token=a.b", "&code=1:", "token = '", "token=1|",
 	}
 )
 

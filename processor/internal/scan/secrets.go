@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 )
 
+// minTokenLength applies to tokens without a fixed form.
+const minTokenLength = 16
+
 // keyFormat is a vendor's API key: one of the prefixes, then at least minLength bytes of the class.
 type keyFormat struct {
 	prefixes  []string
@@ -117,17 +120,20 @@ func findODBCPassword(text string, i int) (start, end int, ok bool) {
 	return start, end, true
 }
 
+// afterTokenID skips the ID and the bar that Laravel writes before a token.
+func afterTokenID(text string, start int) int {
+	if end := digit.skip(text, start); end > start && at(text, end) == '|' {
+		return end + 1
+	}
+	return start
+}
+
 func findBearer(text string, i int) (start, end int, ok bool) {
-	const minLength = 16
 	if start = credentialStart(text, i-1, "bearer"); start == 0 {
 		return 0, 0, false
 	}
-	// Laravel writes the token's ID and a bar first.
-	if end = digit.skip(text, start); end > start && at(text, end) == '|' {
-		end++
-	}
-	end = tokenByte.skip(text, end)
-	if token := strings.TrimSuffix(text[start:end], "."); len(token) < minLength || proseByte.skip(token, 0) == len(token) {
+	end = tokenByte.skip(text, afterTokenID(text, start))
+	if token := strings.TrimSuffix(text[start:end], "."); len(token) < minTokenLength || proseByte.skip(token, 0) == len(token) {
 		return 0, 0, false
 	}
 	return start, padding.skip(text, end), true

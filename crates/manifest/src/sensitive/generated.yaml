@@ -5,12 +5,12 @@ metadata:
 spec:
   config: |
     connectors:
-      forward/muster.count.578e2ac2: {}
-      forward/muster.count.578e2ac2.matches: {}
+      forward/muster.count.d147f903: {}
+      forward/muster.count.d147f903.matches: {}
     exporters:
-      nop/muster.count.578e2ac2: {}
+      nop/muster.count.d147f903: {}
     processors:
-      filter/muster.count.578e2ac2.0.email:
+      filter/muster.count.d147f903.0.email:
         error_mode: silent
         log_conditions:
           -
@@ -27,7 +27,7 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<0>\")"
             context: span
-      filter/muster.count.578e2ac2.1.card:
+      filter/muster.count.d147f903.1.card:
         error_mode: silent
         log_conditions:
           -
@@ -44,7 +44,7 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<1>\")"
             context: span
-      filter/muster.count.578e2ac2.2.token:
+      filter/muster.count.d147f903.2.token:
         error_mode: silent
         log_conditions:
           -
@@ -61,14 +61,14 @@ spec:
             conditions:
               - "not IsMatch(Concat([span.attributes[\"muster.matches\"], scope.attributes[\"muster.matches\"]], \"\"), \"<2>\")"
             context: span
-      filter/muster.count.578e2ac2.255.unreadable:
+      filter/muster.count.d147f903.255.unreadable:
         error_mode: silent
         log_conditions:
           -
             conditions:
               - "not IsString(log.body) and Format(\"%T\", [log.body]) == \"[]uint8\" and log.attributes[\"muster.matches\"] == nil and scope.attributes[\"muster.matches\"] == nil"
             context: log
-      filter/muster.count.578e2ac2.pii:
+      filter/muster.count.d147f903.pii:
         error_mode: silent
         log_conditions:
           -
@@ -85,7 +85,7 @@ spec:
             conditions:
               - "span.attributes[\"muster.matches\"] == nil and scope.attributes[\"muster.matches\"] == nil"
             context: span
-      transform/muster.count.578e2ac2:
+      transform/muster.count.d147f903:
         error_mode: silent
         log_statements:
           -
@@ -93,8 +93,8 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -107,23 +107,24 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(scope.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
               - "set(scope.cache[\"1\"],Split(scope.cache[\"1\"],\"\\n\"))"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(scope.cache[\"1\"][0])==true or IsValidLuhn(scope.cache[\"1\"][1])==true or IsValidLuhn(scope.cache[\"1\"][2])==true or IsValidLuhn(scope.cache[\"1\"][3])==true or scope.cache[\"1\"][4] > \"\""
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
           -
             context: log
             statements:
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),log.body],\"\\f\\f\")) where IsString(log.body) or not IsMap(log.body)"
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(log.body,\"\\f\",\"\\f\\f\")],\"\\f\\f\")) where log.cache[\"text\"]==nil"
               - "set(log.cache[\"0\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(log.cache[\"text\"],\"＠\")==true or IsMatch(log.cache[\"text\"],\"%(25)?40\")==true or IsMatch(log.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(log.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(log.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(log.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(log.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(log.attributes[\"muster.suspect\"],log.cache) where Len(log.cache) > 1"
           -
             conditions:
@@ -136,23 +137,24 @@ spec:
               - "replace_pattern(log.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(log.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(log.attributes[\"muster.matches\"],Concat([log.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(log.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(log.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(log.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(log.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(log.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(log.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(log.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(log.cache[\"1\"],\"-\",\" \")"
               - "set(log.cache[\"1\"],Split(log.cache[\"1\"],\"\\n\"))"
               - "set(log.attributes[\"muster.matches\"],Concat([log.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(log.cache[\"1\"][0])==true or IsValidLuhn(log.cache[\"1\"][1])==true or IsValidLuhn(log.cache[\"1\"][2])==true or IsValidLuhn(log.cache[\"1\"][3])==true or log.cache[\"1\"][4] > \"\""
               - "replace_pattern(log.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(log.attributes[\"muster.matches\"],Concat([log.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(log.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(log.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(log.attributes[\"muster.matches\"],Concat([log.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(log.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
         metric_statements:
           -
             context: scope
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -165,22 +167,23 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(scope.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
               - "set(scope.cache[\"1\"],Split(scope.cache[\"1\"],\"\\n\"))"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(scope.cache[\"1\"][0])==true or IsValidLuhn(scope.cache[\"1\"][1])==true or IsValidLuhn(scope.cache[\"1\"][2])==true or IsValidLuhn(scope.cache[\"1\"][3])==true or scope.cache[\"1\"][4] > \"\""
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
           -
             context: datapoint
             statements:
               - "set(datapoint.cache[\"text\"],Concat([metric.name,metric.description,metric.unit,ToKeyValueString(datapoint.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(metric.metadata,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(datapoint.cache[\"0\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(datapoint.cache[\"text\"],\"＠\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?40\")==true or IsMatch(datapoint.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(datapoint.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(datapoint.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(datapoint.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(datapoint.attributes[\"muster.suspect\"],datapoint.cache) where Len(datapoint.cache) > 1"
           -
             conditions:
@@ -193,22 +196,23 @@ spec:
               - "replace_pattern(datapoint.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(datapoint.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(datapoint.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(datapoint.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(datapoint.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(datapoint.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"-\",\" \")"
               - "set(datapoint.cache[\"1\"],Split(datapoint.cache[\"1\"],\"\\n\"))"
               - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(datapoint.cache[\"1\"][0])==true or IsValidLuhn(datapoint.cache[\"1\"][1])==true or IsValidLuhn(datapoint.cache[\"1\"][2])==true or IsValidLuhn(datapoint.cache[\"1\"][3])==true or datapoint.cache[\"1\"][4] > \"\""
               - "replace_pattern(datapoint.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(datapoint.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(datapoint.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(datapoint.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
           -
             context: exemplar
             statements:
               - "set(exemplar.cache[\"text\"],Concat([\"\",ToKeyValueString(exemplar.filtered_attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(exemplar.cache[\"0\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(exemplar.cache[\"text\"],\"＠\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?40\")==true or IsMatch(exemplar.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(exemplar.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(exemplar.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(exemplar.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(exemplar.filtered_attributes[\"muster.suspect\"],exemplar.cache) where Len(exemplar.cache) > 1"
           -
             conditions:
@@ -221,23 +225,24 @@ spec:
               - "replace_pattern(exemplar.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(exemplar.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(exemplar.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(exemplar.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(exemplar.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(exemplar.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"-\",\" \")"
               - "set(exemplar.cache[\"1\"],Split(exemplar.cache[\"1\"],\"\\n\"))"
               - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(exemplar.cache[\"1\"][0])==true or IsValidLuhn(exemplar.cache[\"1\"][1])==true or IsValidLuhn(exemplar.cache[\"1\"][2])==true or IsValidLuhn(exemplar.cache[\"1\"][3])==true or exemplar.cache[\"1\"][4] > \"\""
               - "replace_pattern(exemplar.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(exemplar.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(exemplar.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(datapoint.attributes[\"muster.matches\"],Concat([datapoint.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(exemplar.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
         trace_statements:
           -
             context: scope
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -250,22 +255,23 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(scope.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
               - "set(scope.cache[\"1\"],Split(scope.cache[\"1\"],\"\\n\"))"
               - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(scope.cache[\"1\"][0])==true or IsValidLuhn(scope.cache[\"1\"][1])==true or IsValidLuhn(scope.cache[\"1\"][2])==true or IsValidLuhn(scope.cache[\"1\"][3])==true or scope.cache[\"1\"][4] > \"\""
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(scope.attributes[\"muster.matches\"],Concat([scope.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(scope.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
           -
             context: span
             statements:
               - "set(span.cache[\"text\"],Concat([span.name,span.status.message,span.trace_state,ToKeyValueString(span.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(span.cache[\"0\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(span.cache[\"text\"],\"＠\")==true or IsMatch(span.cache[\"text\"],\"%(25)?40\")==true or IsMatch(span.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(span.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(span.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(span.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(span.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(span.attributes[\"muster.suspect\"],span.cache) where Len(span.cache) > 1"
           -
             conditions:
@@ -278,22 +284,23 @@ spec:
               - "replace_pattern(span.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(span.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(span.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(span.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(span.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(span.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(span.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(span.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(span.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(span.cache[\"1\"],\"-\",\" \")"
               - "set(span.cache[\"1\"],Split(span.cache[\"1\"],\"\\n\"))"
               - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(span.cache[\"1\"][0])==true or IsValidLuhn(span.cache[\"1\"][1])==true or IsValidLuhn(span.cache[\"1\"][2])==true or IsValidLuhn(span.cache[\"1\"][3])==true or span.cache[\"1\"][4] > \"\""
               - "replace_pattern(span.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(span.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(span.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(span.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
           -
             context: spanevent
             statements:
               - "set(spanevent.cache[\"text\"],Concat([spanevent.name,ToKeyValueString(spanevent.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(spanevent.cache[\"0\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(spanevent.cache[\"text\"],\"＠\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?40\")==true or IsMatch(spanevent.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(spanevent.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(spanevent.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(spanevent.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(spanevent.attributes[\"muster.suspect\"],spanevent.cache) where Len(spanevent.cache) > 1"
           -
             conditions:
@@ -306,15 +313,16 @@ spec:
               - "replace_pattern(spanevent.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<0>\"],\"\")) where IsMatch(spanevent.cache[\"0\"],\"((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,}))\")==true"
-              - "replace_pattern(spanevent.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(spanevent.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(spanevent.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(spanevent.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"-\",\" \")"
               - "set(spanevent.cache[\"1\"],Split(spanevent.cache[\"1\"],\"\\n\"))"
               - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<1>\"],\"\")) where IsValidLuhn(spanevent.cache[\"1\"][0])==true or IsValidLuhn(spanevent.cache[\"1\"][1])==true or IsValidLuhn(spanevent.cache[\"1\"][2])==true or IsValidLuhn(spanevent.cache[\"1\"][3])==true or spanevent.cache[\"1\"][4] > \"\""
               - "replace_pattern(spanevent.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(spanevent.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})\")==true"
+              - "replace_pattern(spanevent.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "set(span.attributes[\"muster.matches\"],Concat([span.attributes[\"muster.matches\"],\"<2>\"],\"\")) where IsMatch(spanevent.cache[\"2\"],\"(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,})\")==true"
       transform/pii:
         error_mode: silent
         log_statements:
@@ -323,8 +331,8 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -337,8 +345,8 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
@@ -348,11 +356,12 @@ spec:
               - "set(scope.cache[\"1\"][2],\"\") where IsValidLuhn(scope.cache[\"1\"][2])==false"
               - "set(scope.cache[\"1\"][3],\"\") where IsValidLuhn(scope.cache[\"1\"][3])==false"
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(scope.cache[\"list\"],Concat([scope.cache[\"0\"],scope.cache[\"1\"],scope.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(scope.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(scope.cache[\"list\"],Format(\"%v\",[Sort(Split(scope.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(scope.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(scope.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -385,8 +394,8 @@ spec:
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),log.body],\"\\f\\f\")) where IsString(log.body) or not IsMap(log.body)"
               - "set(log.cache[\"text\"],Concat([log.severity_text,log.event_name,ToKeyValueString(log.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(log.body,\"\\f\",\"\\f\\f\")],\"\\f\\f\")) where log.cache[\"text\"]==nil"
               - "set(log.cache[\"0\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(log.cache[\"text\"],\"＠\")==true or IsMatch(log.cache[\"text\"],\"%(25)?40\")==true or IsMatch(log.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(log.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(log.cache[\"1\"],log.cache[\"text\"]) where (IsMatch(log.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(log.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(log.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(log.cache[\"2\"],log.cache[\"text\"]) where IsMatch(log.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(log.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(log.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(log.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(log.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(log.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(log.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(log.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(log.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(log.attributes[\"muster.suspect\"],log.cache) where Len(log.cache) > 1"
           -
             conditions:
@@ -399,8 +408,8 @@ spec:
               - "replace_pattern(log.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(log.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(log.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(log.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(log.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(log.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(log.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(log.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(log.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(log.cache[\"1\"],\"-\",\" \")"
@@ -410,11 +419,12 @@ spec:
               - "set(log.cache[\"1\"][2],\"\") where IsValidLuhn(log.cache[\"1\"][2])==false"
               - "set(log.cache[\"1\"][3],\"\") where IsValidLuhn(log.cache[\"1\"][3])==false"
               - "replace_pattern(log.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(log.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(log.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(log.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(log.cache[\"list\"],Concat([log.cache[\"0\"],log.cache[\"1\"],log.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(log.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(log.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(log.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(log.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(log.cache[\"list\"],Format(\"%v\",[Sort(Split(log.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(log.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(log.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -450,8 +460,8 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -464,8 +474,8 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
@@ -475,11 +485,12 @@ spec:
               - "set(scope.cache[\"1\"][2],\"\") where IsValidLuhn(scope.cache[\"1\"][2])==false"
               - "set(scope.cache[\"1\"][3],\"\") where IsValidLuhn(scope.cache[\"1\"][3])==false"
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(scope.cache[\"list\"],Concat([scope.cache[\"0\"],scope.cache[\"1\"],scope.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(scope.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(scope.cache[\"list\"],Format(\"%v\",[Sort(Split(scope.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(scope.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(scope.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -511,8 +522,8 @@ spec:
             statements:
               - "set(datapoint.cache[\"text\"],Concat([metric.name,metric.description,metric.unit,ToKeyValueString(datapoint.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(metric.metadata,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(datapoint.cache[\"0\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(datapoint.cache[\"text\"],\"＠\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?40\")==true or IsMatch(datapoint.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(datapoint.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(datapoint.cache[\"1\"],datapoint.cache[\"text\"]) where (IsMatch(datapoint.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(datapoint.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(datapoint.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(datapoint.cache[\"2\"],datapoint.cache[\"text\"]) where IsMatch(datapoint.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(datapoint.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(datapoint.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(datapoint.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(datapoint.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(datapoint.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(datapoint.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(datapoint.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(datapoint.attributes[\"muster.suspect\"],datapoint.cache) where Len(datapoint.cache) > 1"
           -
             conditions:
@@ -525,8 +536,8 @@ spec:
               - "replace_pattern(datapoint.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(datapoint.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(datapoint.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(datapoint.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(datapoint.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(datapoint.cache[\"1\"],\"-\",\" \")"
@@ -536,11 +547,12 @@ spec:
               - "set(datapoint.cache[\"1\"][2],\"\") where IsValidLuhn(datapoint.cache[\"1\"][2])==false"
               - "set(datapoint.cache[\"1\"][3],\"\") where IsValidLuhn(datapoint.cache[\"1\"][3])==false"
               - "replace_pattern(datapoint.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(datapoint.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(datapoint.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(datapoint.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(datapoint.cache[\"list\"],Concat([datapoint.cache[\"0\"],datapoint.cache[\"1\"],datapoint.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(datapoint.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(datapoint.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(datapoint.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(datapoint.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(datapoint.cache[\"list\"],Format(\"%v\",[Sort(Split(datapoint.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(datapoint.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(datapoint.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -571,8 +583,8 @@ spec:
             statements:
               - "set(exemplar.cache[\"text\"],Concat([\"\",ToKeyValueString(exemplar.filtered_attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(exemplar.cache[\"0\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(exemplar.cache[\"text\"],\"＠\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?40\")==true or IsMatch(exemplar.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(exemplar.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(exemplar.cache[\"1\"],exemplar.cache[\"text\"]) where (IsMatch(exemplar.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(exemplar.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(exemplar.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(exemplar.cache[\"2\"],exemplar.cache[\"text\"]) where IsMatch(exemplar.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(exemplar.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(exemplar.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(exemplar.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(exemplar.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(exemplar.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(exemplar.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(exemplar.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(exemplar.filtered_attributes[\"muster.suspect\"],exemplar.cache) where Len(exemplar.cache) > 1"
           -
             conditions:
@@ -585,8 +597,8 @@ spec:
               - "replace_pattern(exemplar.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(exemplar.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(exemplar.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(exemplar.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(exemplar.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(exemplar.cache[\"1\"],\"-\",\" \")"
@@ -596,11 +608,12 @@ spec:
               - "set(exemplar.cache[\"1\"][2],\"\") where IsValidLuhn(exemplar.cache[\"1\"][2])==false"
               - "set(exemplar.cache[\"1\"][3],\"\") where IsValidLuhn(exemplar.cache[\"1\"][3])==false"
               - "replace_pattern(exemplar.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(exemplar.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(exemplar.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(exemplar.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(exemplar.cache[\"list\"],Concat([exemplar.cache[\"0\"],exemplar.cache[\"1\"],exemplar.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(exemplar.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(exemplar.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(exemplar.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(exemplar.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(exemplar.cache[\"list\"],Format(\"%v\",[Sort(Split(exemplar.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(exemplar.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(exemplar.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -620,8 +633,8 @@ spec:
             statements:
               - "set(scope.cache[\"text\"],Concat([scope.name,scope.version,scope.schema_url,resource.schema_url,ToKeyValueString(scope.attributes,\"\\f\",\"\\f\\f\"),ToKeyValueString(resource.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(scope.cache[\"0\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(scope.cache[\"text\"],\"＠\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?40\")==true or IsMatch(scope.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(scope.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(scope.cache[\"1\"],scope.cache[\"text\"]) where (IsMatch(scope.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(scope.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(scope.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(scope.cache[\"2\"],scope.cache[\"text\"]) where IsMatch(scope.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(scope.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(scope.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(scope.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(scope.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(scope.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(scope.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(scope.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(scope.attributes[\"muster.suspect\"],scope.cache) where Len(scope.cache) > 1"
           -
             conditions:
@@ -634,8 +647,8 @@ spec:
               - "replace_pattern(scope.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(scope.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(scope.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(scope.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(scope.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(scope.cache[\"1\"],\"-\",\" \")"
@@ -645,11 +658,12 @@ spec:
               - "set(scope.cache[\"1\"][2],\"\") where IsValidLuhn(scope.cache[\"1\"][2])==false"
               - "set(scope.cache[\"1\"][3],\"\") where IsValidLuhn(scope.cache[\"1\"][3])==false"
               - "replace_pattern(scope.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(scope.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(scope.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(scope.cache[\"list\"],Concat([scope.cache[\"0\"],scope.cache[\"1\"],scope.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(scope.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(scope.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(scope.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(scope.cache[\"list\"],Format(\"%v\",[Sort(Split(scope.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(scope.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(scope.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -681,8 +695,8 @@ spec:
             statements:
               - "set(span.cache[\"text\"],Concat([span.name,span.status.message,span.trace_state,ToKeyValueString(span.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(span.cache[\"0\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(span.cache[\"text\"],\"＠\")==true or IsMatch(span.cache[\"text\"],\"%(25)?40\")==true or IsMatch(span.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(span.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(span.cache[\"1\"],span.cache[\"text\"]) where (IsMatch(span.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(span.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(span.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(span.cache[\"2\"],span.cache[\"text\"]) where IsMatch(span.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(span.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(span.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(span.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(span.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(span.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(span.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(span.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(span.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(span.attributes[\"muster.suspect\"],span.cache) where Len(span.cache) > 1"
           -
             conditions:
@@ -695,8 +709,8 @@ spec:
               - "replace_pattern(span.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(span.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(span.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(span.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(span.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(span.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(span.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(span.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(span.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(span.cache[\"1\"],\"-\",\" \")"
@@ -706,11 +720,12 @@ spec:
               - "set(span.cache[\"1\"][2],\"\") where IsValidLuhn(span.cache[\"1\"][2])==false"
               - "set(span.cache[\"1\"][3],\"\") where IsValidLuhn(span.cache[\"1\"][3])==false"
               - "replace_pattern(span.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(span.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(span.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(span.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(span.cache[\"list\"],Concat([span.cache[\"0\"],span.cache[\"1\"],span.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(span.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(span.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(span.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(span.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(span.cache[\"list\"],Format(\"%v\",[Sort(Split(span.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(span.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(span.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -732,8 +747,8 @@ spec:
             statements:
               - "set(spanevent.cache[\"text\"],Concat([spanevent.name,ToKeyValueString(spanevent.attributes,\"\\f\",\"\\f\\f\")],\"\\f\\f\"))"
               - "set(spanevent.cache[\"0\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"@[^\\\\s@\\\",:;()/]+(?:\\\\.|%2[Ee])[^\\\\s0-9]\")==true or IsMatch(spanevent.cache[\"text\"],\"＠\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?40\")==true or IsMatch(spanevent.cache[\"text\"],\"\\\\\\\\u0040\")==true or IsMatch(spanevent.cache[\"text\"],\"#(0*64|[xX]0*40);\")==true"
-              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %-]\\\\d{4,8}[ %-]\\\\d{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|%20)\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|%20)\\\\d{6}(?:[ -]|%20)\\\\d{4,5}))(?:\\\\b|_)\")==true"
-              - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true"
+              - "set(spanevent.cache[\"1\"],spanevent.cache[\"text\"]) where (IsMatch(spanevent.cache[\"text\"],\"4\\\\d\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"5[1-5]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"2[2-7]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"3[04-8]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true or IsMatch(spanevent.cache[\"text\"],\"6[0245]\\\\d\\\\d(?:\\\\d{10,12}(?:\\\\b|_)|[ %+-][\\\\dBb]{4,10}[ %+-][\\\\dBb]{4})\")==true) and IsMatch(spanevent.cache[\"text\"],\"^(?s:.*(?:\\\\D|[%u]\\\\d\\\\d(?:\\\\d\\\\d)?))?[2-6](?:\\\\d{3}(?:\\\\d{12}|(?:(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4}){3})|[04678]\\\\d\\\\d(?:\\\\d{10,11}|(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{6}(?:[ -]|[+]|%(?:25)?2[0Bb])\\\\d{4,5}))(?:\\\\b|_)\")==true"
+              - "set(spanevent.cache[\"2\"],spanevent.cache[\"text\"]) where IsMatch(spanevent.cache[\"text\"],\"earer[^*]{17}\")==true or IsMatch(spanevent.cache[\"text\"],\"eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*\")==true or IsMatch(spanevent.cache[\"text\"],\"A(?:RER[^*]{17}|[KS]IA[0-9A-Z]{16}|Iza)\")==true or IsMatch(spanevent.cache[\"text\"],\"g(?:h[pousr]|ithub_pat)_\")==true or IsMatch(spanevent.cache[\"text\"],\"xox[abprs]-\")==true or (IsMatch(spanevent.cache[\"text\"],\"=.[^\\\\s&*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"%(25)?3[Dd]\")==true) and (IsMatch(spanevent.cache[\"text\"],\"oken[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ey[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ecret[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"E[NYT]?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"j(wt|sessionid)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"J(wt|WT|SESSIONID)[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"ig(nature)?[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"auth[] ]?[=%].[^ &*]{15}\")==true or IsMatch(spanevent.cache[\"text\"],\"code[] ]?[=%].[^ &*]{15}\")==true)"
               - "set(spanevent.attributes[\"muster.suspect\"],spanevent.cache) where Len(spanevent.cache) > 1"
           -
             conditions:
@@ -746,8 +761,8 @@ spec:
               - "replace_pattern(spanevent.cache[\"0\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"0\"],\"@[\\\\w.:-]*\\\\.(?:service|socket|slice|scope|timer|mount|device|js|svc|cluster\\\\.local|(?:ec2|compute)\\\\.internal)\\\\.?(?:[^\\\\w.-]|$$)|@v?\\\\d+\\\\.\\\\d+\\\\.\\\\w|@[\\\\d.]+x\\\\.(?:png|jpe?g|gif|svg|webp|avif)\\\\b|(?:^|[^\\\\w.+-])git@[\\\\w.-]+:[\\\\w~/]|://[\\\\w.-]*(?::[\\\\w.~%!$$*+^:-]*)?@[\\\\w.-]+(?::\\\\d+)?(?:[^\\\\w.:@-]|$$)\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"0\"],\"(?s).*?(?:((?:(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})(?:['’]?(?:[\\\\p{Lu}\\\\p{Ll}\\\\pM\\\\pN\\\\x{FFFD}_+.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4}))*\\\\p{Lo}*|[\\\\p{Lo}\\\\pM]+)(?:@|＠|%(?:25)?40|\\\\\\\\+u0040|(?:&|\\\\\\\\+u0026)#(?:0*64|[xX]0*40);)(?:[\\\\pL\\\\pM\\\\pN\\\\x{FFFD}.-]|%(?:25)?[[:xdigit:]]{2}|\\\\\\\\+u[[:xdigit:]]{4})+(?:\\\\.|%2[Ee])(?:[A-Za-z]{2,}|\\\\pL{2,})))|.+\",\"$$1$$2\\n\")"
-              - "replace_pattern(spanevent.cache[\"1\"],\"(\\\\d{4})%20\",\"$$1 \")"
-              - "replace_pattern(spanevent.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B\",\"\\n\")"
+              - "replace_pattern(spanevent.cache[\"1\"],\"(\\\\d{4})(?:[+]|%(?:25)?2[0Bb])\",\"$$1 \")"
+              - "replace_pattern(spanevent.cache[\"1\"],\"(?:\\\\x1b|\\\\\\\\+u001[bB])\\\\[[\\\\d;]*m|\\\\\\\\[nrtbf]|(?:\\\\\\\\u00|%(?:25)?)(?i:[01][0-9a-f]|2[0-489acf]|3[a-f]|5[b-e]|60|7[b-f])|%(?:25)?26|\\\\d\\\\.\\\\d{14,}|_|%B|[+]|%(?:25)?2[0Bb]\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"\\\\b(?:\\\\d{4}[ -])+((?:\\\\d{4}[ -]){3}\\\\d{4})\\\\b\",\"$$0\\n$$1\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"(?s).*?(?:(?:\\\\b|[g-zG-Z])((?:4\\\\d{3}|(?:5[1-5]|2[2-7]|35|6[0245])\\\\d\\\\d)(?:\\\\d{12}|(?: \\\\d{4}){3}|(?:-\\\\d{4}){3})|3[04678]\\\\d\\\\d(?:\\\\d{10,11}|[ -]\\\\d{6}[ -]\\\\d{4,5}))\\\\b)|.+\",\"$$1$$2\\n\")"
               - "replace_pattern(spanevent.cache[\"1\"],\"-\",\" \")"
@@ -757,11 +772,12 @@ spec:
               - "set(spanevent.cache[\"1\"][2],\"\") where IsValidLuhn(spanevent.cache[\"1\"][2])==false"
               - "set(spanevent.cache[\"1\"][3],\"\") where IsValidLuhn(spanevent.cache[\"1\"][3])==false"
               - "replace_pattern(spanevent.cache[\"2\"],\"(?i:bearer) +[a-z_-]+\\\\.?(?:[^\\\\w.~+/=!%-]|=[\\\\w\\\"'\\\\\\\\]|$$)\",\"\\n\")"
-              - "replace_pattern(spanevent.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,}))|.+\",\"$$1$$2\\n\")"
+              - "replace_pattern(spanevent.cache[\"2\"],\"=([ \\\\\\\\\\\"']*(?:/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+)(?:[\\\\s\\\"'&,;()\\\\[\\\\]}]|\\\\\\\\+[\\\"n]|$$))\",\"\\n$$1\")"
+              - "replace_pattern(spanevent.cache[\"2\"],\"(?s).*?(?:(?i:bearer)(?:[ \\\\t+]|%(?:25)?20|\\\\\\\\+t)+((?:\\\\d+\\\\|)?(?:[\\\\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*)|(eyJ[\\\\w-]{8,}\\\\.eyJ[\\\\w-]{8,}\\\\.[\\\\w-]*|A[KS]IA[0-9A-Z]{16}\\\\b|AIza[\\\\w-]{35}|gh[pousr]_\\\\w{36,}|github_pat_\\\\w{40,}|xox[abprs]-[\\\\w-]{20,})|(?:(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)(?:\\\\]|%(?:25)?5[Dd])?(?:=(?:\\\\\\\\*[\\\"'])?| = '|%(?:25)?3[Dd])|(?:[\\\\f?&\\\"]|%(?:25)?(?:3[Ff]|26)|u0026)(?:auth|code|secret|sig|[sS]ignature)(?:=|%(?:25)?3[Dd]))((?:\\\\d+(?:\\\\||%(?:25)?7[Cc]))?(?::?(?:[\\\\w.~+/!=-]|\\\\\\\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e))){16,}))|.+\",\"$$1$$2$$3\\n\")"
               - "set(spanevent.cache[\"list\"],Concat([spanevent.cache[\"0\"],spanevent.cache[\"1\"],spanevent.cache[\"2\"]],\"\\n\"))"
               - "replace_pattern(spanevent.cache[\"list\"],\"<nil>|[\\\\[\\\\]\\\",]\",\"\\n\")"
               - "replace_pattern(spanevent.cache[\"list\"],\"[[:punct:]]\",\"\\\\$$0\")"
-              - "replace_pattern(spanevent.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|%20|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
+              - "replace_pattern(spanevent.cache[\"list\"],\" |\\\\\\\\&|\\\\x{FFFD}\",\"(?:[\\\\x20&\\\\x{FFFD}-]|[+]|%(?:25)?2[0Bb]|\\\\\\\\u0026|\\\\\\\\ufffd)\")"
               - "set(spanevent.cache[\"list\"],Format(\"%v\",[Sort(Split(spanevent.cache[\"list\"],\"\\n\"),\"desc\")]))"
               - "replace_pattern(spanevent.cache[\"list\"],\"^\\\\[\\\\s*|\\\\s*\\\\]$$\",\"\")"
               - "replace_pattern(spanevent.cache[\"list\"],\"\\\\s+\",\"|\")"
@@ -778,96 +794,96 @@ spec:
               - "replace_all_patterns(spanevent.attributes,\"value\",\"(\\\"\\\\s*:[\\\\s\\\\[]*(?:(?:\\\"[^\\\"]*\\\"|[-\\\\d.]+),\\\\s*)*)[-\\\\d.,\\\\s*]*\\\\*{4}[\\\\d.]*(\\\\s*[,\\\\]}])\",\"$$1 null$$2\") where spanevent.cache[\"found\"]!=nil and spanevent.cache[\"1\"]!=nil"
     service:
       pipelines:
-        logs/muster.count.578e2ac2:
+        logs/muster.count.d147f903:
           exporters:
-            - forward/muster.count.578e2ac2.matches
+            - forward/muster.count.d147f903.matches
           processors:
-            - transform/muster.count.578e2ac2
-            - filter/muster.count.578e2ac2.255.unreadable
-            - filter/muster.count.578e2ac2.pii
+            - transform/muster.count.d147f903
+            - filter/muster.count.d147f903.255.unreadable
+            - filter/muster.count.d147f903.pii
           receivers:
-            - forward/muster.count.578e2ac2
-        logs/muster.count.578e2ac2.card:
+            - forward/muster.count.d147f903
+        logs/muster.count.d147f903.card:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.1.card
+            - filter/muster.count.d147f903.1.card
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        logs/muster.count.578e2ac2.email:
+            - forward/muster.count.d147f903.matches
+        logs/muster.count.d147f903.email:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.0.email
+            - filter/muster.count.d147f903.0.email
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        logs/muster.count.578e2ac2.token:
+            - forward/muster.count.d147f903.matches
+        logs/muster.count.d147f903.token:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.2.token
+            - filter/muster.count.d147f903.2.token
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        metrics/muster.count.578e2ac2:
+            - forward/muster.count.d147f903.matches
+        metrics/muster.count.d147f903:
           exporters:
-            - forward/muster.count.578e2ac2.matches
+            - forward/muster.count.d147f903.matches
           processors:
-            - transform/muster.count.578e2ac2
-            - filter/muster.count.578e2ac2.255.unreadable
-            - filter/muster.count.578e2ac2.pii
+            - transform/muster.count.d147f903
+            - filter/muster.count.d147f903.255.unreadable
+            - filter/muster.count.d147f903.pii
           receivers:
-            - forward/muster.count.578e2ac2
-        metrics/muster.count.578e2ac2.card:
+            - forward/muster.count.d147f903
+        metrics/muster.count.d147f903.card:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.1.card
+            - filter/muster.count.d147f903.1.card
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        metrics/muster.count.578e2ac2.email:
+            - forward/muster.count.d147f903.matches
+        metrics/muster.count.d147f903.email:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.0.email
+            - filter/muster.count.d147f903.0.email
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        metrics/muster.count.578e2ac2.token:
+            - forward/muster.count.d147f903.matches
+        metrics/muster.count.d147f903.token:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.2.token
+            - filter/muster.count.d147f903.2.token
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        traces/muster.count.578e2ac2:
+            - forward/muster.count.d147f903.matches
+        traces/muster.count.d147f903:
           exporters:
-            - forward/muster.count.578e2ac2.matches
+            - forward/muster.count.d147f903.matches
           processors:
-            - transform/muster.count.578e2ac2
-            - filter/muster.count.578e2ac2.255.unreadable
-            - filter/muster.count.578e2ac2.pii
+            - transform/muster.count.d147f903
+            - filter/muster.count.d147f903.255.unreadable
+            - filter/muster.count.d147f903.pii
           receivers:
-            - forward/muster.count.578e2ac2
-        traces/muster.count.578e2ac2.card:
+            - forward/muster.count.d147f903
+        traces/muster.count.d147f903.card:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.1.card
+            - filter/muster.count.d147f903.1.card
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        traces/muster.count.578e2ac2.email:
+            - forward/muster.count.d147f903.matches
+        traces/muster.count.d147f903.email:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.0.email
+            - filter/muster.count.d147f903.0.email
           receivers:
-            - forward/muster.count.578e2ac2.matches
-        traces/muster.count.578e2ac2.token:
+            - forward/muster.count.d147f903.matches
+        traces/muster.count.d147f903.token:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - filter/muster.count.578e2ac2.2.token
+            - filter/muster.count.d147f903.2.token
           receivers:
-            - forward/muster.count.578e2ac2.matches
+            - forward/muster.count.d147f903.matches
   families: ["*"]
   insert:
     - pipelines: [logs, traces, metrics]
@@ -894,17 +910,17 @@ metadata:
 spec:
   config: |
     connectors:
-      forward/muster.count.578e2ac2: {}
+      forward/muster.count.d147f903: {}
     exporters:
-      nop/muster.count.578e2ac2: {}
+      nop/muster.count.d147f903: {}
     processors:
-      sensitive_data/muster.count.578e2ac2:
+      sensitive_data/muster.count.d147f903:
         action: count
         patterns:
           - email
           - card
           - token
-      sensitive_data/pii.578e2ac2:
+      sensitive_data/pii.d147f903:
         action: mask
         patterns:
           - email
@@ -912,31 +928,31 @@ spec:
           - token
     service:
       pipelines:
-        logs/muster.count.578e2ac2:
+        logs/muster.count.d147f903:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - sensitive_data/muster.count.578e2ac2
+            - sensitive_data/muster.count.d147f903
           receivers:
-            - forward/muster.count.578e2ac2
-        metrics/muster.count.578e2ac2:
+            - forward/muster.count.d147f903
+        metrics/muster.count.d147f903:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - sensitive_data/muster.count.578e2ac2
+            - sensitive_data/muster.count.d147f903
           receivers:
-            - forward/muster.count.578e2ac2
-        traces/muster.count.578e2ac2:
+            - forward/muster.count.d147f903
+        traces/muster.count.d147f903:
           exporters:
-            - nop/muster.count.578e2ac2
+            - nop/muster.count.d147f903
           processors:
-            - sensitive_data/muster.count.578e2ac2
+            - sensitive_data/muster.count.d147f903
           receivers:
-            - forward/muster.count.578e2ac2
+            - forward/muster.count.d147f903
   families: ["*"]
   insert:
     - pipelines: [logs, traces, metrics]
-      processor: sensitive_data/pii.578e2ac2
+      processor: sensitive_data/pii.d147f903
   tests:
     - neverExports: "jane@example.com"
     - neverExports: "jane%40example.com"

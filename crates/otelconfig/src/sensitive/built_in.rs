@@ -3,6 +3,8 @@
 //! RE2 has no lookaround, so a pattern has two steps on a scratch copy of a record's text: rewrite it, which removes the
 //! look-alikes, then collect the matches.
 
+use super::parameters;
+
 pub(super) struct BuiltIn {
     pub name: &'static str,
     /// A record that matches none of these is not examined further. Go finds a literal prefix without running the regex,
@@ -12,12 +14,25 @@ pub(super) struct BuiltIn {
     pub second_screen: Option<fn() -> String>,
     /// Regexes with their replacements, in order.
     pub rewrites: fn() -> Vec<(String, &'static str)>,
-    /// The value is in its first or second group.
+    /// The value is in its first or second group. Rendered configs of earlier releases are recognised by this text.
     pub finds: fn() -> String,
+    /// It also finds the values of [`parameters`].
+    pub has_parameters: bool,
     /// A match counts only if it passes the Luhn check.
     pub has_check_digit: bool,
     /// Each becomes a leak test.
     pub examples: &'static [&'static str],
+}
+
+impl BuiltIn {
+    /// A regex for all that it finds, and the replacement that keeps only the value.
+    pub(super) fn search(&self) -> (String, &'static str) {
+        let own = (self.finds)();
+        match self.has_parameters {
+            true => (format!("{own}|{}", parameters::finds()), "$1$2$3"),
+            false => (own, "$1$2"),
+        }
+    }
 }
 
 pub(super) const ALL: [&BuiltIn; 4] = [&EMAIL, &CARD, &TOKEN, &US_SSN];
@@ -85,6 +100,7 @@ const EMAIL: BuiltIn = BuiltIn {
             r"({start}{at}(?:[\pL\pM\pN\x{{FFFD}}.-]|{escape})+(?:\.|%2[Ee])(?:[A-Za-z]{{2,}}|\pL{{2,}}))"
         )
     },
+    has_parameters: false,
     has_check_digit: false,
     examples: &[
         "jane@example.com",
@@ -99,27 +115,33 @@ const CARD_NUMBER: &str = concat!(
     r"|3[04678]\d\d(?:\d{10,11}|[ -]\d{6}[ -]\d{4,5})"
 );
 
+/// A space in a form or a URL, which may itself be a parameter of another URL.
+pub(super) const ENCODED_SPACE: &str = "[+]|%(?:25)?2[0Bb]";
+
 const CARD: BuiltIn = BuiltIn {
     name: "card",
     screens: || {
         let starts = [r"4\d", "5[1-5]", "2[2-7]", "3[04-8]", "6[0245]"];
         starts
-            .map(|it| format!(r"{it}\d\d(?:\d{{10,12}}(?:\b|_)|[ %-]\d{{4,8}}[ %-]\d{{4}})"))
+            .map(|it| {
+                format!(r"{it}\d\d(?:\d{{10,12}}(?:\b|_)|[ %+-][\dBb]{{4,10}}[ %+-][\dBb]{{4}})")
+            })
             .into()
     },
     // The screens cannot look behind, so the end of a longer number passes them. Go tries every alternative at every byte,
     // which is why this has few, and one class for all issuers.
     second_screen: Some(|| {
         let before = r"^(?s:.*(?:\D|[%u]\d\d(?:\d\d)?))?";
-        let long = r"\d{3}(?:\d{12}|(?:(?:[ -]|%20)\d{4}){3})";
-        let short = r"[04678]\d\d(?:\d{10,11}|(?:[ -]|%20)\d{6}(?:[ -]|%20)\d{4,5})";
+        let gap = format!("(?:[ -]|{ENCODED_SPACE})");
+        let long = format!(r"\d{{3}}(?:\d{{12}}|(?:{gap}\d{{4}}){{3}})");
+        let short = format!(r"[04678]\d\d(?:\d{{10,11}}|{gap}\d{{6}}{gap}\d{{4,5}})");
         format!(r"{before}[2-6](?:{long}|{short})(?:\b|_)")
     }),
     rewrites: || {
         vec![
-            (r"(\d{4})%20".to_owned(), "$1 "),
+            (format!(r"(\d{{4}})(?:{ENCODED_SPACE})"), "$1 "),
             // Decimal fractions. Removing `_` and the start of a magnetic track makes them word boundaries.
-            removes(&[SEPARATORS, r"\d\.\d{14,}", "_", "%B"]),
+            removes(&[SEPARATORS, r"\d\.\d{14,}", "_", "%B", ENCODED_SPACE]),
             // Matches cannot overlap, so four digits before a number would hide it.
             (
                 r"\b(?:\d{4}[ -])+((?:\d{4}[ -]){3}\d{4})\b".to_owned(),
@@ -129,6 +151,7 @@ const CARD: BuiltIn = BuiltIn {
     },
     // After another letter, it is probably a part of a hexadecimal ID.
     finds: || format!(r"(?:\b|[g-zG-Z])({CARD_NUMBER})\b"),
+    has_parameters: false,
     has_check_digit: true,
     examples: &["4111111111111111", "5555-5555-5555-4444"],
 };
@@ -158,15 +181,17 @@ const TOKEN: BuiltIn = BuiltIn {
     second_screen: None,
     // Prose, such as "Bearer authentication-required", and the parameters of a challenge.
     rewrites: || {
-        vec![removes(&[
-            r#"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=!%-]|=[\w"'\\]|$)"#,
-        ])]
+        vec![
+            removes(&[r#"(?i:bearer) +[a-z_-]+\.?(?:[^\w.~+/=!%-]|=[\w"'\\]|$)"#]),
+            parameters::without_words(),
+        ]
     },
     finds: || {
         let space = r"(?:[ \t+]|%(?:25)?20|\\+t)+";
         let token = r"(?:\d+\|)?(?:[\w.~+/!-]|%2[1BFbf]){16,}(?:=|%3[Dd])*";
         format!(r"(?i:bearer){space}({token})|({})", KEYS.join("|"))
     },
+    has_parameters: true,
     has_check_digit: false,
     examples: &["Bearer 0000-example-0000"],
 };
@@ -181,6 +206,7 @@ const US_SSN: BuiltIn = BuiltIn {
         vec![removes(&[SEPARATORS, "_"]), removes(&[longer, unassigned])]
     },
     finds: || r"\b(\d{3}-\d\d-\d{4})\b".to_owned(),
+    has_parameters: false,
     has_check_digit: false,
     examples: &["078-05-1120"],
 };
@@ -198,6 +224,9 @@ mod tests {
             "4111111111111111",
             "5555-5555-5555-4444",
             "4111%201111%201111%201111",
+            "4111+1111+1111+1111",
+            "4111%2B1111%2B1111%2B1111",
+            "3782%2520822463%252010005",
             "378282246310005",
             "3782%20822463 10005",
         ] {

@@ -51,8 +51,16 @@ impl Sensitive {
         format!("{fields}, and spellings that the patterns do not find are {verb}")
     }
 
+    /// Whether it has a pattern that finds more in URLs and forms than it did in 0.5.0.
+    fn reads_forms(&self) -> bool {
+        self.has_built_in("card") || self.has_built_in("token")
+    }
+
     fn native_limits(&self) -> String {
         let mut text = self.unseen("profiles, entity references");
+        if self.reads_forms() {
+            text += "; matchers before version 3 miss form-encoded cards and tokens in URLs";
+        }
         if self.has_wide_ip() {
             return text;
         }
@@ -154,6 +162,8 @@ impl Overlay {
         } else if self.sensitive.as_ref().is_some_and(Sensitive::has_wide_ip) {
             "this overlay has the `ip` pattern of an earlier release, which merges the series of scraped targets; \
              today's leaves private addresses, unless you add `private-ip`"
+        } else if self.sensitive.as_ref().is_some_and(Sensitive::reads_forms) {
+            "an earlier release generated this overlay's config, which misses form-encoded cards and tokens in URLs"
         } else {
             "an earlier release generated this overlay's config, which costs the stock engine more CPU on long numbers, \
              and hides the version of the native engine's matchers"

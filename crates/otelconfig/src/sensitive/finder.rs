@@ -9,7 +9,7 @@ use regex::Regex;
 use super::{MASK, built_in};
 
 static BUILT_IN: LazyLock<Vec<Option<Regex>>> = LazyLock::new(|| {
-    let regexes = built_in::ALL.map(|it| Regex::new(&(it.finds)()).ok());
+    let regexes = built_in::ALL.map(|it| Regex::new(&it.search().0).ok());
     regexes.into()
 });
 

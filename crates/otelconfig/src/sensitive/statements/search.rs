@@ -2,8 +2,8 @@
 
 use super::group::{Group, LOG, Level, is_match, pairs, quoted};
 use super::{MATCHES, label};
-use crate::sensitive::built_in::BuiltIn;
-use crate::sensitive::{Pattern, keys};
+use crate::sensitive::built_in::{BuiltIn, ENCODED_SPACE};
+use crate::sensitive::{Pattern, keys, parameters};
 
 /// The attribute that carries the screens' variables to the next group, which removes it. Groups do not share a cache.
 pub(super) const SCREENED: &str = r#""muster.suspect""#;
@@ -84,7 +84,14 @@ impl Group<'_> {
             let matches = is_match(text, &after_escapes(&pattern.regex));
             return self.add(format!("set({own}, true) where {matches}"));
         };
-        let any = any_match(text, &(built_in.screens)());
+
+        let mut any = any_match(text, &(built_in.screens)());
+        if built_in.has_parameters {
+            let value = any_match(text, &parameters::value_screens());
+            let name = any_match(text, &parameters::name_screens());
+            any += &format!(" or ({value}) and ({name})");
+        }
+
         self.add(match built_in.second_screen {
             Some(second) => format!(
                 "set({own}, {text}) where ({any}) and {}",
@@ -123,7 +130,7 @@ impl Group<'_> {
     fn has_match(&mut self, pattern: &BuiltIn, own: &str) -> String {
         if !pattern.has_check_digit && self.sensitive.rules.allowed_values.is_empty() {
             self.rewrite(pattern, own);
-            return is_match(own, &(pattern.finds)());
+            return is_match(own, &pattern.search().0);
         }
         self.list_matches(pattern, own);
         if !pattern.has_check_digit {
@@ -145,8 +152,9 @@ impl Group<'_> {
     /// Reduces the text in `own` to the pattern's matches: as lines, or as a list if they have a check digit.
     fn list_matches(&mut self, pattern: &BuiltIn, own: &str) {
         self.rewrite(pattern, own);
-        let others = format!("(?s).*?(?:{})|.+", (pattern.finds)());
-        self.replace(own, &others, r"$1$2\n");
+        let (regex, value) = pattern.search();
+        let others = format!("(?s).*?(?:{regex})|.+");
+        self.replace(own, &others, &format!(r"{value}\n"));
         self.remove_allowed(own);
         if pattern.has_check_digit {
             // `IsValidLuhn` accepts spaces only.
@@ -222,11 +230,17 @@ impl Group<'_> {
         // What `Concat` writes for an unset variable, and for a list.
         self.replace(list, r#"<nil>|[\[\]",]"#, r"\n");
         self.replace(list, "[[:punct:]]", r"\\$0");
+
+        // Only a card has spaces. Other overlays keep their released text, so that they need no refresh.
+        let space = match self.sensitive.has_built_in("card") {
+            true => ENCODED_SPACE,
+            false => "%20",
+        };
         // A card's separators, and what JSON escapes in a nested value. Go reads a byte that is not UTF-8 as U+FFFD.
         self.replace(
             list,
             r" |\\&|\x{FFFD}",
-            r"(?:[\\x20&\\x{FFFD}-]|%20|\\\\u0026|\\\\ufffd)",
+            &format!(r"(?:[\\x20&\\x{{FFFD}}-]|{space}|\\\\u0026|\\\\ufffd)"),
         );
         // The first alternative wins, so a match must come before those that it begins with. This gives `[b a]`.
         self.add(format!(
