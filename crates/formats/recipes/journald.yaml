@@ -12,6 +12,9 @@ config: |
       directory: "{{directory}}"
       units: ["{{unit}}"]
       priority: "{{priority}}"
+      # Without these, a long message arrives as null, and one with colours as numbers that no pattern can mask.
+      all: true
+      convert_message_bytes: true
       operators:
         - type: severity_parser
           on_error: send_quiet

@@ -13,7 +13,7 @@ mod workloads;
 use std::collections::BTreeSet;
 
 use otelconfig::model::{Config, EXTENSIONS, Kind};
-use otelconfig::sensitive::masks;
+use otelconfig::sensitive::{masks, sources};
 use otelconfig::value::Value;
 use proto::api::{OverlayRef, RenderOverlaysRequest, RenderOverlaysResponse};
 
@@ -171,6 +171,8 @@ fn add_overlays(
             notes.push(format!("overlay {} has text that Flux's variable substitution would change: if that is on, pass --flux", overlay.name));
         }
     }
+    let unreadable = sources::unreadable_sources(&result.config);
+    notes.extend(unreadable.into_iter().map(|it| it.message));
     let ended = &masked(file.config()) - &masked(&result.config);
     notes.extend(
         ended

@@ -2,6 +2,7 @@
 
 mod addons;
 mod debug_log;
+mod sources;
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,7 @@ use state::control::variables::{Merged, Template};
 
 use crate::{ConfigPaths, FamilySpec};
 pub use debug_log::unmasked_logs;
+pub use sources::{unreadable_sources, unreadable_sources_in};
 
 /// Distinct findings for the rows of one role. A mistake in a column can have another message in every row.
 const ROW_FINDINGS_MAX: usize = 50;
@@ -88,6 +90,7 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
     }
     // A host's local files may supply what a config lacks.
     findings.extend(configs_where(family, |found| !found.incomplete));
+    findings.extend(unreadable_sources(&family.roles));
     findings.extend(blind_spots(family));
     findings.extend(unmasked_logs(&family.roles));
     findings

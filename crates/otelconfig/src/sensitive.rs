@@ -12,6 +12,7 @@ pub mod keys;
 pub mod masks;
 mod native;
 mod parameters;
+pub mod sources;
 mod statements;
 pub mod status;
 #[cfg(test)]

@@ -167,13 +167,15 @@ fn postgresql_errors_have_their_user_and_statement() {
 }
 
 #[test]
-fn journal_entries_have_their_priority() {
+fn journal_entries_have_their_priority_and_their_text() {
     let hosts = collect(
         "journald",
         "journald",
         "directory=${env:VOLUME}/source/journal",
     );
-    assert_eq!(hosts.sink.find("nearly full")["severityNumber"], WARN);
+    for text in ["nearly full", "in colour", "long line"] {
+        assert_eq!(hosts.sink.find(text)["severityNumber"], WARN);
+    }
 }
 
 #[test]

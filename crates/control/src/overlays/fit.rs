@@ -1,6 +1,6 @@
 //! Whether an overlay and its plan fit each family: what blocks one, and what the preview warns of.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::rollout::{PlanSpec, WaveSpec};
 use fleet::waves::Size;
@@ -8,7 +8,7 @@ use otelconfig::components::Policy;
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::Sensitive;
 use partition::client::Batch;
-use partition::control::{Documents, metrics_interval_ms, revision_settings};
+use partition::control::{Documents, config_map, metrics_interval_ms, revision_settings};
 use partition::ledger::entry;
 use primitives::selector::Version;
 use primitives::wording::plural;
@@ -140,6 +140,7 @@ pub(super) fn warnings(
     };
     let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
     if let Some(sensitive) = &overlay.sensitive {
+        messages.extend(unreadable_sources(revisions));
         messages.extend(cost(sensitive, reach));
         messages.extend(named(without.map(|(name, _)| name)).map(|families| {
             format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every minute")
@@ -165,6 +166,23 @@ pub(super) fn warnings(
         .chain(outdated(overlay))
         .chain(impossible_checks(cx, plan))
         .collect()
+}
+
+/// One sentence for each receiver whose text the overlay cannot read, with the families that have it.
+fn unreadable_sources(revisions: &BTreeMap<String, store::Revision>) -> Vec<String> {
+    let mut sources: BTreeMap<String, BTreeSet<&String>> = BTreeMap::new();
+    for (family, revision) in revisions {
+        for role in &revision.roles {
+            for found in manifest::checks::unreadable_sources_in(&config_map(&role.config)) {
+                sources.entry(found.message).or_default().insert(family);
+            }
+        }
+    }
+
+    let sentences = sources.into_iter().filter_map(|(message, families)| {
+        named(families.into_iter()).map(|families| format!("in {families}, {message}"))
+    });
+    sentences.collect()
 }
 
 /// Warns if an earlier release generated the overlay.

@@ -77,6 +77,7 @@ impl Inputs<'_> {
         if self.revision.baseline_of == 0 {
             findings.extend(escape(&self.documents, family, &self.roles));
         }
+        findings.extend(manifest::checks::unreadable_sources(&self.roles));
         if !conditional.is_empty() {
             let census = checks::census(self.cx, &self.roles, &conditional);
             findings.extend(checks::conditional(&self.roles, &census, variables));

@@ -112,3 +112,12 @@ fn map_texts(value: &Value, change: &dyn Fn(&str) -> String) -> Value {
 fn unescaped(config: &Value) -> Value {
     map_texts(config, &|it| it.replace("$$", "$"))
 }
+
+#[test]
+fn an_unreadable_source_is_named_with_its_remedy() {
+    let file = "receivers:\n  journald:\nexporters:\n  debug:\n\
+                service:\n  pipelines:\n    logs: {receivers: [journald], exporters: [debug]}\n";
+    let rendered = run(file, Some(&masking("email")), "").unwrap();
+    let notes = rendered.notes.join("\n");
+    assert!(notes.contains("convert_message_bytes: true"), "{notes}");
+}

@@ -1,4 +1,5 @@
 use crate::overlay::{Overlay, compose, defined, without};
+use crate::sensitive::sources::{may_be_unreadable, unreadable_sources};
 use crate::sensitive::{Pattern, Sensitive, generate};
 use crate::validate::{Policy, Rule, check_policies};
 use crate::value::testing::flow;
@@ -185,5 +186,55 @@ fn the_first_build_gets_no_version_and_a_regex_for_the_pattern_that_it_lacks() {
             regex.unwrap().replace_all(sent, "*"),
             "*:80 * * [*] 172.32.0.1 110.0.0.1 2001:db8::7"
         );
+    }
+}
+
+#[test]
+fn a_source_is_named_under_each_engine_that_cannot_read_it() {
+    const CONVERT: Option<&str> = Some("set `convert_message_bytes: true`");
+    let counting = Sensitive {
+        masks: false,
+        ..masking("email")
+    };
+    let engines = [composed(masking("email")), composed(counting)].concat();
+
+    for (id, settings, remedies) in [
+        ("journald/a", "{}", [CONVERT; 2]),
+        ("journald", "{convert_message_bytes: false}", [CONVERT; 2]),
+        ("journald", "{convert_message_bytes: true}", [None; 2]),
+        (
+            "journald",
+            r#"{convert_message_bytes: "${env:A}"}"#,
+            [None; 2],
+        ),
+        ("file_log", "{encoding: nop}", [Some("`utf-8`"), None]),
+        ("filelog", "{encoding: utf-16le}", [None; 2]),
+        ("kafka", "{logs: {encoding: raw}}", [Some("`text`"), None]),
+    ] {
+        let source = flow(&format!(
+            "{{receivers: {{{id}: {settings}, journald/unused: {{}}}}, \
+             service: {{pipelines: {{logs: {{receivers: [{id}, journald/local]}}}}}}}}"
+        ));
+        assert!(unreadable_sources(&source).is_empty(), "without an overlay");
+
+        for ((config, _), remedy) in engines.iter().zip(remedies.into_iter().cycle()) {
+            let merged =
+                crate::merge::over(config.as_map().unwrap().clone(), source.as_map().unwrap());
+            let found = unreadable_sources(&Value::Map(merged));
+            assert_eq!(
+                found.len(),
+                usize::from(remedy.is_some()),
+                "{id}: {settings}"
+            );
+
+            if let Some(remedy) = remedy {
+                let message = &found[0].message;
+                assert!(
+                    message.contains(id) && message.contains(remedy),
+                    "{message}"
+                );
+                assert!(may_be_unreadable(&format!("{id}: {settings}")));
+            }
+        }
     }
 }
