@@ -3,16 +3,7 @@ import { expect, test } from 'vitest'
 import { OverlayLeaksSchema, Protection } from '../gen/muster/v1/leaks_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
 import { RolloutState } from '../gen/muster/v1/types_pb'
-import {
-  CUSTOM,
-  headline,
-  isWidenedPastMasking,
-  replacesVersion,
-  sensitiveOverlay,
-  shareLabel,
-  toPeriod,
-  withAction,
-} from './leaks'
+import { CUSTOM, headline, isWidenedPastMasking, replacesVersion, shareLabel, toPeriod, withAction } from './leaks'
 
 const total = { examined: 1200n, matched: 0n }
 
@@ -70,13 +61,6 @@ test('protection for a part of the period is not green', () => {
 test('an empty chart has plain percentages on its axis', () => {
   expect([0, 0.005, 0.01].map((tick) => shareLabel(tick, 0))).toEqual(['0%', '0.5%', '1%'])
   expect(shareLabel(5e-8, 1e-7)).toBe('5E-6%')
-})
-
-test.each(['count', 'mask'] as const)('a first overlay can %s', (action) => {
-  expect(JSON.parse(sensitiveOverlay('pii', '', ['email'], action))).toHaveProperty('spec.sensitive', {
-    action,
-    patterns: ['email'],
-  })
 })
 
 test('a rollout of another revision replaces the one that counts, unless it was rolled back', () => {

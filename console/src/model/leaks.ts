@@ -94,11 +94,3 @@ export function withAction(yaml: string, action: SensitiveAction): string {
   document.setIn(['spec', 'sensitive', 'action'], action)
   return document.toString({ lineWidth: 0 })
 }
-
-export const sensitiveOverlay = (name: string, owner: string, patterns: string[], action: SensitiveAction) =>
-  JSON.stringify({
-    apiVersion: 'muster/v1',
-    kind: 'Overlay',
-    metadata: { name, ...(owner && { owner }) },
-    spec: { sensitive: { action, patterns } },
-  })

@@ -5,12 +5,13 @@ import { useApi } from '../../api/query'
 import type { OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { capitalize, revision } from '../../model/format'
-import { replacesVersion, sensitiveOverlay, withAction, type SensitiveAction } from '../../model/leaks'
+import { replacesVersion, withAction, type SensitiveAction } from '../../model/leaks'
 import { overlayKey } from '../../model/overlay'
+import { SHIPPED_OVERLAYS, shippedOverlay } from '../../model/shippedOverlays'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { LinkButton } from '../../ui/Button'
-import { TextField } from '../../ui/fields'
+import { Select, TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { asManifests } from '../editor/validate'
 
@@ -49,25 +50,17 @@ export function FirstOverlay({ action }: { action: SensitiveAction }) {
       permission={Permission.EDIT}
       wholeFleet
       run={({ value, idempotencyKey }) => {
-        const patterns = value('patterns')
-          .split(/[\s,]+/)
-          .filter(Boolean)
-        return save(
-          value('name'),
-          0n,
-          sensitiveOverlay(value('name'), value('owner'), patterns, action),
-          idempotencyKey,
-        )
+        const yaml = shippedOverlay(value('engine'), { name: value('name'), owner: value('owner') }, action)
+        return save(value('name'), 0n, yaml, idempotencyKey)
       }}
     >
       <TextField label="Name" name="name" defaultValue="personal-data" required autoFocus />
       <TextField label="Owner" name="owner" defaultValue="security" />
-      <TextField
-        label="Patterns"
-        name="patterns"
-        defaultValue="email, card, token"
-        hint="To add your own, edit the overlay afterwards."
-        required
+      <Select
+        label="Collectors"
+        name="engine"
+        options={SHIPPED_OVERLAYS.map(({ engine, label }) => [engine, label])}
+        hint="Choose Muster's processor if every collector has it. To change the patterns, edit the overlay afterwards."
       />
     </Action>
   )
