@@ -17,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth mutants polling newest-supervisor relay upgrade console console-unit console-e2e examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor relay upgrade console console-unit console-e2e examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -97,6 +97,10 @@ interop: test-server ## test with the real Supervisor, collector, Prometheus and
 truth: test-server collector ## compare the records that reach a backend during rollouts with what Muster says; TESTS=name selects some
 	@scripts/setup truth
 	@scripts/test truth $(TESTS)
+
+applications: ## send what instrumented Flask and Express applications emit through each shipped overlay
+	@scripts/setup applications
+	@scripts/applications
 
 mutants: test-server ## roll generated edits out to real collectors and score the gates; SEEDS=1..30, INTERVAL=5, other OPTIONS
 	@scripts/setup mutants
