@@ -278,6 +278,15 @@ impl<'a> Sum<'a> {
     }
 }
 
+/// Keeps the allocation if it fits. Replacing it with each export leaves the allocator's pages partly empty.
+fn overwrite<T: Copy>(stored: &mut Box<[T]>, new: &[T]) {
+    if stored.len() == new.len() {
+        stored.copy_from_slice(new);
+    } else {
+        *stored = new.into();
+    }
+}
+
 impl Components {
     pub(super) fn latest(&self) -> Option<(Layout, impl ExactSizeIterator<Item = [f32; 3]>)> {
         let layout = Layout {
@@ -306,7 +315,8 @@ impl Components {
         let (counters, left_out) = self.select(reported, period);
 
         let mut all_rejected = 0.0;
-        let (mut slots, mut streams) = (Vec::new(), Vec::new());
+        let mut slots = Vec::with_capacity(counters.len());
+        let mut streams = Vec::with_capacity(counters.len());
         for now in &counters {
             let before = self.slot(&now.key);
             let (mut slot, counts) = self.advance(before, now, period);
@@ -334,7 +344,8 @@ impl Components {
             self.layout = layouts.intern(keys);
         }
         self.omitted = omitted.saturating_add(left_out);
-        (self.slots, self.streams) = (slots.into(), streams.into());
+        overwrite(&mut self.slots, &slots);
+        overwrite(&mut self.streams, &streams);
         if self.layout.is_none() {
             self.omitted = self.omitted.saturating_add(self.slots.len() as u32);
             (self.slots, self.streams, self.exported) = Default::default();

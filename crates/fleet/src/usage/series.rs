@@ -110,8 +110,9 @@ impl Export {
     }
 }
 
-/// A [`Usage`] in 64 bytes.
+/// A [`Usage`] in 60 bytes, so that an agent's history fits the allocator's size class of 1,280.
 #[derive(Clone, Copy)]
+#[repr(Rust, packed(4))]
 struct Interval {
     started_ms: u64,
     to_ms: u64,
@@ -122,7 +123,8 @@ struct Interval {
     queue_fill: f32,
     discarded: f32,
     stalled: u32,
-    bytes: Option<f32>,
+    /// NaN if they are not counted.
+    bytes: f32,
 }
 
 impl Interval {
@@ -141,7 +143,7 @@ impl Interval {
             queue_fill: f64::from(self.queue_fill),
             discarded: f64::from(self.discarded),
             stalled: self.stalled,
-            bytes: self.bytes.map(f64::from),
+            bytes: (!self.bytes.is_nan()).then_some(self.bytes.into()),
         }
     }
 
@@ -159,10 +161,7 @@ impl Interval {
             cpu_cores: mean(self.cpu_cores.into(), next.cpu_cores.into()) as f32,
             rates: [0, 1, 2, 3].map(|i| mean(self.rates[i].into(), next.rates[i].into()) as f32),
             discarded: mean(self.discarded.into(), next.discarded.into()) as f32,
-            bytes: self
-                .bytes
-                .zip(next.bytes)
-                .map(|(a, b)| mean(a.into(), b.into()) as f32),
+            bytes: mean(self.bytes.into(), next.bytes.into()) as f32,
             ..*next
         })
     }
@@ -301,7 +300,7 @@ impl Series {
             queue_fill: now.queue_fill,
             discarded: self.components.discarded(),
             stalled: self.components.stalled(),
-            bytes: self.components.bytes(),
+            bytes: self.components.bytes().unwrap_or(f32::NAN),
         };
 
         // A stopping exporter counts its backlog as failed. That must not excuse a successor whose data is rejected.
