@@ -207,6 +207,8 @@ fn agent() -> store::Agent {
     store::Agent {
         account: None,
         first_config: None,
+        lost_config: None,
+        replaced_since_ms: 0,
         exports_nothing: false,
         uid: (1..=16).collect(),
         first_seen_ms: 1_700_000_000_000,

@@ -203,7 +203,7 @@ async fn where_a_family_says_so_a_drifted_config_is_offered_once_more_and_only_o
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_machine_that_was_put_back_to_a_snapshot_is_shown_as_that_and_not_healed_in_secret() {
+async fn a_machine_that_was_put_back_to_a_snapshot_gets_its_config_again_on_the_record() {
     let server = server_with("").await;
     let mut agent = Script::new("restored");
     let mut http = Http::connect(server.opamp).await;
@@ -225,20 +225,14 @@ async fn a_machine_that_was_put_back_to_a_snapshot_is_shown_as_that_and_not_heal
     let mut old = agent.full();
     old.remote_config_status = Some(config_status(&first, RemoteConfigStatuses::Applied, ""));
     old.effective_config = Some(effective(&config("one")));
-    assert_eq!(offer(&http.ask(&old).await), None);
-    assert_eq!(kinds(&server, "restored"), ["identity"]);
-    let detail = server.cli().json(&["agents", "get", "restored"]);
-    let said = detail["drift"][0]["text"].as_str().unwrap();
-    assert!(said.contains("restored from an older snapshot"), "{said}");
-    assert_eq!(detail["agent"]["state"], "drifted", "{detail:#}");
-    let listed = server
-        .cli()
-        .json(&["agents", "list", "--state", "identity drift"]);
-    assert_eq!(listed["total"], 1, "{listed}");
-    for _ in 0..3 {
-        let reply = http.ask(&agent.bare()).await;
-        assert_eq!(offer(&reply), None, "by policy it is only reported");
-    }
+    assert_eq!(offer(&http.ask(&old).await).unwrap().0, second);
+    assert_eq!(offer(&http.ask(&agent.bare()).await), None);
+
+    let cli = server.cli();
+    let history = cli.ok(&["agents", "history", "restored"]);
+    assert!(history.contains("storage restored"), "{history}");
+    let audit = cli.json(&["audit", "list"]).to_string();
+    assert!(audit.contains("again after a restart"), "{audit}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,9 @@ use crate::versions::Violation;
 use otelconfig::consistency::{Content, Difference};
 use primitives::digest::Digest;
 
+/// How many previously applied hashes a record keeps.
+pub const EARLIER_MAX: usize = 8;
+
 /// One way in which an agent is not what it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Drift {
@@ -60,7 +63,9 @@ pub fn reverted(
     let ((applied, State::Applied), (runs, Reported::Applied)) = (last?, reported?) else {
         return None;
     };
-    (runs != applied && earlier.contains(&runs)).then_some(Identity::Reverted { runs, applied })
+    // It is the stored list and the previous hash. Once that list is full, any other hash can be one that it has dropped.
+    let is_earlier = earlier.contains(&runs) || earlier.len() > EARLIER_MAX;
+    (runs != applied && is_earlier).then_some(Identity::Reverted { runs, applied })
 }
 
 /// An agent as far as drift goes.
@@ -130,6 +135,8 @@ pub enum Answer {
     Report(Why),
     /// The delivery is offered once more, in the ordinary way.
     ReOffer,
+    /// The agent gets its config again under any policy, as after lost storage.
+    Restore,
 }
 
 /// Why a drift is only shown.
@@ -158,11 +165,11 @@ pub fn answer(
     tried: bool,
     has_quota: bool,
 ) -> Answer {
-    let helps = matches!(
-        drift,
-        Drift::Content(_) | Drift::Assignment { .. } | Drift::Identity(Identity::Reverted { .. })
-    );
+    let helps = matches!(drift, Drift::Content(_) | Drift::Assignment { .. });
+    let is_restored = matches!(drift, Drift::Identity(Identity::Reverted { .. }));
     match (policy, helps) {
+        _ if is_restored && refused => Answer::Report(Why::Refused),
+        _ if is_restored => Answer::Restore,
         (Policy::Report, _) => Answer::Report(Why::Policy),
         (_, false) => Answer::Report(Why::NotByConfig),
         _ if refused => Answer::Report(Why::Refused),
@@ -225,6 +232,7 @@ impl fmt::Display for Answer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Answer::ReOffer => "offered once more",
+            Answer::Restore => "the agent gets its config again",
             Answer::Report(Why::Policy) => "reported",
             Answer::Report(Why::NotByConfig) => "reported: a re-offer cannot fix this",
             Answer::Report(Why::Refused) => {

@@ -287,6 +287,7 @@ impl Selection<'_> {
         let awaits_rollback = || family.rolled_back(&last.rollout, revision).is_some();
         last.hash == target
             && last.state == State::Applied
+            && row.reported.is_none_or(|(hash, _)| hash == target)
             && stable.is_some_and(|stable| self.delivery(row, stable) == Some(target))
             && !awaits_rollback()
     }

@@ -122,10 +122,8 @@ fn an_agent_that_runs_an_earlier_delivery_again_was_put_back_and_is_shown_as_tha
         applied: hash("r3"),
     };
     assert_eq!(subject.identity, Some(reverted));
-    assert!(
-        heals(&Seen::of(&row), &stable()),
-        "where the family says so"
-    );
+    let answer = Seen::of(&row).answer(&Drift::Identity(reverted), &stable(), Policy::Report);
+    assert_eq!(answer, Answer::Restore);
     // A record from before earlier deliveries were kept.
     assert_eq!(
         kinds(&put_back(vec![], bytes("r1")), &stable()),

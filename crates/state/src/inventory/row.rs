@@ -206,6 +206,10 @@ pub(super) struct Exceptions {
     leftover: Option<Box<Leftover>>,
     #[serde(default)]
     pub(super) estimate: Option<u64>,
+    #[serde(default)]
+    lost_config_ms: u64,
+    #[serde(default)]
+    is_replaced: bool,
 }
 
 /// Something that the agent's applied delivery removes, and that a local file keeps.
@@ -290,6 +294,9 @@ impl Row {
             draining: (agent.drain.as_ref().filter(|it| it.until_ms != 0))
                 .map(|it| (it.rollout.clone(), it.until_ms)),
             leftover: leftover(agent),
+            lost_config_ms: agent.lost_config.as_ref().map_or(0, |it| it.seen_ms),
+            is_replaced: agent.replaced_since_ms != 0
+                && agent.replaced_since_ms == agent.link_since_ms,
         };
         let (shape, template) = interner.shape(facts);
         let shared = shared_fields(agent, facts, shape, heard_in, interner);
@@ -519,6 +526,17 @@ impl Row {
     /// Whether it is lost after it reported a stop without an error.
     pub fn has_stopped_cleanly(&self) -> bool {
         self.link == Link::Lost && self.has_reported_stop() && self.may_be_stopping()
+    }
+
+    /// Whether it is lost, and its collector may still run: it reported no stop, and no agent has taken its place.
+    pub fn may_run_unseen(&self) -> bool {
+        let is_replaced = self.exceptions.as_ref().is_some_and(|it| it.is_replaced);
+        self.link == Link::Lost && !self.has_stopped_cleanly() && !is_replaced
+    }
+
+    /// When it last started without the config that it had applied; 0 if never.
+    pub fn lost_config_ms(&self) -> u64 {
+        self.exceptions.as_ref().map_or(0, |it| it.lost_config_ms)
     }
 
     /// The collectors that a bridge may delete, once it has listed them.

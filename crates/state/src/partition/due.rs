@@ -69,9 +69,9 @@ fn has_key_to_store(row: &Row, snapshot: &Snapshot) -> bool {
     })
 }
 
-/// The agent applied a config and now names none: it lost its storage.
+/// The agent applied a config and now names none, or an earlier one: its storage was lost or restored.
 fn has_lost_config(row: &Row) -> bool {
-    row.reported.is_none()
+    (row.reported.is_none() || row.reverted && !row.duplicate)
         && row.can(AgentCapabilities::ReportsRemoteConfig)
         && row
             .delivery

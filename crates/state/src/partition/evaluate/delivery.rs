@@ -1,6 +1,7 @@
 //! Records an agent's last offer, and advances its state on reports and timeouts.
 
 use fleet::desired_state::{Desired, Reason};
+use fleet::drift::EARLIER_MAX;
 use fleet::offer::{self, Failure, Receipt, Reported, State, failure_of};
 use fleet::rollout::RESTART_LOOP;
 use otelconfig::family::stop_delivery;
@@ -20,9 +21,6 @@ const ORDERED_RESTART_MS: u64 = 120_000;
 
 /// Some agents report APPLIED before the restart that applies the config. It follows within this time.
 pub(super) const APPLY_RESTART_MS: u64 = 5_000;
-
-/// How many previously applied hashes a record keeps. A reverted disk snapshot is seldom older.
-pub(super) const EARLIER_MAX: usize = 8;
 
 /// Time for an applied config to take effect.
 const SETTLED_MS: u64 = 60_000;

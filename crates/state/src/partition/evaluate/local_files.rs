@@ -34,6 +34,17 @@ impl Evaluator<'_> {
     ) {
         let Some(before) = before else {
             self.agent.first_config = self.first_config();
+            // It runs a remote config that this record does not know, as when a forgotten host is restored.
+            if self.agent.first_config.is_none()
+                && delivery.state() == DeliveryState::Offered
+                && let Some(ran) = self.running_config(true)
+            {
+                self.agent.lost_config = Some(store::LostConfig {
+                    seen_ms: self.ctx.now_ms,
+                    restored: false,
+                    ran: Some(ran),
+                });
+            }
             return delivery.set_overlap(stored_overlap(self.first_overlap(delivery)));
         };
         delivery.overlap = before.overlap;
@@ -69,9 +80,13 @@ impl Evaluator<'_> {
     }
 
     /// `None` if it is unknown what the host has run.
-    fn first_config(&self) -> Option<store::FirstConfig> {
+    pub(super) fn first_config(&self) -> Option<store::FirstConfig> {
+        self.running_config(runs_local_files(&self.agent)?)
+    }
+
+    pub(super) fn running_config(&self, has_config: bool) -> Option<store::FirstConfig> {
         static FOUND: Memo<Exits> = Memo::new(CACHED_MAX);
-        let Exits { pipelines, masked } = match runs_local_files(&self.agent)? {
+        let Exits { pipelines, masked } = match has_config {
             true => self.shared(&FOUND, &[], Exits::of)?,
             false => Exits::default(),
         };

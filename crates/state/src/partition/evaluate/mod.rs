@@ -373,6 +373,7 @@ impl<'a> Evaluator<'a> {
         self.note_start(message);
         self.advance_package(message);
         self.advance_delivery();
+        self.note_lost_config();
         self.check_removals();
         self.check_exports();
     }

@@ -1,6 +1,7 @@
 //! Restarts after which an agent needs its last config again, without waiting for a wave or for the budget.
 //!
 //! - It lost its storage: the same uid, a fresh start and no config hash. Its collector runs nothing.
+//! - Its storage was restored, as from a snapshot of its host: it reports a config that it had applied before.
 //! - It was applying the config. A Supervisor then reports APPLYING until the config is sent again.
 
 use fleet::restored::Doubt;
@@ -12,6 +13,7 @@ use proto::store::{self, DeliveryState, Match};
 use super::Evaluator;
 use super::delivery::count_restart;
 use crate::control::digest;
+use crate::inventory::reverted;
 use crate::inventory::upgrade::awaits_package;
 use crate::partition::merge::transition;
 
@@ -32,6 +34,38 @@ impl Evaluator<'_> {
             && let Some(delivery) = &mut self.agent.delivery
         {
             count_restart(delivery, now_ms);
+        }
+    }
+
+    /// Stores what the agent runs in place of its config. The next offer can replace that before the evidence has seen it.
+    pub(super) fn note_lost_config(&mut self) {
+        let has_news = self.merged.status || self.merged.effective.is_some() || self.was_starting();
+        let Some(last) = self
+            .agent
+            .delivery
+            .as_ref()
+            .filter(|_| has_news && !self.is_starting())
+        else {
+            return;
+        };
+        if last.state() != DeliveryState::Applied || !self.is_lost(last) || !self.can_restore() {
+            return;
+        }
+
+        let restored = reverted(&self.agent).is_some();
+        let ran = match last.effective() {
+            _ if !restored => self.first_config(),
+            // The effective config is still the one from before the restore.
+            Match::Yes | Match::More if self.merged.effective.is_none() => None,
+            _ => self.running_config(true),
+        };
+        if restored || ran.is_some() {
+            let seen_ms = self.ctx.now_ms;
+            self.agent.lost_config = Some(store::LostConfig {
+                seen_ms,
+                restored,
+                ran,
+            });
         }
     }
 
@@ -77,13 +111,16 @@ impl Evaluator<'_> {
         if is_lost {
             // Each new offer resets the timeout, so a config that kills its pod must show as a restart loop.
             count_restart(&mut last, now_ms);
-            self.merged.transitions.push(transition(
-                now_ms,
-                "storage lost",
-                "",
-                "",
-                "the agent started without a config",
-            ));
+            let (kind, detail) = match reverted(&self.agent) {
+                Some(_) => (
+                    "storage restored",
+                    "the agent started with an earlier config",
+                ),
+                None => ("storage lost", "the agent started without a config"),
+            };
+            self.merged
+                .transitions
+                .push(transition(now_ms, kind, "", "", detail));
         }
         let store::Delivery {
             family,
@@ -122,13 +159,17 @@ impl Evaluator<'_> {
     }
 
     fn is_lost(&self, delivery: &store::Delivery) -> bool {
-        if self
-            .agent
-            .status
-            .as_ref()
-            .is_some_and(|status| !status.hash.is_empty())
-        {
-            return false;
+        let reported = self.agent.status.as_ref().map(|it| &it.hash);
+        if let Some(hash) = reported.filter(|it| !it.is_empty()) {
+            // A host can be restored again before it has answered the repeated offer.
+            let is_unanswered = matches!(
+                delivery.state(),
+                DeliveryState::Offered | DeliveryState::NoAnswer
+            ) && delivery.converged_ms != 0
+                && delivery.earlier.contains(hash);
+            if !is_unanswered {
+                return reverted(&self.agent).is_some();
+            }
         }
         match delivery.state() {
             DeliveryState::Applied => true,

@@ -15,7 +15,7 @@ use primitives::selector::Selector;
 use prost::Message;
 use proto::opamp::{self, RemoteConfigStatuses, any_value};
 
-use super::delivery::{EARLIER_MAX, earlier};
+use super::delivery::earlier;
 use super::*;
 use crate::ledger::table;
 
@@ -562,12 +562,12 @@ fn earlier_hashes_are_kept_newest_first_and_bounded() {
     let newest: Vec<_> = [10, 8, 7, 6, 5, 4, 3, 2].map(bytes).to_vec();
     assert_eq!(last.earlier, newest);
     // An earlier hash that is offered again leaves the list.
-    assert_eq!(earlier(&last, hash(7)).len(), EARLIER_MAX);
+    assert_eq!(earlier(&last, hash(7)).len(), fleet::drift::EARLIER_MAX);
     assert!(!earlier(&last, hash(7)).contains(&bytes(7)));
 }
 
 #[test]
-fn an_agent_reverted_to_an_earlier_config_is_re_offered_if_its_family_allows_it() {
+fn an_agent_reverted_to_an_earlier_config_gets_its_config_every_time_under_any_policy() {
     for re_offers in [false, true] {
         let mut world = World::offered(re_offers);
         world.send(healthy(true));
@@ -578,8 +578,12 @@ fn an_agent_reverted_to_an_earlier_config_is_re_offered_if_its_family_allows_it(
         let mut put_back = applied();
         let status = put_back.remote_config_status.as_mut().unwrap();
         status.last_remote_config_hash = old.as_bytes().to_vec();
-        assert_eq!(world.send(put_back).offers, re_offers);
-        assert_eq!(world.delivery().reoffered, re_offers);
+        for _ in 0..2 {
+            assert!(world.send(put_back.clone()).offers);
+            assert!(!world.send(applied()).offers);
+        }
+        let (_, agent) = world.stored.as_ref().unwrap();
+        assert!(agent.lost_config.as_ref().unwrap().restored);
     }
 }
 
