@@ -40,6 +40,7 @@ impl Node {
         let reusable_until = if is_reusable { began + MAX_AGE } else { began };
         let scan = Arc::new(LeakScan {
             overlays,
+            is_whole: unreadable.is_empty(),
             applied,
             reusable_until,
         });

@@ -62,6 +62,8 @@ pub struct Config {
     pub otelcol_candidates: Vec<otelcol::Binary>,
     /// The hosts from which agents may be told to download packages.
     pub package_hosts: Vec<external_checks::Host>,
+    /// What certificates call this installation.
+    pub installation: String,
     /// `None` for a single server.
     pub cluster: Option<Arc<Cluster>>,
     /// Git commit of this build, or empty. The binary passes it in, so that a new commit rebuilds no library.
@@ -80,6 +82,7 @@ impl Node {
             otelcol: vec![],
             otelcol_candidates: vec![],
             package_hosts: vec![],
+            installation: String::new(),
             keep_absent: None,
             keep_storage_format: false,
             commit: "",
@@ -132,7 +135,8 @@ impl Node {
         let tester = otelcol::Tester::of(&config.otelcol, &config.otelcol_candidates);
         let context = context
             .with_tester(tester)
-            .with_package_hosts(config.package_hosts);
+            .with_package_hosts(config.package_hosts)
+            .with_installation(&config.installation);
         let node = Arc::new(Node {
             store: std::sync::Mutex::new(Some(store.clone())),
             context,

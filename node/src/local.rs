@@ -76,6 +76,8 @@ pub struct Node {
 /// What every overlay has counted: see [`Node::recent_leaks`].
 pub struct LeakScan {
     pub overlays: Vec<control::leaks::Leaks>,
+    /// Every partition has responded.
+    pub(crate) is_whole: bool,
     /// The control group's log index before it began.
     pub(crate) applied: u64,
     pub(crate) reusable_until: std::time::Instant,

@@ -76,7 +76,7 @@ struct Seen {
     asks: usize,
     answers: BTreeMap<&'static str, u64>,
     validations: usize,
-    leaks: Vec<(bool, control::leaks::Counts)>,
+    leaks: Vec<leaks::Overlay>,
 }
 
 struct OneGroup {

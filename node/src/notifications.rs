@@ -6,6 +6,7 @@
 mod conditions;
 mod delivery;
 pub mod event;
+mod incidents;
 pub mod known;
 mod leaks;
 pub mod outbox;
@@ -104,8 +105,8 @@ async fn follow_leaks(node: &Arc<Node>) {
     let (mut watcher, mut pause) = (Watcher::leaks(), SCAN_PAUSE);
     loop {
         tokio::time::sleep(pause).await;
-        let counts = !control::leaks::overlays(&node.control.read()).is_empty();
-        if !counts || !node.leads() || node.control_ledger.sync().await.is_err() {
+        let has_overlays = !node.control.read().overlays.is_empty();
+        if !has_overlays || !node.leads() || node.control_ledger.sync().await.is_err() {
             *crate::replicas::lock(&node.leak_scan) = None;
             continue;
         }
@@ -115,10 +116,13 @@ async fn follow_leaks(node: &Arc<Node>) {
             .view()
             .and_then(|it| outbox::webhooks(&it));
         let began = Instant::now();
-        log(match webhooks {
-            Ok(webhooks) => watcher.announce(node, &webhooks).await,
-            Err(error) => Err(error.into()),
-        });
+        match webhooks {
+            Ok(webhooks) => {
+                log(watcher.announce(node, &webhooks).await);
+                log(incidents::announce(node, &webhooks).await);
+            }
+            Err(error) => log(Err(error.into())),
+        }
         pause = (began.elapsed() * SCAN_REST).clamp(SCAN_PAUSE, 12 * SCAN_PAUSE);
     }
 }

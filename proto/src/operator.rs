@@ -9,7 +9,7 @@ pub const TRUNCATED_HEADER: &str = "muster-truncated";
 pub const HOST_LIST_BYTES_MAX: usize = 30 << 20;
 
 /// The types that a webhook can subscribe to.
-pub const SUBSCRIBABLE: [EventType; 8] = [
+pub const SUBSCRIBABLE: [EventType; 10] = [
     EventType::RolloutHalted,
     EventType::RolloutCompleted,
     EventType::ApprovalNeeded,
@@ -18,6 +18,8 @@ pub const SUBSCRIBABLE: [EventType; 8] = [
     EventType::PolicyViolated,
     EventType::DataLost,
     EventType::SourceStopped,
+    EventType::IncidentStarted,
+    EventType::IncidentEnded,
 ];
 
 /// The `type` in a webhook's JSON body.
@@ -31,6 +33,8 @@ pub fn type_name(kind: EventType) -> &'static str {
         EventType::PolicyViolated => "policy.violated",
         EventType::DataLost => "data.lost",
         EventType::SourceStopped => "source.stopped",
+        EventType::IncidentStarted => "incident.started",
+        EventType::IncidentEnded => "incident.ended",
         EventType::Test => "webhook.test",
         EventType::Unspecified => "unknown",
     }

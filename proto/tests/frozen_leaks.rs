@@ -16,6 +16,8 @@ fn counts() -> Vec<LeakCount> {
 #[test]
 fn checkpoints_and_buckets_are_frozen() {
     let recording = LeakRecording {
+        roster_from_s: 0,
+        silent: vec![],
         positions: vec![],
         first_s: 1,
         complete_s: 2,
@@ -85,6 +87,7 @@ fn matches_are_frozen() {
         totals: vec![LeakCount::default()],
     };
     let agent = AgentMatches {
+        listed_as: vec![],
         gaps: vec![],
         name: "c".into(),
         spans: vec![span],

@@ -1,4 +1,4 @@
-//! The bytes of the fields that 0.5.0 added for verdicts. As in `frozen.rs`, a line is never edited.
+//! The bytes of the fields that 0.5.0 and 0.6.0 added for verdicts. As in `frozen.rs`, a line is never edited.
 
 use prost::Message;
 use proto::store;
@@ -44,6 +44,7 @@ fn positions_and_named_gaps_are_frozen() {
         "2a0b0a01011002180120012803"
     );
     let gap = store::GapSpan {
+        cause: String::new(),
         overlay: "a".into(),
         family: "b".into(),
         team: "c".into(),
@@ -62,5 +63,49 @@ fn positions_and_named_gaps_are_frozen() {
     assert_eq!(
         hex::encode(agent.encode_to_vec()),
         "1a180a01611201621a0163200128013201643802400348045001"
+    );
+}
+
+#[test]
+fn rosters_explanations_and_lost_configs_are_frozen() {
+    let entry = store::RosterEntry {
+        overlay: "a".into(),
+        name: "b".into(),
+        family: "c".into(),
+        excepted: true,
+        times_s: vec![1, 2],
+        intermittent: true,
+    };
+    assert_eq!(
+        hex::encode(entry.encode_to_vec()),
+        "0a01611201621a016320012a0201023001"
+    );
+
+    let explanation = store::IncidentExplanation {
+        kind: "a".into(),
+        from_s: 1,
+        to_s: 2,
+        text: "b".into(),
+        by: "c".into(),
+        at_ms: 3,
+    };
+    assert_eq!(
+        hex::encode(explanation.encode_to_vec()),
+        "0a0161100118022201622a01633003"
+    );
+
+    let lost = store::LostConfig {
+        seen_ms: 1,
+        restored: true,
+        ran: Some(Default::default()),
+    };
+    let agent = store::Agent {
+        lost_config: Some(lost),
+        replaced_since_ms: 2,
+        ..Default::default()
+    };
+    assert_eq!(
+        hex::encode(agent.encode_to_vec()),
+        "c20306080110011a00c80302"
     );
 }

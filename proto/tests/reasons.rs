@@ -177,6 +177,7 @@ fn conditions() -> Vec<Reason> {
         LosingData { name: "exporter otlp (logs)", detail: "", summary: "exporter otlp (logs) dropped 11,250 records in 7m" };
         Backlogged { name: "exporter otlp (logs)", detail: "exporter otlp (logs) is behind, with about 20,050 records in its queue" };
         SourceStopped { name: "receiver file_log (logs)", detail: "receiver file_log (logs) has been silent for 5m, and is about 5,400 records short" };
+        NoCounts { name: "personal-data" };
     }
 }
 

@@ -38,6 +38,7 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
             "exit code 7",
             "records a second from 1 of 1 agent",
             "order by ****",
+            "Shares:  protected 100%",
             "logs/agent r2   converged   healthy",
         ] {
             assert!(output.contains(expected), "no `{expected}` in:\n{output}");

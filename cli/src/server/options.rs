@@ -94,6 +94,11 @@ pub struct Fleet {
     #[arg(long, env = "MUSTER_KEEP_EVIDENCE", default_value = "400d", value_name = "DURATION", value_parser = some_days)]
     pub keep_evidence: Duration,
 
+    /// Name of this installation in the certificates of periods, such as "Example Corp, production". Set it on every node
+    /// [default: the server's host name]
+    #[arg(long, env = "MUSTER_INSTALLATION", value_name = "NAME")]
+    pub installation: Option<String>,
+
     /// Ask new agents to retry later while a partition has this many reports in flight
     #[arg(long, default_value_t = partition::SHED_REGISTRATIONS_AT, value_name = "REPORTS", value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..=1_000_000))]
     pub shed_registrations_at: usize,
@@ -308,6 +313,12 @@ impl State {
             otelcol: fleet.otelcol.clone(),
             otelcol_candidates: fleet.otelcol_candidate.clone(),
             package_hosts: fleet.package_hosts.clone(),
+            installation: fleet.installation.clone().unwrap_or_else(|| {
+                rustix::system::uname()
+                    .nodename()
+                    .to_string_lossy()
+                    .into_owned()
+            }),
             cluster,
             commit: env!("MUSTER_BUILD_COMMIT"),
         }

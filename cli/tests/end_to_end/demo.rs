@@ -107,4 +107,7 @@ fn the_fleet_that_stays_up_has_rates_that_add_up_and_a_certificate() {
             && certificate.stderr.contains("verified: the signature and "),
         "{certificate:?}"
     );
+
+    let leaks = cli.ok(&["leaks"]);
+    assert!(leaks.starts_with("Protected: "), "{leaks}");
 }

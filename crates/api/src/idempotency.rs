@@ -54,6 +54,7 @@ pub fn reader(method: &str) -> Option<Reader> {
         "DeleteOverlay" => reads!(DeleteOverlayRequest, name),
         "DeletePolicy" => reads!(DeletePolicyRequest, name),
         "SkipFamilies" => reads!(SkipFamiliesRequest, id),
+        "ExplainIncident" => reads!(ExplainIncidentRequest, id),
         "DeleteBudget" => reads!(DeleteBudgetRequest),
         "SetSource" => reads!(SetSourceRequest, name),
         "DeleteSource" => reads!(DeleteSourceRequest, name),

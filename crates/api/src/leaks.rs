@@ -1,16 +1,17 @@
 //! The counts of sensitive data in live traffic.
 
 use control::certificate::of_period;
+use control::leaks::incidents::{self, EXPLANATION_BYTES_MAX};
 use control::leaks::{self, Leaks, Request};
 use fleet::usage::counts::KEPT_MS;
 use formats::certificate::period::Statement;
 use otelconfig::overlay::PREFIX;
 use partition::control::Documents;
-use partition::ledger::now_ms;
+use partition::ledger::{now_ms, once};
 use proto::api;
 use tonic::Status;
 
-use crate::{Api, selector};
+use crate::{Api, heavy, selector, write_error};
 
 const DEFAULT_LIMIT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
@@ -82,22 +83,20 @@ impl Api {
             ..Request::default()
         };
         check(&asked)?;
-        let (names, removed) = named(&documents, &request.overlay)?;
-        let names = if names.is_empty() { removed } else { names };
-        if names.len() > 1 {
-            return Err(Status::invalid_argument(format!(
-                "a certificate covers one overlay: name one of {}",
-                names.join(", ")
-            )));
-        }
-        let statement = names
-            .first()
-            .and_then(|name| of_period(&self.node, &documents, name, asked, actor));
+        let name = only(
+            &documents,
+            &request.overlay,
+            "a certificate covers one overlay",
+        )?;
         let mut statement =
-            statement.ok_or_else(|| Status::not_found("no overlay counts sensitive data"))?;
-        if !request.with_verdict && request.format() != api::CertificateFormat::Html {
-            statement.remove_verdict();
+            of_period(&self.node, &documents, &name, asked, actor).ok_or_else(none_counts)?;
+        if !request.with_audit && request.format() != api::CertificateFormat::Html {
+            statement.audit = None;
+            if !request.with_verdict {
+                statement.remove_verdict();
+            }
         }
+
         match request.family.is_empty()
             || !statement.families.is_empty()
             || documents.families.contains_key(&request.family)
@@ -108,6 +107,43 @@ impl Api {
                 request.family
             ))),
         }
+    }
+
+    pub(crate) async fn explain(
+        &self,
+        request: &api::ExplainIncidentRequest,
+        actor: &str,
+    ) -> Result<api::Incident, Status> {
+        let text = request.text.trim();
+        if text.is_empty() || text.len() > EXPLANATION_BYTES_MAX {
+            return Err(Status::invalid_argument(format!(
+                "an explanation must have 1 to {EXPLANATION_BYTES_MAX} bytes, and this has {}",
+                text.len()
+            )));
+        }
+
+        let documents = self.node.control.read().clone();
+        let overlay = only(
+            &documents,
+            &request.overlay,
+            "an incident belongs to one overlay",
+        )?;
+        let found = heavy::scan(|| {
+            incidents::find(&self.node, &documents, &overlay, request.id.trim()).ok_or_else(|| {
+                Status::not_found(format!(
+                    "overlay {overlay} has no such incident: copy its ID from `muster leaks`"
+                ))
+            })
+        });
+        let incident = found.await?;
+
+        let explained = incidents::explain(&self.node, &overlay, &incident, text, actor);
+        let (mut change, shown) =
+            explained.map_err(|error| Status::internal(partition::chain(&error)))?;
+        change.idempotency_key = once("incident.explain", &request.id, &request.idempotency_key);
+        let stored = self.node.control_ledger.propose(change).await;
+        stored.map_err(|error| write_error(&error))?;
+        Ok(shown)
     }
 
     /// `None` unless the node's latest scan has all that was asked for.
@@ -136,10 +172,12 @@ impl Api {
                 period.gaps.truncate(asked.limit);
                 period.rollouts.retain(|_| asked.history);
             }
-            leaks
-                .verdict
-                .iter_mut()
-                .for_each(|it| it.agents.truncate(asked.limit));
+            if let Some(verdict) = &mut leaks.verdict {
+                verdict.agents.truncate(asked.limit);
+                for incident in &mut verdict.incidents {
+                    incident.agents.truncate(asked.limit);
+                }
+            }
             leaks.history.retain(|_| asked.history);
             Some(leaks)
         };
@@ -151,6 +189,27 @@ fn check(asked: &Request) -> Result<(), Status> {
     asked
         .check(now_ms())
         .map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+fn none_counts() -> Status {
+    Status::not_found("no overlay counts sensitive data")
+}
+
+/// The wanted overlay, or else the only one. `why` explains the error if there are several.
+fn only(documents: &Documents, wanted: &str, why: &str) -> Result<String, Status> {
+    let (counting, removed) = named(documents, wanted)?;
+    let mut names = if counting.is_empty() {
+        removed
+    } else {
+        counting
+    };
+    if names.len() > 1 {
+        return Err(Status::invalid_argument(format!(
+            "{why}: name one of {}",
+            names.join(", ")
+        )));
+    }
+    names.pop().ok_or_else(none_counts)
 }
 
 /// The wanted overlay, or else all that count and all that were removed.

@@ -256,6 +256,16 @@ impl OverlayService for Api {
             .map(Response::new)
     }
 
+    async fn explain_incident(
+        &self,
+        request: Request<api::ExplainIncidentRequest>,
+    ) -> Reply<api::Incident> {
+        let actor = self.require(&request, Act::MoveRollout)?;
+        self.explain(request.get_ref(), &actor)
+            .await
+            .map(Response::new)
+    }
+
     async fn get_leaks(&self, request: Request<api::GetLeaksRequest>) -> Reply<api::Leaks> {
         self.require(&request, Act::Read)?;
         let leaks = heavy::scan(|| self.leaks(request.get_ref()));

@@ -3,6 +3,7 @@
 //! Member lists and agent records move on after a rollout, so the controller records the evidence as the rollout
 //! completes. The record is signed when it is exported.
 
+mod audit;
 mod caveats;
 mod counts;
 mod elsewhere;

@@ -2,12 +2,14 @@
 
 mod counts;
 mod examiner;
+pub mod incidents;
 mod matches;
 mod period;
 mod query;
 mod recorder;
 mod report;
 mod request;
+pub(crate) mod roster;
 mod sources;
 mod timeline;
 mod totals;
@@ -17,16 +19,19 @@ mod versions;
 use std::collections::BTreeMap;
 
 use fleet::governance::grants::TEAM_LABEL;
+use fleet::reasons::AgentCondition;
 use otelconfig::overlay::{Overlay, PREFIX, qualified};
 use otelconfig::sensitive::status::Status;
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use partition::Partition;
 use partition::control::{Documents, settings};
 use partition::ledger::now_ms;
 use primitives::selector::Facts;
 use proto::{api, store};
+use state::inventory::Row;
 
 pub use counts::Counts;
-pub(crate) use matches::{Matches, current_process, is_running};
+pub(crate) use matches::{Matches, checkpoint, current_process, is_running};
 pub(crate) use query::{describe, kinds};
 pub use recorder::{SharedRules, record};
 pub use report::{Agent, Report};
@@ -38,8 +43,10 @@ use crate::survey::scope::{Check, Scope};
 use query::Count;
 use versions::counter;
 
-/// Agents that one partition names in a day, for exposed and for unknown ones each.
+/// Agents that one partition names in a day, for each verdict and cause.
 const NAMED_MAX: usize = 1_000;
+/// Lost agents of one partition for which one pass seeks successors.
+pub(crate) const SILENT_MAX: usize = 1_000;
 
 /// One overlay's counts.
 pub struct Leaks {
@@ -167,6 +174,44 @@ fn read(
     };
     verdict::add(&mut leaks, cx, documents, request, period);
     Some(leaks)
+}
+
+/// The condition of a connected agent under a masking overlay whose own metrics do not arrive. Hold no lock.
+pub fn no_counts(partition: &Partition, row: &Row) -> Option<AgentCondition> {
+    let delivery = row
+        .delivery
+        .as_ref()
+        .filter(|_| row.counts_as_healthy() && !row.stopped)?;
+    let now_ms = now_ms();
+    if partition
+        .usages()
+        .series(row.uid)
+        .is_some_and(|it| it.current(now_ms).is_some())
+    {
+        return None;
+    }
+
+    let documents = partition.control().read();
+    let revision = &documents
+        .revision(&delivery.family, delivery.revision)?
+        .value;
+    let applies =
+        |used: &store::OverlayUse| used.exempt_roles.iter().all(|it| **it != *delivery.role);
+    let (used, _) = documents
+        .masking(revision)
+        .into_iter()
+        .find(|it| applies(it.0))?;
+
+    let interval_ms = settings(revision.settings.as_ref())
+        .telemetry
+        .map(|it| it.interval_ms);
+    let since_ms = [delivery.offered_ms, row.link_since_ms, row.health_since_ms]
+        .into_iter()
+        .fold(partition.usage_since_ms(), u64::max);
+    let is_overdue = now_ms > since_ms + first_counts_ms(interval_ms.as_ref());
+    is_overdue.then(|| AgentCondition::NoCounts {
+        name: used.name.clone(),
+    })
 }
 
 /// Empty if it has none.

@@ -82,6 +82,8 @@ pub struct Context {
     /// `None` if the server has no collector binary.
     tester: Option<Arc<dyn leak_tests::LeakTester>>,
     package_hosts: Arc<[external_checks::Host]>,
+    /// What certificates call this installation. Empty if it has no name.
+    installation: Arc<str>,
 }
 
 impl Context {
@@ -100,6 +102,7 @@ impl Context {
             evidence: Evidence::default(),
             tester: None,
             package_hosts: Arc::default(),
+            installation: Arc::default(),
         }
     }
 
@@ -110,6 +113,11 @@ impl Context {
     /// Allows packages whose URLs name these hosts.
     pub fn with_package_hosts(mut self, hosts: Vec<external_checks::Host>) -> Self {
         self.package_hosts = hosts.into();
+        self
+    }
+
+    pub fn with_installation(mut self, name: &str) -> Self {
+        self.installation = name.into();
         self
     }
 
@@ -150,9 +158,10 @@ impl std::ops::Deref for Context {
 pub fn tasks(
     cx: &Context,
     stop: &tokio_util::sync::CancellationToken,
-) -> [futures::future::BoxFuture<'static, ()>; 2] {
+) -> [futures::future::BoxFuture<'static, ()>; 3] {
     [
         Box::pin(controller::Controller::new(cx.clone()).run(stop.clone())),
         Box::pin(controller::inheritance::run(cx.clone(), stop.clone())),
+        Box::pin(controller::replaced::run(cx.clone(), stop.clone())),
     ]
 }

@@ -4,6 +4,7 @@ mod allowed;
 pub mod branch;
 mod built_in;
 mod counter;
+pub mod definitions;
 mod engine;
 pub mod exits;
 mod finder;

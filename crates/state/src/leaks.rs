@@ -1,7 +1,7 @@
 //! How a partition stores its evidence about sensitive data.
 //!
 //! Totals and gaps are [`rows`] in [`buckets`] of time. Matches that should have been masked are also stored by agent, in
-//! [`matches`]. None of it is kept in memory.
+//! [`matches`], and the [`roster`] names the hosts and workloads in scope. None of it is kept in memory.
 //!
 //! A leak is stored before Muster shows it anywhere. The report, the gate, compliance, notifications and
 //! certificates all read it from there. An agent's matches are stored in eight time spans a day. If a period begins or
@@ -11,6 +11,7 @@ pub mod buckets;
 mod columns;
 pub mod counts;
 pub mod matches;
+pub mod roster;
 pub mod rows;
 
 pub const CHECKPOINT_KEY: &[u8] = b"leaks";

@@ -67,7 +67,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
     (
         "editor approver admin",
         Reach::Nothing,
-        "SkipFamilies ListStableConfigs",
+        "SkipFamilies ListStableConfigs ExplainIncident",
     ),
     ("admin", Reach::Own, "StopCollectors"),
     (

@@ -2,6 +2,7 @@
 //! the counts of real collectors.
 
 mod evidence;
+mod incidents;
 mod keys;
 mod verdicts;
 

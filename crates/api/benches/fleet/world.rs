@@ -39,6 +39,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         otelcol: vec![],
         otelcol_candidates: vec![],
         package_hosts: vec![],
+        installation: String::new(),
         keep_absent: None,
         keep_storage_format: false,
     };

@@ -210,6 +210,7 @@ impl Year {
             matches::key(to_s, uid),
             &AgentMatches {
                 gaps: vec![],
+                listed_as: vec![name.clone()],
                 name,
                 spans: vec![span],
             },

@@ -147,8 +147,12 @@ impl Query for Describe {
         let claims = claims
             .map(|c| format!("{}: {}", c.family, c.roles.join(", ")))
             .collect();
+
+        let row = row.clone();
+        drop(columns);
+        line.add_conditions(control::leaks::no_counts(partition, &row));
         Some(Described {
-            row: row.clone(),
+            row,
             desired,
             line,
             claims,

@@ -158,7 +158,7 @@ fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
         "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),
         "ExportPeriodCertificate" => (Act::Read, Rule::FleetOnly),
         "DeleteOverlay" | "DeletePolicy" => (Act::Edit, Rule::FleetOnly),
-        "SkipFamilies" => (Act::MoveRollout, Rule::FleetOnly),
+        "SkipFamilies" | "ExplainIncident" => (Act::MoveRollout, Rule::FleetOnly),
         _ => return None,
     })
 }

@@ -31,7 +31,8 @@ Needs no server. Exits with 8 if the certificate was changed or was signed with 
 
 Examples:
   muster rollout verify certificate.json --key signing-key.pem
-  muster rollout verify certificate.json --key signing-key.pem --html certificate.html";
+  muster rollout verify certificate.json --key signing-key.pem --html certificate.html
+  muster rollout verify q3.json --key signing-key.pem --host web-1";
 
 #[derive(Args)]
 pub struct CertificateArgs {
@@ -58,6 +59,9 @@ pub struct VerifyArgs {
     /// Write the verified certificate to this file as a page
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    /// Show when a period's certificate covers this host, node, workload or pod. Exits with 3 if it does not
+    #[arg(long, value_name = "NAME")]
+    host: Option<String>,
 }
 
 #[derive(Args)]
@@ -219,8 +223,16 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
             .as_ref()
             .map(|path| save(path, &document.page()))
             .transpose()?;
-        return out.show(&document, render::verified_period);
+        return match &args.host {
+            Some(name) => show_covered(&document.statement, name, out),
+            None => out.show(&document, render::verified_period),
+        };
     }
+    if args.host.is_some() {
+        return Err(Failure::usage("--host needs the certificate of a period")
+            .hint("a rollout's certificate has a line for each agent"));
+    }
+
     let document = Document::verify(&text, &key).map_err(refused)?;
     if let Some(path) = &args.html {
         save(path, &Page::render(&document))?;
@@ -232,6 +244,27 @@ pub fn verify(args: &VerifyArgs, out: Output) -> Result<(), Failure> {
         key_fingerprint: &document.key_fingerprint,
     };
     out.show(&verified, render::verified)
+}
+
+fn show_covered(statement: &period::Statement, name: &str, out: Output) -> Result<(), Failure> {
+    let Some(audit) = &statement.audit else {
+        return Err(Failure::usage("this certificate lists no hosts")
+            .hint("sign the period again with Muster 0.6.0 or later"));
+    };
+
+    let found = audit.find(name);
+    if found.is_empty() {
+        let what = format!(
+            "the certificate is intact, and does not cover {}",
+            clean(name)
+        );
+        let failure = Failure::new(Code::NotFound, what);
+        return Err(match audit.covered_incomplete.as_str() {
+            "" => failure,
+            why => failure.hint(format!("its list is incomplete: {}", clean(why))),
+        });
+    }
+    out.show(&found, |it, style| render::covered(statement, it, style))
 }
 
 pub async fn signing_key(args: KeyArgs, client: &Client, out: Output) -> Result<(), Failure> {

@@ -8,7 +8,7 @@ use proto::api::{self, LeakGapCause, LeakStatus, Protection};
 
 use crate::exit::{Code, Failure};
 use crate::operator::certificate::export_period;
-use crate::operator::client::{Client, Overlays, Proof};
+use crate::operator::client::{Client, Overlays, Proof, idempotency_key};
 use crate::operator::moment::{Moment, millis};
 use crate::output::{Output, notice, now_ms, warn_unreadable};
 use crate::render::leaks as render;
@@ -31,6 +31,7 @@ Examples:
   muster leaks
   muster leaks personal-data --family checkout --since 10m --all
   muster leaks --since 2026-07-01 --until 2026-10-01 --certificate q3.json --html q3.html
+  muster leaks --explain exposed-pinned-1788000000 --reason 'SEC-142: the backend was purged'
   muster leaks -o json | jq '.overlays[].verdict.headline'";
 
 #[derive(Args)]
@@ -62,6 +63,12 @@ pub struct LeaksArgs {
     /// Maximum number of agents to list, up to 10,000 [default: 50; 10,000 with -o json or yaml]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(LIMIT_MAX)))]
     limit: Option<u32>,
+    /// Attach an explanation to this incident. It is audited and signed, and changes no verdict
+    #[arg(long, value_name = "ID", requires = "reason", conflicts_with_all = ["certificate", "html"])]
+    explain: Option<String>,
+    /// The explanation
+    #[arg(long, value_name = "TEXT", requires = "explain")]
+    reason: Option<String>,
 }
 
 fn start(text: &str) -> Result<Moment, String> {
@@ -72,6 +79,19 @@ fn start(text: &str) -> Result<Moment, String> {
 }
 
 pub async fn run(args: LeaksArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    if let Some((id, text)) = args.explain.zip(args.reason) {
+        let request = api::ExplainIncidentRequest {
+            overlay: args.overlay.unwrap_or_default(),
+            id,
+            text,
+            idempotency_key: idempotency_key(),
+        };
+        let incident = client
+            .call("explain the incident", Overlays::explain_incident, &request)
+            .await?;
+        return out.show(&incident, render::incidents::incident);
+    }
+
     // To the server, 0 means that no time was given.
     let at_ms = |moment: Moment| moment.at_ms(now_ms()).max(1);
     let (period_ms, since_ms) = match (args.since, args.until) {
@@ -137,6 +157,7 @@ async fn certify(
         until_ms: asked.until_ms,
         format: api::CertificateFormat::Json.into(),
         with_verdict: true,
+        with_audit: true,
     };
     out.show(
         &export_period(&request, files, client).await?,

@@ -95,6 +95,10 @@ enum Event {
     DataLost,
     #[value(name = "source.stopped")]
     SourceStopped,
+    #[value(name = "incident.started")]
+    IncidentStarted,
+    #[value(name = "incident.ended")]
+    IncidentEnded,
 }
 
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
@@ -162,6 +166,8 @@ async fn add(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure>
         Event::Violation => EventType::PolicyViolated,
         Event::DataLost => EventType::DataLost,
         Event::SourceStopped => EventType::SourceStopped,
+        Event::IncidentStarted => EventType::IncidentStarted,
+        Event::IncidentEnded => EventType::IncidentEnded,
     });
     let request = api::AddWebhookRequest {
         name: args.name,

@@ -13,8 +13,8 @@ use serde::Serialize;
 use crate::render::Style;
 use crate::render::leaks::headline;
 use crate::render::overlays::PREFIX;
-use crate::render::table::facts;
-use crate::render::text::{clean, head, prefixed, revision, timestamp};
+use crate::render::table::{facts, table};
+use crate::render::text::{clean, head, or_dash, prefixed, revision, timestamp};
 
 /// An overlay can have a caveat for each of its families. `-o wide` lists them all.
 const CAVEATS: usize = 30;
@@ -173,6 +173,27 @@ pub fn period(statement: &period::Statement, style: &Style) -> String {
         "{}\n{}",
         headline(statement.shown_as(), &statement.headline, style),
         facts(answers)
+    )
+}
+
+/// The entries of one host or workload, under the verdict of the whole period.
+pub fn covered(
+    statement: &period::Statement,
+    found: &[&period::audit::Covered],
+    style: &Style,
+) -> String {
+    let rows = found.iter().map(|it| {
+        vec![
+            clean(&it.name),
+            or_dash(&it.family),
+            clean(&it.describe_times()),
+            clean(&it.result()),
+        ]
+    });
+    format!(
+        "{}\n\n{}",
+        headline(statement.shown_as(), &statement.headline, style),
+        table(&["NAME", "FAMILY", "COVERED", "RESULT"], rows)
     )
 }
 

@@ -1,5 +1,7 @@
 //! The output of `muster leaks`.
 
+pub mod incidents;
+
 use formats::certificate::period::METHOD;
 use formats::certificate::verdict;
 use primitives::wording::{duration, percent};
@@ -65,9 +67,16 @@ fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
     }
     let mut listed = leaks.agents.clone();
     listed.retain(|it| !is_brief || !matches!(it.status(), LeakStatus::Idle | LeakStatus::Waiting));
+    // Incidents say the same more briefly.
+    let shows_gaps = stated.incidents.is_empty() || style.wide;
+    let by_agent = match shows_gaps {
+        true => detail(agent_gaps(&stated.agents, style)),
+        false => String::new(),
+    };
     let named = style.sections([
+        ("Incidents", incidents::list(&stated.incidents, style)),
         ("Agents", agents(&listed, style)),
-        ("Gaps by agent", detail(agent_gaps(&stated.agents, style))),
+        ("Gaps by agent", by_agent),
         (
             "New agents start exposed",
             stated.exposed_starts.iter().map(exposed_start).collect(),
@@ -84,7 +93,7 @@ fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
         (_, true) => BRIEF_LINES,
         _ => FAMILY_LINES,
     };
-    text += &summary(leaks, &total, is_brief);
+    text += &summary(leaks, &total);
     text + &style.sections([
         ("By pattern", style.if_wide(patterns(&total))),
         (
@@ -94,12 +103,19 @@ fn overlay(leaks: &api::OverlayLeaks, all: bool, style: &Style) -> String {
         ("By source", head(&sources(&leaks.sources, style), lines)),
         (
             "Gaps",
-            detail(leaks.period.iter().map(|it| gaps(it, style)).collect()),
+            detail(
+                leaks
+                    .period
+                    .iter()
+                    .filter(|_| shows_gaps)
+                    .map(|it| gaps(it, style))
+                    .collect(),
+            ),
         ),
     ])
 }
 
-fn summary(leaks: &api::OverlayLeaks, total: &api::LeakCounts, is_brief: bool) -> String {
+fn summary(leaks: &api::OverlayLeaks, total: &api::LeakCounts) -> String {
     let statuses = total
         .statuses
         .iter()
@@ -113,11 +129,8 @@ fn summary(leaks: &api::OverlayLeaks, total: &api::LeakCounts, is_brief: bool) -
     };
     let mut text = format!("Overlay: {}\nAgents:  {agents}\n", version(leaks));
     if let Some(it) = &leaks.period {
-        text += &(period(it, total) + "\n");
-        if is_brief && !it.causes.is_empty() {
-            let causes = Vec::from_iter(it.causes.iter().map(|it| clean(&it.name)));
-            text += &format!("Gaps:    {}; none changes the verdict\n", causes.join(", "));
-        }
+        let protected = leaks.verdict.as_ref().and_then(|it| it.protected_share);
+        text += &(period(it, total, protected) + "\n");
     }
     if total.masked > 0 {
         text += &format!(
@@ -201,9 +214,12 @@ pub(super) fn refresh(reason: &str) -> String {
     )
 }
 
-fn period(period: &api::LeakPeriod, total: &api::LeakCounts) -> String {
+fn period(period: &api::LeakPeriod, total: &api::LeakCounts, protected: Option<f64>) -> String {
+    let protected = protected.map_or(String::new(), |it| {
+        format!("protected {}, and ", percent(it))
+    });
     let mut text = format!(
-        "Watched: {} of agent time, from {} to {}",
+        "Shares:  {protected}counted {} of agent time, from {} to {}",
         percent(period.watched),
         timestamp(period.from_ms),
         timestamp(period.to_ms),

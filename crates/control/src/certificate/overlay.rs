@@ -153,7 +153,7 @@ fn families(
 }
 
 /// Each family's entry in the rollout that last tested it. A change of the exceptions alone runs no tests.
-fn with_tests<'d>(
+pub(super) fn with_tests<'d>(
     documents: &'d Documents,
     rollout: &'d store::Rollout,
 ) -> Vec<&'d store::OverlayFamily> {
@@ -211,7 +211,7 @@ fn tests(planned: &[&store::OverlayFamily], families: &[Family]) -> Vec<Test> {
         .collect()
 }
 
-fn test(result: LeakTestResult, is_current: bool) -> Test {
+pub(super) fn test(result: LeakTestResult, is_current: bool) -> Test {
     let (outcome, detail) = match result.outcome() {
         TestOutcome::Passed if is_current => (PASSED, result.detail),
         TestOutcome::Passed => (

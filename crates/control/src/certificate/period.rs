@@ -24,8 +24,8 @@ use crate::leaks::{self, Counts, Request};
 use crate::overlays::preview::redacted_manifest;
 use crate::{Context, failures};
 
-/// Agents, and gaps by family.
-const LISTED_MAX: usize = 200_000;
+/// Agents, covered names, and gaps by family.
+pub(super) const LISTED_MAX: usize = 200_000;
 
 /// `None` if the overlay has never counted. Blocks like any read of the partitions.
 pub fn of_period(
@@ -40,6 +40,7 @@ pub fn of_period(
         (request.until_ms, request.ends_now) = (issued_ms, true);
     }
     (request.limit, request.history) = (LISTED_MAX, true);
+    request.is_signed = true;
     let leaks = leaks::of(cx, documents, name, &request)?;
     let (period, report, total) = (&leaks.period, &leaks.report, leaks.report.total());
     let mut rollouts = in_force(documents, period);
@@ -50,6 +51,13 @@ pub fn of_period(
     Some(Statement {
         agents: report.agents.iter().map(agent).collect(),
         agents_unlisted: total.agents(|_| true) - report.agents.len() as u64,
+        audit: Some(super::audit::of(
+            cx,
+            documents,
+            &leaks,
+            &own,
+            &request.family,
+        )),
         causes: period.causes.iter().map(gap).collect(),
         caveats,
         cluster: documents

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use fleet::protection::Standing;
+use fleet::protection::Compliance;
 use formats::certificate::document::{Kind, Line};
 use otelconfig::gaps::{Cause, Situation, Verdict, cause};
 use otelconfig::overlay::Overlay;
@@ -104,10 +104,10 @@ impl Survey {
         let (kind, status) = match (cause(situation), &standing) {
             _ if row.is_sdk() => (Kind::LeftOut, "sdk"),
             _ if runs_no_collector(row) => (Kind::LeftOut, "stopped"),
-            (cause @ (Cause::Unassigned | Cause::ReportOnly), Standing::NotSelected) => {
+            (cause @ (Cause::Unassigned | Cause::ReportOnly), Compliance::NotSelected) => {
                 (Kind::LeftOut, cause.name())
             }
-            (_, Standing::NotSelected) => (Kind::LeftOut, "excluded"),
+            (_, Compliance::NotSelected) => (Kind::LeftOut, "excluded"),
             _ if row.link != Link::Connected => {
                 match situation.has_applied && family_fault.is_none() {
                     true => (Kind::Absent, APPLIED),
@@ -115,14 +115,14 @@ impl Survey {
                 }
             }
             // No other cause applies, so the effective config decides.
-            (Cause::LocalPipeline, Standing::Follows) => (Kind::Member, APPLIED),
-            (Cause::ReportOnly, Standing::Follows) if !self.overlay.is_removal() => {
+            (Cause::LocalPipeline, Compliance::Follows) => (Kind::Member, APPLIED),
+            (Cause::ReportOnly, Compliance::Follows) if !self.overlay.is_removal() => {
                 return (Kind::Member, elsewhere::DELIVERED, elsewhere::workload(row));
             }
-            (Cause::LocalPipeline | Cause::ReportOnly, Standing::ExportsNothing) => {
+            (Cause::LocalPipeline | Cause::ReportOnly, Compliance::ExportsNothing) => {
                 (Kind::LeftOut, "no selected pipeline")
             }
-            (Cause::LocalPipeline, Standing::Unknown(_)) => {
+            (Cause::LocalPipeline, Compliance::Unknown(_)) => {
                 (Kind::Exception, Cause::UnknownConfig.name())
             }
             (cause, _) => {
@@ -145,21 +145,21 @@ impl Survey {
     }
 
     /// What the agent's config shows, and what its family lacks. A removal is about the families that had the overlay.
-    fn judged(&self, agent: &Agent<'_>, reported: &Verdict) -> (Standing, Option<Cause>) {
+    fn judged(&self, agent: &Agent<'_>, reported: &Verdict) -> (Compliance, Option<Cause>) {
         let has_overlay = agent
             .intended
             .is_some_and(|it| it.overlays.contains_key(&self.overlay.name));
         match self.overlay.is_removal() {
-            false => (agent.judge(0, reported).standing, agent.family_fault(0)),
+            false => (agent.judge(0, reported), agent.family_fault(0)),
             true if has_overlay || self.planned.contains(&*agent.owner.family) => {
-                (Standing::Follows, has_overlay.then_some(Cause::Skipped))
+                (Compliance::Follows, has_overlay.then_some(Cause::Skipped))
             }
-            true => (Standing::NotSelected, None),
+            true => (Compliance::NotSelected, None),
         }
     }
 }
 
-fn detail(agent: &Agent<'_>, cause: Cause, standing: &Standing) -> String {
+fn detail(agent: &Agent<'_>, cause: Cause, standing: &Compliance) -> String {
     if let Some(remedy) = agent.key_remedy(cause) {
         return remedy.to_owned();
     }

@@ -228,7 +228,7 @@ fn pair(cx: &Context, predecessors: &Predecessors, replies: &Replies) -> Vec<(Lo
     pairs
 }
 
-fn newcomer(row: &Row) -> Newcomer<'_> {
+pub(super) fn newcomer(row: &Row) -> Newcomer<'_> {
     Newcomer {
         token: &row.token,
         facts: row,
@@ -271,21 +271,25 @@ impl Query for Newcomers {
     }
 }
 
+/// By family, the attributes that identify a workload.
+pub(super) fn identity_keys(
+    documents: &partition::control::Documents,
+) -> BTreeMap<String, Vec<String>> {
+    let families = documents.families.iter().filter_map(|(name, family)| {
+        let family = &family.value;
+        let number = [family.stable, family.target]
+            .into_iter()
+            .find(|number| *number != 0)?;
+        Some((
+            name.clone(),
+            revision_settings(family, &documents.revision(name, number)?.value).identity,
+        ))
+    });
+    families.collect()
+}
+
 fn index(cx: &Context, replies: &Replies) -> Predecessors {
-    let keys: BTreeMap<String, Vec<String>> = {
-        let documents = cx.control.read();
-        let families = documents.families.iter().filter_map(|(name, family)| {
-            let family = &family.value;
-            let number = [family.stable, family.target]
-                .into_iter()
-                .find(|number| *number != 0)?;
-            Some((
-                name.clone(),
-                revision_settings(family, &documents.revision(name, number)?.value).identity,
-            ))
-        });
-        families.collect()
-    };
+    let keys = identity_keys(&cx.control.read());
     let mut predecessors = Predecessors::default();
     let (earlier, holders) = pin_holders(cx);
     for (row, seen_ms) in replies.values().flatten().cloned() {

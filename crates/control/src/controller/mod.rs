@@ -24,6 +24,7 @@ mod observe;
 mod pass;
 pub mod prepare;
 mod quotas;
+pub(crate) mod replaced;
 mod roster;
 pub mod shown;
 mod status;

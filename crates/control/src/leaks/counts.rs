@@ -42,6 +42,9 @@ pub struct Counts {
     pub(super) watched_ms: u64,
     #[serde(default)]
     pub(super) masked_ms: u64,
+    /// Agent time under a config that masks, without counts.
+    #[serde(default)]
+    pub(super) uncounted_ms: u64,
     /// By the number of their cause.
     #[serde(default)]
     pub(super) gaps: BTreeMap<u32, Extent>,
@@ -154,6 +157,7 @@ impl Counts {
         self.last_match_s = self.last_match_s.max(other.last_match_s);
         self.watched_ms += other.watched_ms;
         self.masked_ms += other.masked_ms;
+        self.uncounted_ms += other.uncounted_ms;
         self.unreadable += other.unreadable;
         self.widen(other.period, other.sample_percent);
         self.last_from_s = self.last_from_s.max(other.last_from_s);
@@ -252,9 +256,12 @@ pub(super) fn status(status: Status) -> LeakStatus {
 pub(super) fn protection(protection: Protection) -> api::Protection {
     match protection {
         Protection::Exposed => api::Protection::Exposed,
-        Protection::Unknown => api::Protection::Unknown,
+        Protection::Unknown | Protection::BrieflyUnknown => api::Protection::Unknown,
         Protection::Counted => api::Protection::Counted,
-        Protection::Exempt => api::Protection::Exempt,
+        Protection::Exempt
+        | Protection::Updating
+        | Protection::BeforeMasking
+        | Protection::OutOfScope => api::Protection::Exempt,
         Protection::Protected => api::Protection::Protected,
     }
 }

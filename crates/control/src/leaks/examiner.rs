@@ -1,20 +1,26 @@
 //! Collects what `fleet::protection` needs to judge an agent under one overlay. The recorder and the report share it.
 
-use fleet::protection::{Agreement, Counter, Judgement, Setup, Standing, has_counter};
+use fleet::protection::{
+    AgentVerdict, Agreement, Compliance, Counter, Masking, Protection, has_counter,
+};
 use otelconfig::gaps::{Demand, Verdict};
 use otelconfig::overlay::Overlay;
 use otelconfig::sensitive::Sensitive;
+use otelconfig::sensitive::exits::Exits;
 use otelconfig::sensitive::gap::Gap;
 use proto::opamp::AgentCapabilities;
+use proto::store;
 use state::inventory::Row;
 
+use super::versions::Counters;
 use crate::survey::scope::{Agent, Scope, agreement, is_applying};
 
 /// Positions in [`Examiner::demands`].
 const OVERLAY: usize = 0;
 const PATTERNS: usize = 1;
 pub(super) const OWN_METRICS: usize = 2;
-const COUNTERS: usize = 3;
+const SUFFICIENT: usize = 3;
+const COUNTERS: usize = 4;
 
 #[derive(Clone, Copy)]
 pub(super) struct Examiner<'a> {
@@ -27,11 +33,25 @@ pub(super) struct Examiner<'a> {
 }
 
 pub(super) struct Examined<'a> {
-    pub judgement: Judgement,
-    /// [`Setup::Undecided`] while it is between two configs.
-    pub setup: Setup,
+    pub compliance: Compliance,
+    /// `None` if it exports nothing.
+    pub verdict: Option<AgentVerdict>,
+    /// It is between two configs, so an earlier verdict holds if there is one.
+    pub is_provisional: bool,
     /// The one that sees everything which it exports.
     pub counter: Option<&'a Sensitive>,
+}
+
+impl Examined<'_> {
+    /// `None` if it exports nothing, or is between two configs.
+    pub fn protection(&self) -> Option<Protection> {
+        Some(self.verdict.filter(|_| !self.is_provisional)?.protection)
+    }
+
+    /// Whether it is lost, and its last config may not mask.
+    pub fn is_silent(&self) -> bool {
+        self.verdict.is_some_and(|it| it.gap == Some(Gap::Silent))
+    }
 }
 
 impl<'a> Examiner<'a> {
@@ -43,11 +63,25 @@ impl<'a> Examiner<'a> {
         self.counters().take(1).flat_map(Sensitive::names)
     }
 
-    pub fn demands(self) -> Vec<Demand> {
+    /// `all` has every counter of the overlay's history.
+    pub fn demands(self, all: &Counters) -> Vec<Demand> {
+        let is_sufficient = |it: &&Sensitive| {
+            it.masks
+                && self
+                    .counters()
+                    .take(1)
+                    .all(|stable| it.finds_all_of(stable))
+        };
         let general = [
             self.scope.checks[0].demand.clone(),
             Demand::Masks(self.patterns().map(str::to_owned).collect()),
             Demand::OwnMetrics,
+            Demand::AnyCounter(
+                all.values()
+                    .filter(is_sufficient)
+                    .map(|it| it.counter)
+                    .collect(),
+            ),
         ];
         general
             .into_iter()
@@ -69,46 +103,93 @@ impl<'a> Examiner<'a> {
 
     /// `verdicts` has one for each demand.
     pub fn examine(self, agent: &Agent<'_>, row: &Row, verdicts: &[Verdict]) -> Examined<'a> {
-        let judgement = agent.judge(0, &verdicts[OVERLAY]);
+        let compliance = agent.judge(0, &verdicts[OVERLAY]);
         let found = self
             .counters()
             .zip(&verdicts[COUNTERS..])
             .find(|it| has_counter(it.1, agreement(row)))
             .map(|it| it.0);
-        let counter = found.map(|it| Counter {
-            id: it.counter,
-            masks: it.masks,
-            is_older: self.is_older(it),
-        });
-        let unwatched = if is_joining(agent, row) {
-            Gap::Starting
-        } else {
-            Gap::NoOverlay
+        let masking = Masking {
+            is_due: agent.is_masking_due(0),
+            counter: found.map(|it| Counter {
+                masks: it.masks,
+                is_older: self.is_older(it),
+            }),
+            has_patterns: verdicts[PATTERNS].is_met(),
+            is_sufficient: verdicts[SUFFICIENT].is_met() && !has_drifted(row),
         };
-        let is_reporting = row.can(AgentCapabilities::ReportsEffectiveConfig)
+        let gap = match verdicts[OVERLAY] {
+            Verdict::DebugLog => Gap::DebugLog,
+            _ if is_joining(agent, row) => Gap::Starting,
+            _ => Gap::NoOverlay,
+        };
+
+        let is_provisional = matches!(compliance, Compliance::Unknown(_))
+            && row.can(AgentCapabilities::ReportsEffectiveConfig)
             && (is_applying(row)
                 || row.effective.is_empty() && !row.healthy
                 || found.is_some() && agreement(row) == Agreement::Pending);
-        let setup = match judgement.standing {
-            Standing::Unknown(_) if is_reporting => Setup::Undecided,
-            _ => judgement.setup(counter, verdicts[PATTERNS].is_met(), unwatched),
+        let assumed = match is_provisional && masking.has_patterns && masking.is_sufficient {
+            true => &Compliance::Follows,
+            false => &compliance,
         };
-        Examined {
-            judgement,
-            setup,
+        let mut examined = Examined {
+            verdict: AgentVerdict::of(assumed, masking, gap),
+            compliance,
+            is_provisional,
             counter: found,
+        };
+
+        if row.may_run_unseen()
+            && let Some(silent) = self.while_silent(agent, &examined)
+        {
+            examined.verdict = Some(silent);
+            examined.is_provisional = false;
         }
+        examined
     }
 
-    /// For the time before its first offer, if it is known what it ran then.
-    pub fn first_setup(self, agent: &Agent<'_>, row: &Row) -> Option<Setup> {
-        let verdict = row.first_exits.as_ref()?.verdict(self.patterns());
-        Some(
-            agent
-                .judge(0, &verdict)
-                .setup(None, verdict.is_met(), Gap::Starting),
-        )
+    /// `None` if every config that a lost agent could run masks, or need not.
+    fn while_silent(self, agent: &Agent<'_>, last: &Examined<'_>) -> Option<AgentVerdict> {
+        let masks = self.scope.checks[0]
+            .overlays()
+            .any(|it| it.masking().is_some());
+        if !masks || !agent.is_subject_to(0) || agent.exception(0).is_some() {
+            return None;
+        }
+
+        if agent.may_have_got_worse(0) && agent.is_masking_due(0) {
+            return Some(Protection::Unknown.because(Gap::Silent));
+        }
+        last.verdict
+            .filter(|_| !last.is_provisional)?
+            .while_silent()
     }
+
+    /// For what an agent ran before an offer. `ran` is `None` if that is unknown.
+    pub fn before_offer(
+        self,
+        agent: &Agent<'_>,
+        ran: Option<&store::FirstConfig>,
+        gap: Gap,
+    ) -> Option<AgentVerdict> {
+        let exits = ran.map(|it| Exits {
+            pipelines: it.pipelines.clone(),
+            masked: it.masked.clone(),
+        });
+        let config = exits.map_or_else(Verdict::unreported, |it| it.verdict(self.patterns()));
+        let masking = Masking {
+            is_due: agent.is_masking_due(0),
+            has_patterns: config.is_met(),
+            ..Masking::default()
+        };
+        AgentVerdict::of(&agent.judge(0, &config), masking, gap)
+    }
+}
+
+fn has_drifted(row: &Row) -> bool {
+    let delivery = row.delivery.as_ref().filter(|_| row.has_converged());
+    delivery.is_some_and(|it| it.effective == store::Match::No) && !is_applying(row)
 }
 
 /// Why no counter sees everything that a config exports.

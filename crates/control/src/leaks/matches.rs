@@ -17,12 +17,20 @@ use crate::survey::short;
 
 /// Of one agent, the spans whose processes a read tells apart.
 const PROCESSES_MAX: usize = 16;
+/// Likewise its gaps.
+const GAPS_MAX: usize = 64;
+
+/// The most by which the end of a gap that goes on is stored ahead.
+pub(super) const AHEAD_S_MAX: u64 = 3_600;
+
+/// The start of the uids under which agents beyond the limit on names are stored.
+const UNNAMED: [u8; 8] = [0xff; 8];
 
 #[derive(Default)]
 pub(crate) struct Matches {
     pub agents: BTreeMap<Uid, AgentMatches>,
-    /// The agents that were exposed by their config or unknown, under any overlay, each with its name.
-    pub gaps: BTreeMap<Uid, (String, Vec<GapSpan>)>,
+    /// The agents that were exposed by their config or unknown, under any overlay.
+    pub gaps: BTreeMap<Uid, AgentMatches>,
     /// Exports that ended later are not among them yet.
     pub through_s: u64,
 }
@@ -36,9 +44,13 @@ impl Matches {
     ) -> Self {
         let read = || {
             let view = partition.ledger.view()?;
-            Matches::stored(&view, &checkpoint(&view)?, since_s..u64::MAX, |it| {
-                is_wanted(it.counter)
-            })
+            Matches::stored(
+                &view,
+                &checkpoint(&view)?,
+                since_s..u64::MAX,
+                u64::MAX,
+                |it| is_wanted(it.counter),
+            )
         };
         read().unwrap_or_else(|error| {
             tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored matches");
@@ -46,48 +58,57 @@ impl Matches {
         })
     }
 
-    /// Those that overlap a period. They can have been recorded on any later day.
+    /// Those that overlap a period. They can have been recorded on any later day. Matches stay apart if more than `pause_s`
+    /// lies between them.
     pub(super) fn stored(
         view: &View,
         checkpoint: &LeakCheckpoint,
         period: Range<u64>,
+        pause_s: u64,
         is_wanted: impl Fn(&MatchSpan) -> bool,
     ) -> Result<Self, Fatal> {
         let mut found = Matches {
             through_s: checkpoint.through_s,
             ..Matches::default()
         };
-        let days = period.start.max(checkpoint.kept_from_s) / DAY_S..=checkpoint.through_s / DAY_S;
+        let days = period
+            .start
+            .saturating_sub(AHEAD_S_MAX)
+            .max(checkpoint.kept_from_s)
+            / DAY_S..=checkpoint.through_s / DAY_S;
         for prefix in days.map(|it| matches::prefix(it * DAY_S)) {
             for document in view.scan::<AgentMatches>(table::AGENT_MATCHES, &prefix) {
-                let (key, _, agent) = document?;
+                let (key, _, mut agent) = document?;
                 let (_, uid) = matches::of_key(&key)
                     .ok_or_else(|| Fatal::new("the key of stored matches is damaged"))?;
-                let spans = agent
-                    .spans
-                    .into_iter()
-                    .filter(|it| it.to_s > period.start && it.from_s < period.end && is_wanted(it));
-                spans.for_each(|it| found.add(uid, &agent.name, it));
-                for gap in agent.gaps.into_iter().filter(|it| it.from_s < period.end) {
-                    let (_, gaps) = found
-                        .gaps
-                        .entry(uid)
-                        .or_insert_with(|| (agent.name.clone(), vec![]));
-                    matches::push_gap(gaps, gap);
-                    gaps.retain(|it| it.to_s > period.start);
+                let spans = std::mem::take(&mut agent.spans);
+                let gaps = std::mem::take(&mut agent.gaps);
+
+                for span in spans {
+                    if span.to_s > period.start && span.from_s < period.end && is_wanted(&span) {
+                        let known = found.agents.entry(uid).or_insert_with(|| agent.clone());
+                        Matches::add(known, span, pause_s);
+                    }
+                }
+                for gap in gaps.into_iter().filter(|it| it.from_s < period.end) {
+                    let known = found.gaps.entry(uid).or_insert_with(|| agent.clone());
+                    matches::push_gap(&mut known.gaps, gap, GAPS_MAX);
+                    known.gaps.retain(|it| it.to_s > period.start);
                 }
             }
         }
+
+        found.gaps.retain(|_, it| !it.gaps.is_empty());
         Ok(found)
     }
 
     /// Merges as it goes, so that a long period needs little more memory than a short one.
-    fn add(&mut self, uid: Uid, name: &str, mut span: MatchSpan) {
-        let agent = self.agents.entry(uid).or_default();
-        name.clone_into(&mut agent.name);
+    fn add(agent: &mut AgentMatches, mut span: MatchSpan, pause_s: u64) {
         let is_full = agent.spans.len() >= PROCESSES_MAX;
         let same = agent.spans.iter().rposition(|it| {
-            matches::is_alike(it, &span) && (is_full || it.process == span.process)
+            matches::is_alike(it, &span)
+                && (is_full
+                    || it.process == span.process && span.from_s.saturating_sub(it.to_s) <= pause_s)
         });
         if let Some(at) = same {
             matches::absorb(&mut span, agent.spans.remove(at));
@@ -101,14 +122,29 @@ impl Matches {
 
     /// Whether an agent's config had exposed it before this time, and has not been repaired since.
     pub(crate) fn was_exposed(&self, uid: Uid, overlay: &str, at_ms: u64) -> bool {
-        let mut gaps = self.gaps.get(&uid).into_iter().flat_map(|it| &it.1);
-        gaps.any(|it| {
+        let gaps = self.gaps.get(&uid).into_iter().flat_map(|it| &it.gaps);
+        let by_config = gaps.filter(|it| {
             it.exposed
-                && it.open
                 && it.overlay == overlay
-                && it.gap == Gap::NoOverlay as u32
-                && (it.seen_ms..it.to_s * 1000).contains(&at_ms)
-        })
+                && matches!(Gap::of_number(it.gap), Some(Gap::NoOverlay | Gap::DebugLog))
+        });
+
+        // One exposure is several gaps if its cause changes.
+        let mut next_from_s = None;
+        for gap in by_config.rev() {
+            let goes_on =
+                next_from_s.map_or(gap.open && gap.to_s * 1000 > at_ms, |it| gap.to_s >= it);
+            if !goes_on || gap.seen_ms <= at_ms {
+                return goes_on;
+            }
+            next_from_s = Some(gap.from_s);
+        }
+        false
+    }
+
+    pub(crate) fn is_exposed(&self, uid: Uid) -> bool {
+        let mut gaps = self.gaps.get(&uid).into_iter().flat_map(|it| &it.gaps);
+        gaps.any(|it| it.exposed && it.open)
     }
 
     /// Oldest first.
@@ -117,7 +153,7 @@ impl Matches {
     }
 }
 
-pub(super) fn checkpoint(view: &View) -> Result<LeakCheckpoint, Fatal> {
+pub(crate) fn checkpoint(view: &View) -> Result<LeakCheckpoint, Fatal> {
     Ok(view
         .get(table::LEAK_CHECKPOINT, CHECKPOINT_KEY)?
         .unwrap_or_default()
@@ -149,12 +185,36 @@ pub(super) fn forgotten(partition: &Partition, uid: Uid) -> Option<Row> {
     Some(Row::new(uid, version, &agent, &mut Interner::default()))
 }
 
-pub(super) fn name(partition: &Partition, uid: Uid) -> String {
-    let name = partition.index().read().rows.get(&uid).map(Row::name);
-    short(
-        &name
-            .or_else(|| Some(forgotten(partition, uid)?.name()))
-            .unwrap_or_default(),
-    )
-    .to_owned()
+/// Has only the agent's names.
+pub(super) fn names(partition: &Partition, uid: Uid) -> AgentMatches {
+    let of = |row: &Row| AgentMatches {
+        name: short(&row.name_text()).to_owned(),
+        listed_as: listed_as(row),
+        ..AgentMatches::default()
+    };
+    let present = partition.index().read().rows.get(&uid).map(of);
+    present
+        .or_else(|| Some(of(&forgotten(partition, uid)?)))
+        .unwrap_or_default()
+}
+
+pub(super) fn listed_as(row: &Row) -> Vec<String> {
+    let names = fleet::protection::roster::names(row, &row.name_text());
+    names.iter().map(|it| short(it).to_owned()).collect()
+}
+
+/// Stands for all the agents with such a gap that are beyond the limit on names.
+pub(super) fn unnamed(gap: &GapSpan) -> Uid {
+    let parts = [
+        gap.cause.as_bytes(),
+        gap.family.as_bytes(),
+        gap.team.as_bytes(),
+        &[gap.exposed.into()],
+    ];
+    let digest = primitives::digest::Digest::of("muster.unnamed.v1", &parts);
+    Uid::from_wire(&[&UNNAMED, &digest.as_bytes()[..8]].concat()).expect("it has 16 bytes")
+}
+
+pub(super) fn is_unnamed(uid: Uid) -> bool {
+    uid.as_bytes().starts_with(&UNNAMED)
 }

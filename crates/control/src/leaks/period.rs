@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use fleet::protection::Grade;
+use fleet::protection::Protection;
 use fleet::protection::period::{Extent, Graded};
 use otelconfig::overlay::qualified;
 use otelconfig::sensitive::gap::Gap;
@@ -23,15 +23,20 @@ use crate::Context;
 /// The newest ones are kept.
 const ROLLOUTS_MAX: usize = 200;
 /// The most that is shown for a period with a gap, however small.
-const NEARLY_ALL: f64 = 0.999_99;
+pub(super) const NEARLY_ALL: f64 = 0.999_99;
 
-/// `graded` has the same time, by grade.
+/// `graded` has the part of that time which was not protected.
 fn gap(extent: Extent, cause: u32, [family, region]: [&str; 2], graded: &Graded) -> api::LeakGap {
     let (name, detail) = Gap::words(cause);
-    let worst = graded
-        .keys()
-        .rfind(|it| it.1 == cause)
-        .map_or(Grade::Apart, |it| it.0);
+    let is_pending = cause == Gap::Pending as u32;
+    let worst = graded.keys().find(|it| it.1 == cause).map_or(
+        if is_pending {
+            Protection::Exempt
+        } else {
+            Protection::Protected
+        },
+        |it| it.0,
+    );
     api::LeakGap {
         cause: cause.cast_signed(),
         family: family.to_owned(),
@@ -41,7 +46,7 @@ fn gap(extent: Extent, cause: u32, [family, region]: [&str; 2], graded: &Graded)
         agent_ms: extent.agent_ms,
         name: name.to_owned(),
         detail: detail.to_owned(),
-        protection: protection(worst.protection()).into(),
+        protection: protection(worst).into(),
     }
 }
 
@@ -70,8 +75,14 @@ impl Report {
     }
 
     /// Adds a gap of the whole partition.
-    pub(super) fn add_gap(&mut self, cause: u32, grade: Grade, extent: Extent) {
-        extent.add_to(&mut self.graded, (grade, cause));
+    pub(super) fn add_gap(&mut self, cause: u32, protection: Protection, extent: Extent) {
+        if protection != Protection::Protected {
+            extent.add_to(&mut self.graded, (protection, cause));
+        }
+        if protection.is_incident() {
+            self.incidents
+                .push(super::incidents::without_agents(protection, cause, extent));
+        }
         extent.add_to(&mut self.gaps, (cause, String::new()));
     }
 
@@ -84,7 +95,7 @@ impl Report {
         if from_s < to_s {
             self.add_gap(
                 cause as u32,
-                Grade::of_stored(cause as u32, 0),
+                Protection::of_stored(cause as u32, 0),
                 Extent {
                     from_s,
                     to_s,
@@ -112,9 +123,13 @@ pub(super) fn located(
         None => (name, u64::MAX),
     };
     let mut report = reply.unwrap_or_else(|| Report::missing(period, request, until_s));
-    // As in a report without an end, counts that are on their way change neither the verdict nor the watched share.
+    // Counts that are on their way change no verdict, though a node of 0.5.0 calls their time unknown.
+    report
+        .graded
+        .remove(&(Protection::Unknown, Gap::Pending as u32));
+    // As in a report without an end, they do not change the counted share either.
     if request.ends_now
-        && let Some(pending) = report.graded.remove(&(Grade::Unknown, Gap::Pending as u32))
+        && let Some(pending) = report.gaps.get(&(Gap::Pending as u32, String::new()))
     {
         report.unrecorded_s = report
             .unrecorded_s

@@ -1,11 +1,12 @@
 //! One partition's report for one overlay: stored totals, the agents that leaked, and the status of the others.
 
+mod incidents;
 mod named;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::protection::Protection;
+use fleet::protection::{Protection, incident};
 use fleet::usage::counts::{SIGNALS, Step};
 use fleet::usage::series::Series;
 use otelconfig::exception::Exception;
@@ -77,14 +78,22 @@ impl Query for Count {
             tracing::warn!(partition = partition.ledger.name(), error = %chain(&error), "cannot read stored counts");
             Report::missing(self.period, &self.request, u64::MAX)
         });
-        reader.add_named(&mut report);
+        let mut stretches = incidents::Stretches::new();
+        reader.add_named(&mut report, &mut stretches);
         match self.request.until_ms == 0 && !self.expected.is_empty() {
             true => reader.add_statuses(&mut report),
             false => reader.count_collectors(&mut report),
         }
-        for (uid, agent) in &reader.matches.agents {
-            reader.add_leaker(&mut report, *uid, agent);
+        if self.request.until_ms == 0 || self.request.is_signed {
+            reader.add_unreadable_sources(&mut report);
         }
+        for (uid, agent) in &reader.matches.agents {
+            reader.add_leaker(&mut report, *uid, agent, &mut stretches);
+        }
+        let found = stretches.into_values().flat_map(incident::of_agent);
+        report.incidents.extend(found);
+        report.join_incidents(&self.request);
+
         if reader.sums_agents {
             let named = BTreeSet::from_iter(report.named.iter().map(|it| &it.family));
             report
@@ -126,8 +135,13 @@ impl Reader<'_> {
                 && families.contains(&it.family)
                 && request.covers(&it.family, &it.team, false)
         };
-        self.matches =
-            Matches::stored(&view, &checkpoint, period.from_s..period.end_s(), is_wanted)?;
+        self.matches = Matches::stored(
+            &view,
+            &checkpoint,
+            period.from_s..period.end_s(),
+            incident::PAUSE_S,
+            is_wanted,
+        )?;
         self.backlogs = checkpoint
             .overlays
             .remove(overlay)
@@ -201,7 +215,13 @@ impl Reader<'_> {
     }
 
     /// Lists an agent with stored matches, once for each family that it had them in.
-    fn add_leaker(&self, report: &mut Report, uid: Uid, agent: &AgentMatches) {
+    fn add_leaker(
+        &self,
+        report: &mut Report,
+        uid: Uid,
+        agent: &AgentMatches,
+        stretches: &mut incidents::Stretches,
+    ) {
         let request = &self.query.request;
         let row = self.facts(uid);
         if !self.selects(row.as_ref()) {
@@ -227,6 +247,14 @@ impl Reader<'_> {
                 };
                 self.add_step(report, &span.family, &to_step(span), kind);
             }
+            if listed.status.is_violation() {
+                let leaks = spans.iter().filter(|it| !it.excepted);
+                stretches
+                    .entry(uid)
+                    .or_default()
+                    .extend(leaks.map(|it| self.leak(report, uid, agent, it)));
+            }
+
             let family = report.family(&listed.family);
             family.statuses[listed.status as usize] += 1;
             if listed.status.is_violation() {

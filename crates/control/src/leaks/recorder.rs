@@ -9,6 +9,7 @@
 mod batch;
 mod expiry;
 mod names;
+mod roster;
 mod rules;
 mod tracker;
 
@@ -156,6 +157,7 @@ impl Recorder {
         let partition = self.partition.clone();
         let mut batch = Batch::new(&*partition.ledger, &self.checkpoint, now_s);
         for tracker in self.trackers.values_mut() {
+            tracker.load(&partition)?;
             tracker.follow_agents(&partition, self.pass);
             tracker.recall_forgotten(&partition)?;
         }
@@ -173,12 +175,13 @@ impl Recorder {
         for (name, recording) in &mut self.checkpoint.overlays {
             let tracker = self.trackers.get_mut(name);
             recording.ended = tracker.as_ref().is_none_or(|it| it.has_ended);
-            let rows =
-                tracker.map(|it| it.finish(recording, self.pass[1], self.exports.len() == 0));
+            let rows = tracker
+                .map(|it| it.finish(&partition, recording, self.pass[1], self.exports.len() == 0));
             batch.append(name, rows.unwrap_or_default())?;
         }
         for tracker in self.trackers.values_mut() {
             tracker.names.store(&partition, &mut batch)?;
+            tracker.roster.store(&mut batch)?;
         }
         self.trackers.retain(|_, it| !it.has_ended);
         let mut writes = vec![];

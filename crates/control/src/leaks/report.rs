@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use fleet::protection::Protection;
+use fleet::protection::incident::{self, Incident};
 use fleet::protection::period::{Extent, Graded};
 use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::status::Status;
@@ -11,10 +12,10 @@ use proto::api;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 
-use super::Leaks;
 use super::counts::{Counts, protection, status};
 use super::sources::Sources;
 use super::timeline::Timeline;
+use super::{Leaks, Request};
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct Report {
@@ -57,10 +58,19 @@ pub struct Report {
     /// Exposed ones first.
     #[serde(default)]
     pub(super) named: Vec<NamedGap>,
+    /// Worst first.
+    #[serde(default)]
+    pub incidents: Vec<Incident>,
+    /// The receivers whose text the engine cannot read now, each as a sentence with its number of agents.
+    #[serde(default)]
+    pub(super) unreadable_sources: BTreeMap<String, u64>,
 }
 
 /// Beyond this, the oldest two become one.
 const OUTAGES_MAX: usize = 50;
+
+/// An agent that two joined incidents do not list is counted twice, so they list at least this many.
+const INCIDENT_AGENTS_MIN: usize = 100;
 
 /// Numbers of collectors.
 #[derive(Default, Serialize, Deserialize)]
@@ -70,6 +80,12 @@ pub(super) struct Collectors {
     /// That their config exposed at some time.
     pub exposed: u64,
     pub exposed_now: u64,
+    /// That are lost, and whose last config did not mask.
+    #[serde(default)]
+    pub silent_now: u64,
+    /// That have the status `uncounted`, and a config that masks.
+    #[serde(default)]
+    pub masked_uncounted_now: u64,
     /// That only count now.
     pub counting_now: u64,
     /// The records that the running processes of protected collectors have examined.
@@ -176,12 +192,23 @@ impl Report {
         self.named.truncate(limit);
     }
 
+    pub(super) fn join_incidents(&mut self, request: &Request) {
+        self.incidents = incident::join(std::mem::take(&mut self.incidents));
+        for incident in &mut self.incidents {
+            incident.shorten(request.limit.max(INCIDENT_AGENTS_MIN));
+        }
+    }
+
     pub(super) fn merge(mut self, other: Report, limit: usize) -> Report {
         for (name, counts) in &other.families {
             self.family(name).merge(counts);
         }
         self.agents.extend(other.agents);
         self.named.extend(other.named);
+        self.incidents.extend(other.incidents);
+        for (sentence, agents) in other.unreadable_sources {
+            *self.unreadable_sources.entry(sentence).or_default() += agents;
+        }
         self.trim(limit);
         self.listable += other.listable;
         self.absent += other.absent;
@@ -199,6 +226,8 @@ impl Report {
         self.collectors.all += other.collectors.all;
         self.collectors.exposed += other.collectors.exposed;
         self.collectors.exposed_now += other.collectors.exposed_now;
+        self.collectors.silent_now += other.collectors.silent_now;
+        self.collectors.masked_uncounted_now += other.collectors.masked_uncounted_now;
         self.collectors.counting_now += other.collectors.counting_now;
         self.collectors.examined_now += other.collectors.examined_now;
         self.unrecorded_s += other.unrecorded_s;

@@ -26,6 +26,9 @@ pub struct Request {
     /// The caller gave no end, so the verdict ends where the counts do.
     #[serde(default)]
     pub ends_now: bool,
+    /// It is for a certificate, which also needs the roster's names of each incident.
+    #[serde(default)]
+    pub is_signed: bool,
     /// The version that is asked about is about to become stable.
     #[serde(skip)]
     pub is_completing: bool,

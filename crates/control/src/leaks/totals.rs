@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use fleet::protection::Grade;
+use fleet::protection::Protection;
 use fleet::protection::period::{Extent, ONLY_COUNTED};
 use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
@@ -154,7 +154,10 @@ impl Totals<'_> {
         family.watched_ms += agent_ms;
         match counter.filter(|_| agent_ms > 0).map(|it| it.masks) {
             Some(true) => family.masked_ms += agent_ms,
-            Some(false) => extent.add_to(&mut family.graded, (Grade::BeforeMasking, ONLY_COUNTED)),
+            Some(false) => extent.add_to(
+                &mut family.graded,
+                (Protection::BeforeMasking, ONLY_COUNTED),
+            ),
             None => {}
         }
         if has_counts {
@@ -166,19 +169,21 @@ impl Totals<'_> {
 }
 
 fn add_gap(report: &mut Report, families: &mut Families, row: &LeakRow, extent: Extent) {
-    let (grade, times) = (
-        Grade::of_stored(row.gap, row.counter),
-        [extent.from_s, extent.to_s],
-    );
-    if row.family == rows::ANY && grade == Grade::Apart {
+    let protection = Protection::of_stored(row.gap, row.counter);
+    let times = [extent.from_s, extent.to_s];
+
+    if row.family == rows::ANY && protection == Protection::OutOfScope {
         report.add_outage(times);
     } else if row.family == rows::ANY || row.gap == Gap::NotSelected as u32 {
-        report.add_gap(row.gap, grade, extent);
+        report.add_gap(row.gap, protection, extent);
     } else {
         report.timeline.add(Line::GapMs, times, extent.agent_ms);
         let family = families.get(&row.family);
         extent.add_to(&mut family.gaps, row.gap);
-        extent.add_to(&mut family.graded, (grade, row.gap));
+        match protection {
+            Protection::Protected => family.uncounted_ms += extent.agent_ms,
+            _ => extent.add_to(&mut family.graded, (protection, row.gap)),
+        }
     }
 }
 

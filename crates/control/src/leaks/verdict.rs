@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use fleet::protection::Protection;
 use fleet::protection::period::{Graded, Summary};
-use fleet::protection::{Grade, Protection};
 use otelconfig::sensitive::gap::Gap;
 use otelconfig::sensitive::status::Status;
 use partition::control::Documents;
@@ -11,10 +11,10 @@ use primitives::wording::{duration, plural};
 use proto::api::{self, VerdictNote};
 
 use super::counts::protection;
-use super::period::examined_since;
+use super::period::{NEARLY_ALL, examined_since};
 use super::report::NamedGap;
 use super::request::Period;
-use super::{Counts, Leaks, Request};
+use super::{Counts, Leaks, Request, incidents};
 use crate::Context;
 use crate::survey::starts::{REMEDY, Start, Starts};
 
@@ -27,15 +27,21 @@ pub(super) fn add(
     period: Period,
 ) {
     let total = leaks.report.total();
-    let [summary, present] = summaries(leaks, &total, request, |from_s| {
+    let [mut summary, present] = summaries(leaks, &total, request, |from_s| {
         examined_since(cx, &leaks.overlay.name, from_s, period, request)
     });
+    incidents::complete(&mut leaks.report, &summary, request);
+
     let versions = leaks
         .period
         .other_versions
         .iter()
         .copied()
         .chain([leaks.version]);
+    if !summary.is_recent {
+        keep_shared_patterns(&mut summary, documents, leaks);
+    }
+
     let named = leaks
         .report
         .named
@@ -49,6 +55,10 @@ pub(super) fn add(
         ]
         .concat(),
         agents: named.map(agent).collect(),
+        incidents: incidents::shown(cx, leaks, request.limit),
+        protected_share: summary
+            .masks
+            .then(|| protected_share(leaks, &summary, period)),
         exposed_starts: exposed_starts(leaks, cx, documents, request),
         ..conclude(leaks, &summary)
     };
@@ -68,8 +78,8 @@ fn summaries(
 ) -> [Summary; 2] {
     let mut summary = summary(leaks, total, request);
     // The records of a headline are all from after the last time in which a match could leave.
-    let after = |summary: &Summary, grades: &[Grade], leaked_s: u64| {
-        let from_s = grades
+    let after = |summary: &Summary, verdicts: &[Protection], leaked_s: u64| {
+        let from_s = verdicts
             .iter()
             .filter_map(|it| summary.extent(*it))
             .map(|it| it.to_s)
@@ -82,7 +92,11 @@ fn summaries(
             Some(records) => (records, from_s),
         }
     };
-    let ended = [Grade::BeforeMasking, Grade::Updating, Grade::Exposed];
+    let ended = [
+        Protection::BeforeMasking,
+        Protection::Updating,
+        Protection::Exposed,
+    ];
     let mut present = present(leaks, total, summary.clone());
     (present.examined, present.examined_from_s) = after(
         &summary,
@@ -96,6 +110,44 @@ fn summaries(
     (summary.examined, summary.examined_from_s) =
         after(&summary, &ended[..if summary.is_recent { 2 } else { 1 }], 0);
     [summary, present]
+}
+
+/// Leaves only the patterns that every masking version of the period had, if they share any.
+fn keep_shared_patterns(summary: &mut Summary, documents: &Documents, leaks: &Leaks) {
+    let mut shared = summary.patterns.clone();
+    for version in &leaks.period.other_versions {
+        let other = documents.overlay(&leaks.overlay.name, *version);
+        if let Some(masking) = other.as_ref().and_then(|it| it.masking()) {
+            shared.retain(|name| masking.names().any(|it| it == name));
+        }
+    }
+
+    if !shared.is_empty() {
+        summary.patterns = shared;
+    }
+}
+
+/// Of the agent time that is not stated apart. Time without a known number of agents counts by its part of the period.
+fn protected_share(leaks: &Leaks, summary: &Summary, period: Period) -> f64 {
+    let incidents = &leaks.report.incidents;
+    let exposed_ms = summary
+        .extent(Protection::Exposed)
+        .map_or(0, |it| it.agent_ms);
+    let leaked_s: u64 = incidents
+        .iter()
+        .filter(|it| it.is_leak())
+        .map(|it| it.agent_s)
+        .sum();
+    let all_ms = summary.protected_ms + exposed_ms + summary.unknown_ms();
+    if incidents.is_empty() {
+        return if all_ms > 0 { 1.0 } else { 0.0 };
+    }
+
+    let without_agents = incidents.iter().filter(|it| it.agent_s == 0);
+    let unseen_s: u64 = without_agents.map(|it| it.to_s - it.from_s).sum();
+    let seen = 1.0 - unseen_s as f64 / period.seconds().max(1) as f64;
+    let protected_ms = summary.protected_ms.saturating_sub(leaked_s * 1000);
+    (seen * protected_ms as f64 / all_ms.max(1) as f64).clamp(0.0, NEARLY_ALL)
 }
 
 fn clock(at_s: u64) -> String {
@@ -127,11 +179,22 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
         last_match_s: total.last_match_s,
         exposed: collectors.exposed,
         exposed_now: collectors.exposed_now,
-        uncounted_now: total.agents(|it| it == Status::Uncounted),
-        blind_now: total.agents(|it| it == Status::Blind),
+        unknown_now: total
+            .agents(|it| it == Status::Uncounted)
+            .saturating_sub(collectors.masked_uncounted_now),
+        silent_now: collectors.silent_now,
+        uncounted_now: total.agents(|it| matches!(it, Status::Uncounted | Status::Blind)),
         counting_now: collectors.counting_now,
         has_exceptions: total.agents(|it| it == Status::Excepted) > 0,
-        watched_ms: total.watched_ms,
+        protected_ms: total.masked_ms + total.uncounted_ms,
+        patterns: leaks.patterns(),
+        pending_from_s: match request.until_ms != 0
+            && !request.ends_now
+            && period.complete_ms < period.to_ms
+        {
+            true => period.complete_ms / 1000,
+            false => 0,
+        },
         gaps: leaks.report.all_graded(),
     };
     summary.ends_uncovered = match request.until_ms == 0 || request.ends_now {
@@ -142,7 +205,10 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
         // Forgotten agents have left only their time.
         let average =
             total.watched_ms / period.to_ms.saturating_sub(total.period_ms()[0]).max(1_000);
-        summary.collectors = summary.collectors.max(average).max(summary.examined.min(1));
+        summary.collectors = summary
+            .collectors
+            .max(average)
+            .max((summary.examined + summary.protected_ms).min(1));
     }
     summary
 }
@@ -227,7 +293,7 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
     let agent_time = |cause: Gap| {
         summary
             .gaps
-            .get(&(Grade::Apart, cause as u32))
+            .get(&(Protection::OutOfScope, cause as u32))
             .map(|it| format!("{} of agent time", duration(it.agent_ms.max(1_000))))
     };
     let leaked = if summary.leakers > 0 {
@@ -251,7 +317,7 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
         )
     }));
     if let Some(it) = summary
-        .extent(Grade::BeforeMasking)
+        .extent(Protection::BeforeMasking)
         .filter(|_| summary.masks)
     {
         notes.push(note(
@@ -262,7 +328,7 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
             ),
         ));
     }
-    if let Some(it) = summary.extent(Grade::Updating) {
+    if let Some(it) = summary.extent(Protection::Updating) {
         notes.push(note(
             "not covered",
             format!(
@@ -270,6 +336,12 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
                 duration(it.agent_ms.max(1_000)),
                 clock(it.to_s)
             ),
+        ));
+    }
+    for (sentence, agents) in &leaks.report.unreadable_sources {
+        notes.push(note(
+            "not covered",
+            format!("on {} at present, {sentence}", plural(*agents, "collector")),
         ));
     }
     if let Some(tolerance) = leaks
@@ -283,7 +355,9 @@ fn apart(leaks: &Leaks, summary: &Summary, total: &Counts) -> Vec<VerdictNote> {
 }
 
 fn interruptions(leaks: &Leaks, summary: &Summary) -> Vec<VerdictNote> {
-    let restored = summary.gaps.get(&(Grade::Unknown, Gap::Restored as u32));
+    let restored = summary
+        .gaps
+        .get(&(Protection::Unknown, Gap::Restored as u32));
     let restored = restored.map(|it| {
         note(
             "restore",
@@ -344,7 +418,7 @@ fn exposed_starts(
     let had_one = |it: &Start| {
         leaks.report.families.get(&it.family).is_some_and(|it| {
             it.graded
-                .contains_key(&(Grade::Exposed, Gap::Starting as u32))
+                .contains_key(&(Protection::Exposed, Gap::Starting as u32))
         })
     };
     let all = query.exposed(cx, &leaks.overlay, |family| {

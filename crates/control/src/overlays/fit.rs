@@ -349,6 +349,7 @@ pub(super) fn unmasked(
     ends_masking(documents, overlay)
         .into_iter()
         .chain(exposed_starts(cx, overlay, revisions))
+        .chain(lost_agents(cx, documents, overlay, revisions))
 }
 
 /// Names the roles whose new agents export unmasked data until their first offer.
@@ -372,4 +373,37 @@ fn exposed_starts(
         roles.join(", ")
     );
     (!all.is_empty()).then(|| crate::checks::warning(FindingKind::Overlay, "", message))
+}
+
+/// Names the lost agents that this version would make unknown.
+fn lost_agents(
+    cx: &Context,
+    documents: &Documents,
+    overlay: &Overlay,
+    revisions: &BTreeMap<String, store::Revision>,
+) -> Option<Finding> {
+    let masking = overlay.masking()?;
+    let head = documents.head(&qualified(&overlay.name));
+    let stable = head.and_then(|it| documents.overlay(&overlay.name, it.value.stable));
+    let finds_no_more = stable
+        .as_ref()
+        .and_then(Overlay::masking)
+        .is_some_and(|it| it.finds_all_of(masking));
+
+    let mut lost = crate::controller::replaced::unreplaced(cx);
+    lost.retain(|row| match row.owner() {
+        Some((family, _)) => {
+            revisions.contains_key(family)
+                && !(finds_no_more && documents.adopted(family, &overlay.name) != 0)
+        }
+        None => !finds_no_more && crate::survey::scope::is_out_of_reach(overlay, false),
+    });
+    let example = lost.iter().map(|it| it.name()).min()?;
+
+    let message = format!(
+        "it cannot reach {}, such as {}, so the verdict would be unknown: reconnect them, or first declare them gone with `muster agents forget`",
+        plural(lost.len() as u64, "lost agent"),
+        crate::survey::short(&example)
+    );
+    Some(warning(FindingKind::Overlay, "", message))
 }

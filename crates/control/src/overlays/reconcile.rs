@@ -187,6 +187,9 @@ async fn awaits_counts(cx: &Context, documents: &Documents, parent: &store::Roll
     if agents > 0 {
         cx.waiting
             .write(&parent.id, vec![Waiting::Metrics { agents }.into()]);
+    } else {
+        // Once the overlay is stable, a lost agent is unknown unless it has been replaced.
+        crate::controller::replaced::mark_replaced(cx).await;
     }
     agents > 0
 }

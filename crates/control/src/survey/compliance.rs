@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use fleet::protection::{Judgement, Standing};
+use fleet::protection::Compliance;
 use fleet::usage::counts::{KEPT_MS, Step};
 use fleet::usage::series::Series;
 use otelconfig::exception::{self, Exception};
@@ -88,7 +88,7 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
         rules = vec![request.rule.clone()];
     }
     let scope = Scope::new(&documents, checks);
-    let query = Compliance { scope, request };
+    let query = ComplianceQuery { scope, request };
     let mut report = Report {
         rules,
         ..Report::default()
@@ -140,7 +140,7 @@ pub(crate) fn gaps_in(
     };
     let (scope, request) = (Scope::new(documents, vec![check]), Request::default());
     let mut groups = Groups::default();
-    for part in cx.gather(&Compliance { scope, request }) {
+    for part in cx.gather(&ComplianceQuery { scope, request }) {
         groups.merge(part.groups);
     }
     let mut gaps = groups.into_api();
@@ -200,17 +200,17 @@ fn checks(documents: &Documents) -> Vec<Check> {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Compliance {
+struct ComplianceQuery {
     scope: Scope,
     request: Request,
 }
 
-partition::client::register!(Compliance, "compliance");
+partition::client::register!(ComplianceQuery, "compliance");
 
 /// The index of a check, with the cause and the detail of an agent's gap.
 type Gap = (usize, Cause, String);
 
-impl Query for Compliance {
+impl Query for ComplianceQuery {
     type Reply = Report;
 
     fn run(&self, partition: &Partition) -> Report {
@@ -249,14 +249,12 @@ impl Query for Compliance {
                             .map(|(at, it)| agent.judge(at, it)),
                     );
                     // An agent that the requested rule does not cover must not count as following it.
-                    let mut covering = judged
-                        .iter()
-                        .filter(|it| it.standing != Standing::NotSelected);
+                    let mut covering = judged.iter().filter(|it| **it != Compliance::NotSelected);
                     let is_covered = covering.clone().next().is_some();
                     if !is_covered && !self.request.rule.is_empty() {
                         continue;
                     }
-                    if is_covered && covering.all(|it| it.standing == Standing::ExportsNothing) {
+                    if is_covered && covering.all(|it| *it == Compliance::ExportsNothing) {
                         report.unaffected += 1;
                         continue;
                     }
@@ -273,7 +271,7 @@ impl Query for Compliance {
     }
 }
 
-impl Compliance {
+impl ComplianceQuery {
     fn add(&self, report: &mut Report, row: &Row, agent: &Agent<'_>, mut gaps: Vec<Gap>) {
         let has_gaps = !gaps.is_empty();
         gaps.retain(|(at, ..)| {
@@ -308,16 +306,16 @@ impl Compliance {
     fn gaps(
         &self,
         agent: &Agent<'_>,
-        judged: &[Judgement],
+        judged: &[Compliance],
         row: &Row,
         (series, spans): (Option<&Series>, &[MatchSpan]),
     ) -> Vec<Gap> {
         let mut gaps: Vec<Gap> = Vec::new();
 
         for (at, check) in self.scope.checks.iter().enumerate() {
-            let standing = &judged[at].standing;
+            let standing = &judged[at];
             // A gap in the config explains a leak, so it is the better one to report.
-            if !matches!(standing, Standing::Lacks(..))
+            if !matches!(standing, Compliance::Lacks(..))
                 && let Some(detail) = leak(check, row, series, spans)
             {
                 gaps.push((at, Cause::Leaking, detail));

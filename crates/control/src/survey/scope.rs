@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::desired_state::{Condition, Snapshot};
 use fleet::governance::pin;
 use fleet::offer::Reported;
-use fleet::protection::{self, Agreement, Judgement, Masking, Sent};
+use fleet::protection::{self, Agreement, Compliance, Sent};
 use otelconfig::exception::{self, Exception};
 use otelconfig::family::stop_delivery;
 use otelconfig::gaps::{Cause, Demand, OverlayVersion, Situation, Verdict};
@@ -112,8 +112,8 @@ impl Scope {
             }
             let selects = |check: &Check| {
                 check
-                    .overlays()
-                    .all(|it| it.selects(name, &head.value.owner))
+                    .scope()
+                    .is_none_or(|it| it.selects(name, &head.value.owner))
             };
             let family = Family {
                 selected: checks.iter().map(selects).collect(),
@@ -182,7 +182,8 @@ impl Scope {
 }
 
 impl Check {
-    /// Any of these versions of `overlay/NAME` will do. The exceptions are those of the first.
+    /// The first of these versions of `overlay/NAME` sets the scope and the exceptions. Another will do too, unless it ends
+    /// what the first demands: an open rollout may still be abandoned.
     pub(crate) fn of_overlay(documents: &Documents, rule: &str, numbers: &[u64]) -> Self {
         let forms = |number: &u64| {
             Some(OverlayVersion::of_forms(
@@ -190,7 +191,18 @@ impl Check {
                 &documents.overlay(rule, *number)?,
             ))
         };
-        let versions: Vec<_> = numbers.iter().filter_map(forms).flatten().collect();
+        let mut versions: Vec<OverlayVersion> = Vec::new();
+        for next in numbers.iter().filter_map(forms).flatten() {
+            // A removal demands nothing, so any config would meet it.
+            versions.retain(|it| !it.overlay.is_removal());
+            if versions
+                .first()
+                .is_none_or(|it| keeps(&next.overlay, &it.overlay))
+            {
+                versions.push(next);
+            }
+        }
+
         let exceptions = versions
             .first()
             .map_or(&[][..], |it| &it.overlay.exceptions);
@@ -212,12 +224,26 @@ impl Check {
         self.versions().iter().map(|it| &it.overlay)
     }
 
+    /// The version that says which agents are selected.
+    fn scope(&self) -> Option<&Overlay> {
+        self.overlays().next()
+    }
+
     fn versions(&self) -> &[OverlayVersion] {
         match &self.demand {
             Demand::Overlay(versions) => versions,
             _ => &[],
         }
     }
+}
+
+/// Whether `next` is no removal, and masks every pattern that `stable` does.
+fn keeps(next: &Overlay, stable: &Overlay) -> bool {
+    let is_masked = |name: &str| {
+        next.masking()
+            .is_some_and(|it| it.names().any(|it| it == name))
+    };
+    !next.is_removal() && stable.masking().is_none_or(|it| it.names().all(is_masked))
 }
 
 /// A [`RoleConfig`] has the hashes of its role with all add-ons. These are the ones that stand for an agent's delivery.
@@ -442,8 +468,8 @@ impl Agent<'_> {
                 .only
                 .as_ref()
                 .is_none_or(|only| only.matches(self.row)),
-            (_, Some(family)) => family.selected[at] && check.overlays().all(selects_role),
-            (_, None) => check.overlays().all(selects_all),
+            (_, Some(family)) => family.selected[at] && check.scope().is_none_or(selects_role),
+            (_, None) => check.scope().is_none_or(selects_all),
         }
     }
 
@@ -454,7 +480,7 @@ impl Agent<'_> {
     }
 
     /// `config` is the verdict on its effective config.
-    pub(crate) fn judge(&self, at: usize, config: &Verdict) -> Judgement {
+    pub(crate) fn judge(&self, at: usize, config: &Verdict) -> Compliance {
         let row = self.row;
         let sent = self
             .runs
@@ -477,13 +503,29 @@ impl Agent<'_> {
             config,
             sent,
             agreement: agreement(row),
-            masking: self.masking(at),
-            exception: self.exception(at),
-            situation: &|| Situation {
-                family_fault: self.family_fault(at),
-                ..self.situation()
-            },
+            situation: &|| self.situation_with(at, config),
         })
+    }
+
+    /// An agent reports a new config before it reports it as applied. The cause of a gap is the same in between.
+    fn situation_with(&self, at: usize, config: &Verdict) -> Situation {
+        let mut situation = self.situation();
+        situation.family_fault = self.family_fault(at);
+
+        let agrees = agreement(self.row) == Agreement::Agrees;
+        if let Some(offered) = self.offered.filter(|_| agrees && is_applying(self.row)) {
+            situation.has_applied = offered.stage != Stage::Pinned;
+            situation.family_fault = self.fault_of(offered, at);
+        }
+        if *config == Verdict::DebugLog && agrees {
+            situation.family_fault.get_or_insert(Cause::FamilyConfig);
+        }
+        situation
+    }
+
+    /// Whether it has yet to answer an offer that fails this check.
+    pub(crate) fn may_have_got_worse(&self, at: usize) -> bool {
+        is_applying(self.row) && self.offered.is_some_and(|it| it.fails.contains(&at))
     }
 
     fn version_in(&self, at: usize, config: &RoleConfig) -> Option<u64> {
@@ -494,22 +536,18 @@ impl Agent<'_> {
     }
 
     /// During the first rollout that masks, it is due once that has reached the agent or its family.
-    fn masking(&self, at: usize) -> Masking {
+    pub(crate) fn is_masking_due(&self, at: usize) -> bool {
         let check = &self.scope.checks[at];
         let reached = self.offered.filter(|it| {
             it.stage == Stage::Stable
                 || self.row.has_converged() && agreement(self.row) != Agreement::Pending
         });
         let version = reached.and_then(|it| self.version_in(at, it));
-        match check.is_masking_due
+        check.is_masking_due
             || check
                 .versions()
                 .iter()
                 .any(|it| Some(it.number) == version && it.overlay.masking().is_some())
-        {
-            true => Masking::Due,
-            false => Masking::NotDue,
-        }
     }
 
     /// Without a fault of its family: see [`Agent::family_fault`].
@@ -537,11 +575,17 @@ impl Agent<'_> {
     }
 
     pub(crate) fn family_fault(&self, at: usize) -> Option<Cause> {
-        self.intended.filter(|it| it.fails.contains(&at))?;
-        Some(match self.scope.checks[at].demand {
-            Demand::Overlay(_) => Cause::Skipped,
-            _ => Cause::FamilyConfig,
-        })
+        self.fault_of(self.intended?, at)
+    }
+
+    fn fault_of(&self, config: &RoleConfig, at: usize) -> Option<Cause> {
+        config
+            .fails
+            .contains(&at)
+            .then_some(match self.scope.checks[at].demand {
+                Demand::Overlay(_) => Cause::Skipped,
+                _ => Cause::FamilyConfig,
+            })
     }
 
     /// Whether a running rollout is expected to close a gap with this cause.

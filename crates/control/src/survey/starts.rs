@@ -1,12 +1,12 @@
 //! What agents ran before their first offer. A new pod runs the same, and so does an agent whose local files are uncovered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::exception;
 use otelconfig::host::LocalConfig;
 use otelconfig::model::Config;
 use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::exits::Exits;
+use otelconfig::sensitive::exits::{Exits, has_debug_log};
 use partition::client::Query;
 use partition::control::Documents;
 use partition::ledger::now_ms;
@@ -170,6 +170,10 @@ pub(crate) fn ends_masking(
     if next.baseline_of != 0 && next.roles.iter().any(|it| it.baseline.is_empty()) {
         return without_family(cx, documents, &next.family);
     }
+    if let Some(how) = starts_debug_log(documents, next) {
+        return Some(how);
+    }
+
     let mut families = [&next.family]
         .into_iter()
         .chain(takes_from.iter().map(|it| &it.0));
@@ -190,6 +194,36 @@ pub(crate) fn ends_masking(
             ))
         })
     })
+}
+
+/// Says which masked role would begin to write a debug log, or would do so on other agents.
+fn starts_debug_log(documents: &Documents, next: &store::Revision) -> Option<String> {
+    let overlays = Some(masking(documents, next)).filter(|it| !it.is_empty())?;
+    let stable = documents.stable_revision(&next.family);
+
+    next.roles.iter().find_map(|role| {
+        let mut earlier = stable.iter().flat_map(|it| &it.roles);
+        let before = earlier.find(|it| it.name == role.name).map(debug_selectors);
+        if debug_selectors(role).is_subset(&before.unwrap_or_default()) {
+            return None;
+        }
+
+        let start = Start { family: next.family.clone(), role: role.name.clone(), ..Start::default() };
+        let overlay = overlays.iter().find(|it| start.must_have(it, next))?;
+        Some(format!("role {} would write a debug log that overlay {} does not mask, which fails its wave on any agent without an exception", role.name, overlay.name))
+    })
+}
+
+/// The selectors of the role and of its add-ons, as far as their files set the log level to debug.
+fn debug_selectors(role: &store::Role) -> BTreeSet<&str> {
+    let sets_debug =
+        |files| merged_config(&config_map(&files)).is_some_and(|it| has_debug_log(&it));
+    let addons = role
+        .addons
+        .iter()
+        .filter(|it| sets_debug(otelconfig::addon::only(&role.config, &it.name)));
+    let own = sets_debug(otelconfig::addon::with(&role.config, &[])).then_some(&*role.selector);
+    addons.map(|it| &*it.selector).chain(own).collect()
 }
 
 /// A local pipeline that would run again, and the remedy.

@@ -1,11 +1,12 @@
 //! The verdict on all agents of one overlay, for a period.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use otelconfig::sensitive::gap::Gap;
 use primitives::wording::{duration, plural, thousands};
 
-use super::{Grade, Protection};
+use super::Protection;
 
 /// From the start of the first of some gaps to the end of the last, in Unix seconds.
 #[derive(Clone, Copy, Debug, serde::Serialize, serde::Deserialize)]
@@ -16,8 +17,8 @@ pub struct Extent {
     pub agent_ms: u64,
 }
 
-/// Gaps by their grade and the number of their cause.
-pub type Graded = BTreeMap<(Grade, u32), Extent>;
+/// The gaps that are not protected, by their verdict and the number of their cause.
+pub type Graded = BTreeMap<(Protection, u32), Extent>;
 
 /// What the evidence of a period adds up to. Times are Unix seconds.
 #[derive(Clone, Debug, Default)]
@@ -44,13 +45,20 @@ pub struct Summary {
     /// Collectors whose config exposed them at some time, as far as they are named.
     pub exposed: u64,
     pub exposed_now: u64,
-    /// Collectors that export uncounted records now, and those whose counts do not arrive.
+    /// Connected collectors that are not known to mask now, and lost ones whose last config did not.
+    pub unknown_now: u64,
+    pub silent_now: u64,
+    /// Connected collectors whose records are not all counted now.
     pub uncounted_now: u64,
-    pub blind_now: u64,
     /// Collectors that have only a counting version now.
     pub counting_now: u64,
     pub has_exceptions: bool,
-    pub watched_ms: u64,
+    /// Agent time under a config that masks, with or without counts.
+    pub protected_ms: u64,
+    /// Those that were masked throughout.
+    pub patterns: Vec<String>,
+    /// The period's end was chosen, and the counts since this time are still on their way. 0 if none are.
+    pub pending_from_s: u64,
     pub gaps: Graded,
 }
 
@@ -68,16 +76,15 @@ pub type Clock = fn(u64) -> String;
 type Rule = fn(&Summary, Clock) -> Option<String>;
 
 /// The first that applies decides.
-const RULES: [(Protection, Rule); 10] = [
+const RULES: [(Protection, Rule); 9] = [
     (Protection::Exposed, Summary::records_leaked),
     (Protection::Exposed, Summary::a_config_lacked_masking),
     (Protection::Counted, Summary::it_only_counts),
     (Protection::Unknown, Summary::masking_is_not_in_place),
-    (Protection::Unknown, Summary::counts_are_missing_now),
+    (Protection::Unknown, Summary::a_config_is_unknown_now),
     (Protection::Unknown, Summary::time_is_unknown),
-    (Protection::Unknown, Summary::a_new_rule_took_too_long),
     (Protection::Exempt, Summary::all_are_excepted),
-    (Protection::Unknown, Summary::nothing_was_examined),
+    (Protection::Unknown, Summary::nothing_ran),
     (Protection::Protected, Summary::nothing_matched),
 ];
 
@@ -106,42 +113,54 @@ impl Summary {
             .unwrap_or_default();
         let (word, incomplete) = match protection {
             Protection::Exposed => ("Exposed", None),
-            Protection::Unknown => ("Unknown", None),
-            Protection::Counted => ("Found", self.uncounted(clock)),
+            Protection::Counted => ("Found", self.uncounted()),
             Protection::Exempt => ("Exempt", self.uncovered(clock)),
             Protection::Protected => ("Protected", self.uncovered(clock)),
+            _ => ("Unknown", None),
         };
+        let patterns = match protection {
+            Protection::Protected | Protection::Counted => {
+                format!(" ({})", self.patterns.join(", "))
+            }
+            _ => String::new(),
+        };
+
         Conclusion {
             protection,
-            headline: format!("{word}: {text}"),
+            headline: format!("{word}: {text}{patterns}"),
             incomplete,
         }
     }
 
-    pub fn extent(&self, grade: Grade) -> Option<Extent> {
+    pub fn extent(&self, wanted: Protection) -> Option<Extent> {
         self.gaps
             .iter()
-            .filter(|it| it.0.0 == grade)
+            .filter(|it| it.0.0 == wanted)
             .map(|it| *it.1)
             .reduce(Extent::join)
     }
 
     /// Since when every selected family has had masking; 0 if they had it throughout.
     pub fn masked_from_s(&self) -> u64 {
-        self.extent(Grade::BeforeMasking).map_or(0, |it| it.to_s)
+        self.extent(Protection::BeforeMasking)
+            .map_or(0, |it| it.to_s)
     }
 
     /// The verdict makes no claim about the time before masking, so gaps that ended by then are left out. A long one
     /// counts from the first masked record on.
-    fn unknown(&self) -> impl Iterator<Item = (&(Grade, u32), &Extent)> {
+    fn unknown(&self) -> impl Iterator<Item = (&(Protection, u32), &Extent)> {
         let from_s = self.masked_from_s();
         self.gaps
             .iter()
-            .filter(move |((grade, _), it)| match grade {
-                Grade::Brief => it.to_s > from_s,
-                Grade::Unknown => it.to_s > from_s.min(self.examined_from_s),
+            .filter(move |((protection, _), it)| match protection {
+                Protection::BrieflyUnknown => it.to_s > from_s,
+                Protection::Unknown => it.to_s > from_s.min(self.examined_from_s),
                 _ => false,
             })
+    }
+
+    pub fn has_unknown_time(&self) -> bool {
+        self.unknown().next().is_some()
     }
 
     pub fn unknown_ms(&self) -> u64 {
@@ -150,7 +169,7 @@ impl Summary {
 
     fn tolerates(&self, agent_ms: u64) -> bool {
         u128::from(agent_ms) * 1_000_000
-            <= u128::from(self.tolerance_ppm) * u128::from(self.watched_ms + agent_ms)
+            <= u128::from(self.tolerance_ppm) * u128::from(self.protected_ms + agent_ms)
     }
 
     fn sample(&self) -> String {
@@ -181,7 +200,7 @@ impl Summary {
                 plural(self.exposed_now, "collector")
             ));
         }
-        let until = clock(self.extent(Grade::Exposed)?.to_s);
+        let until = clock(self.extent(Protection::Exposed)?.to_s);
         Some(match self.exposed {
             0 => format!("collectors could export without masking, until {until}"),
             named => format!(
@@ -219,23 +238,19 @@ impl Summary {
         }
     }
 
-    /// A killed pod is blind until it is found to be lost. With a tolerance, its recorded time decides instead.
-    fn counts_are_missing_now(&self, _: Clock) -> Option<String> {
-        let time_decides = self.masks && self.tolerance_ppm > 0 && self.unknown_ms() > 0;
-        let missing = self.uncounted_now + if time_decides { 0 } else { self.blind_now };
-        (missing > 0).then(|| {
-            format!(
-                "the traffic of {} is not verified",
-                plural(missing, "collector")
-            )
-        })
+    fn a_config_is_unknown_now(&self, _: Clock) -> Option<String> {
+        if self.silent_now > 0 {
+            let collectors = plural(self.silent_now, "collector");
+            return Some(format!("{collectors} went silent without masking"));
+        }
+        not_verified(self.unknown_now)
     }
 
     fn time_is_unknown(&self, clock: Clock) -> Option<String> {
-        let ((grade, cause), worst) = self
+        let ((protection, cause), worst) = self
             .unknown()
-            .max_by_key(|((grade, _), it)| (*grade, it.agent_ms))?;
-        if *grade == Grade::Brief && self.tolerates(self.unknown_ms()) {
+            .min_by_key(|((protection, _), it)| (*protection, Reverse(it.agent_ms)))?;
+        if *protection == Protection::BrieflyUnknown && self.tolerates(self.unknown_ms()) {
             return None;
         }
         let ((name, meaning), until) = (Gap::words(*cause), clock(worst.to_s));
@@ -250,61 +265,73 @@ impl Summary {
         )
     }
 
-    /// The old version cannot count what the new one finds. Within the tolerance, that time is only stated.
-    fn a_new_rule_took_too_long(&self, clock: Clock) -> Option<String> {
-        let updating = self
-            .extent(Grade::Updating)
-            .filter(|it| !self.is_recent && !self.tolerates(it.agent_ms + self.unknown_ms()))?;
-        Some(format!(
-            "some collectors lacked a new rule until {}",
-            clock(updating.to_s)
-        ))
-    }
-
     fn all_are_excepted(&self, _: Clock) -> Option<String> {
         (self.examined == 0 && self.has_exceptions)
             .then(|| "only collectors with an accepted exception exported records".to_owned())
     }
 
-    fn nothing_was_examined(&self, _: Clock) -> Option<String> {
-        (self.examined == 0).then(|| "no record was examined".to_owned())
+    fn nothing_ran(&self, _: Clock) -> Option<String> {
+        let has_run = self.masks && (self.collectors > 0 || self.protected_ms > 0);
+        (self.examined == 0 && !has_run).then(|| "no record was examined".to_owned())
     }
 
+    #[expect(clippy::unnecessary_wraps, reason = "it has the type of a rule")]
     fn nothing_matched(&self, clock: Clock) -> Option<String> {
-        let (collectors, records) = (
-            plural(self.collectors, "collector"),
-            plural(self.examined, "record"),
-        );
+        let collectors = plural(self.collectors, "collector");
+        if self.examined == 0 {
+            return Some(format!(
+                "{collectors}, by config alone, with no record counted"
+            ));
+        }
+
+        let records = plural(self.examined, "record");
         let since = match self.examined_from_s {
             0 => "each was updated".to_owned(),
             from_s => clock(from_s),
         };
-        (self.examined > 0).then(|| {
+        Some(format!(
+            "{collectors}, no match in {records} since {since}{}",
+            self.sample()
+        ))
+    }
+
+    /// The part of a chosen period in which a family did not have masking yet, or from which a match can still arrive.
+    fn uncovered(&self, clock: Clock) -> Option<String> {
+        let from_s = self.masked_from_s();
+        if from_s != 0 && !self.is_recent {
+            return Some(format!(
+                "the verdict covers only the time since {}",
+                clock(from_s)
+            ));
+        }
+        (self.pending_from_s != 0).then(|| {
             format!(
-                "{collectors}, no match in {records} since {since}{}",
-                self.sample()
+                "the counts since {} are still pending",
+                clock(self.pending_from_s)
             )
         })
     }
 
-    /// The part of a chosen period in which a family did not have masking yet.
-    fn uncovered(&self, clock: Clock) -> Option<String> {
-        let from_s = Some(self.masked_from_s()).filter(|it| *it != 0 && !self.is_recent)?;
-        Some(format!(
-            "the verdict covers only the time since {}",
-            clock(from_s)
-        ))
-    }
-
-    fn uncounted(&self, clock: Clock) -> Option<String> {
-        let has_gaps = self
-            .gaps
-            .keys()
-            .any(|(grade, cause)| *grade != Grade::Apart && *cause != ONLY_COUNTED);
-        self.counts_are_missing_now(clock).or_else(|| {
+    /// Under `count`: the collectors, or the time, that had no counter.
+    fn uncounted(&self) -> Option<String> {
+        let with_counter = [ONLY_COUNTED, Gap::NoCounts as u32, Gap::Starting as u32];
+        let has_gaps = self.pending_from_s != 0
+            || self.gaps.keys().any(|(protection, cause)| {
+                *protection != Protection::OutOfScope && !with_counter.contains(cause)
+            });
+        not_verified(self.uncounted_now).or_else(|| {
             (has_gaps && !self.is_recent).then(|| "parts of the period were not watched".to_owned())
         })
     }
+}
+
+fn not_verified(collectors: u64) -> Option<String> {
+    (collectors > 0).then(|| {
+        format!(
+            "the traffic of {} is not verified",
+            plural(collectors, "collector")
+        )
+    })
 }
 
 /// In place of a cause in [`Graded`]: time that was watched by a version which does not mask.

@@ -2,9 +2,30 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::gaps::{Situation, Verdict, cause};
+use otelconfig::gaps::{Cause, Situation, Verdict, cause};
 
-use super::{Judgement, Standing};
+/// How an agent's effective config stands to a rule. The texts are for display.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Compliance {
+    NoCollector,
+    NotSelected,
+    /// The rule concerns none of its pipelines.
+    ExportsNothing,
+    Follows,
+    Unknown(String),
+    Lacks(Cause, String),
+}
+
+impl Compliance {
+    /// Its cause and detail, as reports and previews list it.
+    pub fn gap(&self) -> Option<(Cause, &str)> {
+        match self {
+            Compliance::Unknown(detail) => Some((Cause::UnknownConfig, detail)),
+            Compliance::Lacks(cause, detail) => Some((*cause, detail)),
+            _ => None,
+        }
+    }
+}
 
 /// What is known about an agent.
 #[derive(Clone, Copy)]
@@ -19,9 +40,6 @@ pub struct Agent<'a> {
     /// The overlay in the config that it has applied.
     pub sent: Option<Sent>,
     pub agreement: Agreement,
-    pub masking: Masking,
-    /// The index of the exception that covers it.
-    pub exception: Option<usize>,
     /// Called only for an agent that breaks the rule, because it is slow.
     pub situation: &'a dyn Fn() -> Situation,
 }
@@ -43,15 +61,7 @@ pub enum Agreement {
     None,
 }
 
-/// Whether an agent must mask.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Masking {
-    /// The rule does not mask, or has yet to reach the agent's family.
-    NotDue,
-    Due,
-}
-
-type Rule = fn(&Agent<'_>) -> Option<Standing>;
+type Rule = fn(&Agent<'_>) -> Option<Compliance>;
 
 const RULES: [Rule; 8] = [
     without_a_collector,
@@ -64,36 +74,30 @@ const RULES: [Rule; 8] = [
     breaks_the_rule,
 ];
 
-pub fn judge(agent: &Agent<'_>) -> Judgement {
-    Judgement {
-        standing: RULES
-            .iter()
-            .find_map(|rule| rule(agent))
-            .unwrap_or(Standing::Follows),
-        masking: agent.masking,
-        exception: agent.exception,
-    }
+pub fn judge(agent: &Agent<'_>) -> Compliance {
+    let decided = RULES.iter().find_map(|rule| rule(agent));
+    decided.unwrap_or(Compliance::Follows)
 }
 
-fn without_a_collector(agent: &Agent<'_>) -> Option<Standing> {
-    agent.has_no_collector.then_some(Standing::NoCollector)
+fn without_a_collector(agent: &Agent<'_>) -> Option<Compliance> {
+    agent.has_no_collector.then_some(Compliance::NoCollector)
 }
 
-fn outside_the_scope(agent: &Agent<'_>) -> Option<Standing> {
-    (!agent.is_selected).then_some(Standing::NotSelected)
+fn outside_the_scope(agent: &Agent<'_>) -> Option<Compliance> {
+    (!agent.is_selected).then_some(Compliance::NotSelected)
 }
 
-fn exports_nothing(agent: &Agent<'_>) -> Option<Standing> {
-    (agent.is_idle || *agent.config == Verdict::Unaffected).then_some(Standing::ExportsNothing)
+fn exports_nothing(agent: &Agent<'_>) -> Option<Compliance> {
+    (agent.is_idle || *agent.config == Verdict::Unaffected).then_some(Compliance::ExportsNothing)
 }
 
-fn config_is_unknown(agent: &Agent<'_>) -> Option<Standing> {
+fn config_is_unknown(agent: &Agent<'_>) -> Option<Compliance> {
     matches!(agent.config, Verdict::Unknown(_))
-        .then(|| Standing::Unknown(agent.config.detail().to_owned()))
+        .then(|| Compliance::Unknown(agent.config.detail().to_owned()))
 }
 
 /// A comparison cannot tell a setting that only the old version had from a default.
-fn runs_an_outdated_version(agent: &Agent<'_>) -> Option<Standing> {
+fn runs_an_outdated_version(agent: &Agent<'_>) -> Option<Compliance> {
     let sent = agent
         .sent
         .filter(|it| it.is_outdated && agent.config.is_met())?;
@@ -104,16 +108,16 @@ fn runs_an_outdated_version(agent: &Agent<'_>) -> Option<Standing> {
 }
 
 /// A pattern can look like a secret, and is then hidden in the stored config.
-fn differs_only_by_redaction(agent: &Agent<'_>) -> Option<Standing> {
-    (may_be_redacted(agent) && agent.agreement == Agreement::Agrees).then_some(Standing::Follows)
+fn differs_only_by_redaction(agent: &Agent<'_>) -> Option<Compliance> {
+    (may_be_redacted(agent) && agent.agreement == Agreement::Agrees).then_some(Compliance::Follows)
 }
 
-fn is_between_two_configs(agent: &Agent<'_>) -> Option<Standing> {
+fn is_between_two_configs(agent: &Agent<'_>) -> Option<Compliance> {
     (may_be_redacted(agent) && agent.agreement == Agreement::Pending)
-        .then(|| Standing::Unknown("it has not reported its new config yet".to_owned()))
+        .then(|| Compliance::Unknown("it has not reported its new config yet".to_owned()))
 }
 
-fn breaks_the_rule(agent: &Agent<'_>) -> Option<Standing> {
+fn breaks_the_rule(agent: &Agent<'_>) -> Option<Compliance> {
     (!agent.config.is_met()).then(|| lacks(agent, agent.config.detail().to_owned()))
 }
 
@@ -121,8 +125,8 @@ fn may_be_redacted(agent: &Agent<'_>) -> bool {
     matches!(agent.config, Verdict::Altered(_)) && agent.sent.is_some_and(|it| !it.is_outdated)
 }
 
-fn lacks(agent: &Agent<'_>, detail: String) -> Standing {
-    Standing::Lacks(cause((agent.situation)()), detail)
+fn lacks(agent: &Agent<'_>, detail: String) -> Compliance {
+    Compliance::Lacks(cause((agent.situation)()), detail)
 }
 
 /// Whether a config has a counter, by the verdict on that. The counter's patterns can be redacted too.
@@ -136,7 +140,7 @@ pub fn foresee(
     config: &Verdict,
     closes: Option<&BTreeSet<String>>,
     situation: Situation,
-) -> Standing {
+) -> Compliance {
     let remaining = match (config, closes) {
         (Verdict::Altered(_) | Verdict::Broken(_), Some(closes)) => {
             let open = config.breaches().iter().find(|it| !closes.contains(*it));
@@ -151,9 +155,6 @@ pub fn foresee(
         config: remaining,
         sent: None,
         agreement: Agreement::None,
-        masking: Masking::Due,
-        exception: None,
         situation: &|| situation,
     })
-    .standing
 }

@@ -1,7 +1,7 @@
 use otelconfig::sensitive::gap::Gap;
 
+use super::Protection;
 use super::period::{Extent, Summary};
-use super::{Grade, Protection};
 
 /// 48 collectors for an hour, with a tolerance of 0.1%.
 fn healthy() -> Summary {
@@ -11,19 +11,20 @@ fn healthy() -> Summary {
         collectors: 48,
         examined: 809_197,
         examined_from_s: 100,
-        watched_ms: 48 * 3_600_000,
+        patterns: vec!["email".into(), "card".into()],
+        protected_ms: 48 * 3_600_000,
         ..Summary::default()
     }
 }
 
-fn with_gap(grade: Grade, gap: Gap, agent_s: u64) -> Summary {
+fn with_gap(verdict: Protection, gap: Gap, agent_s: u64) -> Summary {
     let extent = Extent {
         from_s: 200,
         to_s: 300,
         agent_ms: agent_s * 1000,
     };
     Summary {
-        gaps: [((grade, gap as u32), extent)].into(),
+        gaps: [((verdict, gap as u32), extent)].into(),
         ..healthy()
     }
 }
@@ -37,7 +38,7 @@ fn the_headline_gives_the_verdict_and_the_collectors() {
     for (summary, headline) in [
         (
             healthy(),
-            "Protected: 48 collectors, no match in 809,197 records since T100",
+            "Protected: 48 collectors, no match in 809,197 records since T100 (email, card)",
         ),
         (
             Summary {
@@ -51,7 +52,7 @@ fn the_headline_gives_the_verdict_and_the_collectors() {
         (
             Summary {
                 exposed: 1,
-                ..with_gap(Grade::Exposed, Gap::Starting, 1)
+                ..with_gap(Protection::Exposed, Gap::Starting, 1)
             },
             "Exposed: 1 collector could export without masking, until T300",
         ),
@@ -61,16 +62,23 @@ fn the_headline_gives_the_verdict_and_the_collectors() {
                 matched: 7,
                 ..healthy()
             },
-            "Found: 7 matching records among 809,197 from 48 collectors since T100",
+            "Found: 7 matching records among 809,197 from 48 collectors since T100 (email, card)",
         ),
         (
-            with_gap(Grade::Unknown, Gap::Restored, 0),
+            with_gap(Protection::Unknown, Gap::Restored, 0),
             "Unknown: a restore from a backup lost the evidence, from T200 to T300",
         ),
         (
             Summary {
                 examined: 0,
                 ..healthy()
+            },
+            "Protected: 48 collectors, by config alone, with no record counted (email, card)",
+        ),
+        (
+            Summary {
+                masks: true,
+                ..Summary::default()
             },
             "Unknown: no record was examined",
         ),
@@ -81,17 +89,22 @@ fn the_headline_gives_the_verdict_and_the_collectors() {
 
 #[test]
 fn a_tolerance_covers_only_brief_unknown_time() {
-    for (grade, agent_s, tolerance_ppm, expected) in [
-        (Grade::Brief, 172, 1_000, Protection::Protected),
-        (Grade::Brief, 173, 1_000, Protection::Unknown),
-        (Grade::Brief, 1, 0, Protection::Unknown),
-        (Grade::Unknown, 1, 100_000, Protection::Unknown),
-        (Grade::Updating, 173, 1_000, Protection::Unknown),
-        (Grade::Exposed, 1, 100_000, Protection::Exposed),
+    for (verdict, agent_s, tolerance_ppm, expected) in [
+        (
+            Protection::BrieflyUnknown,
+            172,
+            1_000,
+            Protection::Protected,
+        ),
+        (Protection::BrieflyUnknown, 173, 1_000, Protection::Unknown),
+        (Protection::BrieflyUnknown, 1, 0, Protection::Unknown),
+        (Protection::Unknown, 1, 100_000, Protection::Unknown),
+        (Protection::Updating, 173, 0, Protection::Protected),
+        (Protection::Exposed, 1, 100_000, Protection::Exposed),
     ] {
         let summary = Summary {
             tolerance_ppm,
-            ..with_gap(grade, Gap::NoCounts, agent_s)
+            ..with_gap(verdict, Gap::Backlog, agent_s)
         };
         assert_eq!(summary.conclude(clock).protection, expected, "{summary:?}");
     }
@@ -99,15 +112,15 @@ fn a_tolerance_covers_only_brief_unknown_time() {
 
 #[test]
 fn time_before_a_rule_is_stated_apart() {
-    for (grade, agent_s, is_recent, is_incomplete) in [
-        (Grade::BeforeMasking, 1, false, true),
-        (Grade::BeforeMasking, 1, true, false),
-        (Grade::Updating, 100, false, false),
-        (Grade::Updating, 1_000, true, false),
+    for (verdict, agent_s, is_recent, is_incomplete) in [
+        (Protection::BeforeMasking, 1, false, true),
+        (Protection::BeforeMasking, 1, true, false),
+        (Protection::Updating, 100, false, false),
+        (Protection::Updating, 1_000, true, false),
     ] {
         let found = Summary {
             is_recent,
-            ..with_gap(grade, Gap::NoOverlay, agent_s)
+            ..with_gap(verdict, Gap::NoOverlay, agent_s)
         }
         .conclude(clock);
         assert_eq!(
@@ -118,29 +131,53 @@ fn time_before_a_rule_is_stated_apart() {
 }
 
 #[test]
-fn stored_grades_keep_their_numbers_and_older_gaps_are_unknown() {
-    use Grade::*;
+fn stored_verdicts_keep_their_numbers_and_older_gaps_are_unknown() {
+    use Protection::*;
     assert_eq!(
-        [Unknown, Brief, Exposed, BeforeMasking, Updating, Apart].map(Grade::number),
-        [0, 1, 2, 3, 4, 5]
+        [
+            Unknown,
+            BrieflyUnknown,
+            Exposed,
+            BeforeMasking,
+            Updating,
+            OutOfScope,
+            Protected
+        ]
+        .map(Protection::number),
+        [0, 1, 2, 3, 4, 5, 6]
     );
     let older = [Gap::NoOverlay, Gap::Outage, Gap::Excepted, Gap::NotRecorded];
     assert_eq!(
-        older.map(|it| Grade::of_stored(it as u32, 0)),
-        [Unknown, Unknown, Apart, BeforeMasking]
+        older.map(|it| Protection::of_stored(it as u32, 0)),
+        [Unknown, Unknown, OutOfScope, BeforeMasking]
     );
 }
 
 #[test]
-fn a_killed_pod_is_within_the_tolerance_and_a_collector_that_stays_blind_is_not() {
-    for (grade, expected) in [
-        (Grade::Brief, Protection::Protected),
-        (Grade::Unknown, Protection::Unknown),
+fn missing_counts_change_no_verdict_and_an_unknown_config_does() {
+    for (summary, expected) in [
+        (
+            Summary {
+                uncounted_now: 48,
+                ..healthy()
+            },
+            Protection::Protected,
+        ),
+        (
+            Summary {
+                unknown_now: 1,
+                ..healthy()
+            },
+            Protection::Unknown,
+        ),
+        (
+            Summary {
+                silent_now: 1,
+                ..healthy()
+            },
+            Protection::Unknown,
+        ),
     ] {
-        let summary = Summary {
-            blind_now: 1,
-            ..with_gap(grade, Gap::NoCounts, 125)
-        };
         assert_eq!(summary.conclude(clock).protection, expected);
     }
 }

@@ -64,6 +64,10 @@ pub enum AgentCondition {
     Backlogged { name: String, detail: String },
     #[error("source stopped: {detail}")]
     SourceStopped { name: String, detail: String },
+    #[error(
+        "no counts: its own metrics do not arrive, so nothing checks its records for overlay {name}"
+    )]
+    NoCounts { name: String },
 }
 
 /// A filter of `ListAgents` that finds agents by their delivery status.

@@ -3,6 +3,7 @@
 //! As in [`super::document`], fields are in alphabetical order, and unknown ones are refused. Times are in RFC 3339.
 
 mod answers;
+pub mod audit;
 
 use std::collections::BTreeMap;
 
@@ -37,6 +38,9 @@ pub struct Statement {
     /// Those with matches that should have been masked, most first.
     pub agents: Vec<Agent>,
     pub agents_unlisted: u64,
+    /// Since 0.6.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<audit::Audit>,
     /// The gaps, summed by cause.
     pub causes: Vec<Gap>,
     /// Exceptions, skipped families and failures.
@@ -64,7 +68,7 @@ pub struct Statement {
     pub sample_percent: u32,
     pub to: String,
     pub total: Records,
-    /// Since 0.5.0, like the other optional fields. `headline` is its sentence.
+    /// Since 0.5.0, like the optional fields of the types below. `headline` is its sentence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
     /// Oldest first.

@@ -1,6 +1,6 @@
 use otelconfig::addon::Set;
 use otelconfig::family::{ConfigMap, delivery_hash};
-use otelconfig::gaps::{Demand, OverlayVersion};
+use otelconfig::gaps::{Demand, OverlayVersion, Verdict};
 use otelconfig::overlay::Overlay;
 use otelconfig::validate::{is_valid, validate};
 use proptest::prelude::*;
@@ -126,7 +126,8 @@ proptest! {
         let [_, mask] = overlays();
         let demand = Demand::Overlay(OverlayVersion::of_forms(1, &mask));
         let verdict = demand.judge(|it| proto::yaml::parse(it).ok())(&config);
-        prop_assert!(verdict.is_met(), "{}", verdict.detail());
+        let has_debug_log = drawn.contains(&(4, true));
+        prop_assert_eq!(verdict, if has_debug_log { Verdict::DebugLog } else { Verdict::Met });
         for (name, (shape, is_chosen)) in names.iter().zip(&drawn) {
             prop_assert_eq!(files.contains_key(&File::Config.of(name)), *is_chosen);
             let exporters = config.at(&["service", "pipelines", &format!("logs/{name}"), "exporters"]);

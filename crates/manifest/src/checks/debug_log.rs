@@ -1,14 +1,13 @@
-//! At the debug level, processors write each record to the collector's own log before it is masked.
+//! Warns of a debug log before it exposes an agent.
 
 use otelconfig::family::Role;
 use otelconfig::model::{Config, Kind};
+use otelconfig::sensitive::exits::{LOG_LEVEL, has_debug_log};
 use otelconfig::sensitive::masks;
 use otelconfig::value::{Path, Value};
 use otelconfig::{addon, merge, validate};
 use proto::api::Finding;
 use state::partition::merged_config;
-
-const LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
 
 /// Warns of each config and add-on that sets that level in a masked role. `roles` include their overlays.
 pub fn unmasked_logs(roles: &[Role]) -> Vec<Finding> {
@@ -26,9 +25,9 @@ fn warning(file: &str) -> validate::Finding {
     let subject =
         addon::owner(file).map_or_else(|| "the config".to_owned(), |it| format!("add-on {it}"));
     let message = format!(
-        "{subject} sets the log level to debug, so the collector can write unmasked records to its own log: use `info`, or protect that log and delete it afterwards"
+        "{subject} sets the log level to debug, so the collector can write unmasked records to its own log, and counts as exposed: use `info`, or give its agents an exception in the overlay"
     );
-    validate::Finding::warning(Path::of(LEVEL), message)
+    validate::Finding::warning(Path::of(LOG_LEVEL), message)
 }
 
 fn sets_debug(body: &str) -> bool {
@@ -39,10 +38,7 @@ fn sets_debug(body: &str) -> bool {
     let Ok(Value::Map(body)) = proto::yaml::parse(body) else {
         return false;
     };
-    let body = Value::Map(merge::expand(&body));
-    body.at(&LEVEL)
-        .and_then(Value::as_str)
-        .is_some_and(|it| it.eq_ignore_ascii_case("debug"))
+    has_debug_log(&Value::Map(merge::expand(&body)))
 }
 
 fn is_masked(role: &Role) -> bool {

@@ -7,8 +7,8 @@ use super::settings::{added_settings, is_empty, missing_setting};
 use crate::model::{Config, Kind};
 use crate::overlay::{Insertion, Overlay, signals};
 use crate::search::{Allowlist, Topology};
-use crate::sensitive::exits::Exits;
-use crate::sensitive::{branch, masks};
+use crate::sensitive::exits::{Exits, has_debug_log};
+use crate::sensitive::{branch, masks, sources};
 use crate::telemetry;
 use crate::validate::{Finding, Policy, Rule, Severity, check_policies};
 use crate::value::{Map, Segment, Value};
@@ -30,6 +30,10 @@ pub enum Demand {
     OwnMetrics,
     /// Some processor masks each of these patterns on every path, whichever overlay or version it is from.
     Masks(Vec<String>),
+    /// The config defines one of these counters.
+    AnyCounter(Vec<u32>),
+    /// The engine can read the text of every receiver.
+    ReadableSources,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -57,6 +61,8 @@ pub enum Verdict {
     Unknown(String),
     /// Every pipeline has the overlay's components, but one of them has other settings.
     Altered(String),
+    /// Its pipelines mask, but the collector's own log gets the records before they do.
+    DebugLog,
     /// Never empty.
     Broken(Vec<String>),
 }
@@ -86,6 +92,7 @@ impl Verdict {
     pub fn detail(&self) -> &str {
         match self {
             Verdict::Unaffected | Verdict::Met => "",
+            Verdict::DebugLog => "its log level is debug, so its own log can have unmasked records",
             Verdict::Unknown(text) | Verdict::Altered(text) => text,
             Verdict::Broken(texts) => texts.first().map_or("", String::as_str),
         }
@@ -124,6 +131,16 @@ impl Demand {
                 Demand::Masks(patterns) => Exits::of(config).map_or_else(Verdict::hidden, |it| {
                     it.verdict(patterns.iter().map(String::as_str))
                 }),
+                Demand::AnyCounter(all) if all.iter().any(|it| defines_counter(config, *it)) => {
+                    Verdict::Met
+                }
+                Demand::AnyCounter(_) => broken(vec!["it has another counter, or none".to_owned()]),
+                Demand::ReadableSources => broken(
+                    sources::unreadable_sources(config)
+                        .into_iter()
+                        .map(|it| it.message)
+                        .collect(),
+                ),
                 Demand::NoReaders => broken(telemetry::own_readers(config)),
                 Demand::OwnMetrics => broken(Vec::from_iter(
                     telemetry::why_silent(config).map(|it| it.to_string()),
@@ -210,16 +227,18 @@ fn broken(sentences: Vec<String>) -> Verdict {
     }
 }
 
+fn defines_counter(config: &Value, counter: u32) -> bool {
+    config
+        .at(&["connectors", &branch::entry(counter)])
+        .is_some()
+}
+
 /// The best verdict. If all are broken, it is about a version whose processors the config has, or else about the first.
 fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]) -> Verdict {
     let mut counters = versions
         .iter()
         .filter_map(|it| it.overlay.sensitive.as_ref());
-    let has_counter = counters.any(|it| {
-        config
-            .at(&["connectors", &branch::entry(it.counter)])
-            .is_some()
-    });
+    let has_counter = counters.any(|it| defines_counter(config, it.counter));
     let judged = versions
         .iter()
         .zip(components)
@@ -255,6 +274,9 @@ fn by_overlay(config: &Value, overlay: &Overlay, components: &Value, has_counter
     }
     if !overlay.is_removal() && !overlay.selects_a_pipeline(config) {
         return Verdict::Unaffected;
+    }
+    if gaps.is_empty() && overlay.masking().is_some() && has_debug_log(config) {
+        return Verdict::DebugLog;
     }
     let inserted = overlay.insert.iter().map(|it| (it.kind, it.id.as_str()));
     // Other statements that still mask can be another version's.

@@ -12,6 +12,8 @@ use crate::value::Value;
 const NAMES_MAX: usize = 32;
 const NAME_BYTES_MAX: usize = 128;
 
+pub const LOG_LEVEL: [&str; 4] = ["service", "telemetry", "logs", "level"];
+
 /// It follows the same paths as config search and the map of flows.
 #[derive(
     Clone,
@@ -48,7 +50,7 @@ impl Exits {
         let masked = patterns
             .into_iter()
             .take(NAMES_MAX)
-            .filter(|it| topology.unmasked(it).is_disjoint(&exporting));
+            .filter(|it| !has_debug_log(merged) && topology.unmasked(it).is_disjoint(&exporting));
         Some(Exits {
             masked: bounded(masked),
             pipelines: bounded(exporting.into_iter()),
@@ -63,6 +65,12 @@ impl Exits {
             None => Verdict::Met,
         }
     }
+}
+
+/// At the debug level, processors write each record to the collector's own log before it is masked.
+pub fn has_debug_log(config: &Value) -> bool {
+    let level = config.at(&LOG_LEVEL).and_then(Value::as_str);
+    level.is_some_and(|it| it.eq_ignore_ascii_case("debug"))
 }
 
 fn bounded<'a>(names: impl Iterator<Item = &'a str>) -> Vec<String> {

@@ -17,15 +17,19 @@ pub enum Gap {
     /// Stated beside the gaps, but no part of the watched share.
     NotSelected = 12,
     Restored = 13,
+    Silent = 14,
+    ReturnedUnmasked = 15,
+    DebugLog = 16,
+    RestoredHost = 17,
 }
 
 /// Each cause with its name and its meaning. Certificates carry the names, so they must not change.
 #[rustfmt::skip]
-const WORDS: [(Gap, &str, &str); 13] = [
+const WORDS: [(Gap, &str, &str); 17] = [
     (Gap::NoOverlay, "no overlay", "agents ran without the overlay, or with a pipeline that is not counted"),
     (Gap::Starting, "starting", "new agents ran before their first config or their first counts"),
     (Gap::OlderVersion, "older version", "agents ran a version of the overlay that finds less"),
-    (Gap::NoCounts, "no counts", "collectors sent no counts, or stopped without sending their last"),
+    (Gap::NoCounts, "no counts", "collectors sent no counts for this time, as during a restart"),
     (Gap::Backlog, "backlog", "exporter queues held earlier records that may be unmasked"),
     (Gap::Unreadable, "unreadable", "records had bytes that the engine cannot search"),
     (Gap::Excepted, "excepted", "agents with an accepted exception were not counted"),
@@ -35,9 +39,25 @@ const WORDS: [(Gap, &str, &str); 13] = [
     (Gap::Pending, "pending", "the counts had not all arrived yet"),
     (Gap::NotSelected, "not selected", "agents ran in a family or a role that the overlay does not select"),
     (Gap::Restored, "restored", "a restore from a backup lost the evidence"),
+    (Gap::Silent, "silent", "agents were lost, and their last config did not mask"),
+    (Gap::ReturnedUnmasked, "returned unmasked", "agents were silent, and returned with a config that does not mask"),
+    (Gap::DebugLog, "debug log", "collectors could write unmasked records to their own debug log"),
+    (Gap::RestoredHost, "restored host", "agents started with an earlier config, as after the restore of a host"),
 ];
 
 impl Gap {
+    pub fn of_number(number: u32) -> Option<Gap> {
+        WORDS.iter().map(|it| it.0).find(|it| *it as u32 == number)
+    }
+
+    pub fn named(name: &str) -> Option<Gap> {
+        WORDS.iter().find(|it| it.1 == name).map(|it| it.0)
+    }
+
+    pub fn name(self) -> &'static str {
+        Gap::words(self as u32).0
+    }
+
     /// The name and the meaning of a stored number, which may be from a newer release.
     pub fn words(number: u32) -> (&'static str, &'static str) {
         let found = WORDS.iter().find(|it| it.0 as u32 == number);

@@ -7,7 +7,7 @@ use proto::uid::Uid;
 use super::{DAY_S, counts};
 
 /// Of one day. Beyond this, the two that are closest in time become one.
-const SPANS_MAX: usize = 8;
+pub const SPANS_MAX: usize = 8;
 
 /// What the keys of this second's day begin with.
 pub fn prefix(at_s: u64) -> [u8; 8] {
@@ -87,10 +87,11 @@ pub fn to_step(span: &MatchSpan) -> Step {
     }
 }
 
-/// Adds a gap, or replaces an earlier state of it.
-pub fn push_gap(gaps: &mut Vec<GapSpan>, gap: GapSpan) {
+/// Adds a gap, or replaces an earlier state of it. Beyond `most`, the two of one kind that are closest in time become one.
+pub fn push_gap(gaps: &mut Vec<GapSpan>, gap: GapSpan, most: usize) {
     let is_alike = |a: &GapSpan, b: &GapSpan| {
         (&a.overlay, &a.family, &a.team, a.exposed) == (&b.overlay, &b.family, &b.team, b.exposed)
+            && a.cause == b.cause
     };
     match gaps
         .iter_mut()
@@ -104,16 +105,19 @@ pub fn push_gap(gaps: &mut Vec<GapSpan>, gap: GapSpan) {
         }
         None => gaps.push(gap),
     }
-    if gaps.len() > SPANS_MAX {
+    if gaps.len() > most {
         let with_next = |at: usize| {
             Some((
                 at,
                 (at + 1..gaps.len()).find(|next| is_alike(&gaps[at], &gaps[*next]))?,
             ))
         };
-        let (first, next) = (0..gaps.len()).find_map(with_next).unwrap_or_default();
-        gaps[next].from_s = gaps[next].from_s.min(gaps[first].from_s);
-        gaps.remove(first);
+        let pause =
+            |&(first, next): &(usize, usize)| gaps[next].from_s.saturating_sub(gaps[first].to_s);
+        if let Some((first, next)) = (0..gaps.len()).filter_map(with_next).min_by_key(pause) {
+            gaps[next].from_s = gaps[next].from_s.min(gaps[first].from_s);
+            gaps.remove(first);
+        }
     }
 }
 

@@ -44,6 +44,8 @@ pub mod table {
     pub const LEAK_BUCKET: u8 = 17;
     /// `store::AgentMatches` by [`crate::leaks::matches::key`].
     pub const AGENT_MATCHES: u8 = 18;
+    /// `store::RosterEntry` by [`crate::leaks::roster::key`].
+    pub const ROSTER: u8 = 19;
     /// `store::Family` by name.
     pub const FAMILY: u8 = 20;
     /// `store::Revision` by family, 0, number.
@@ -86,7 +88,7 @@ pub mod table {
     pub const WEBHOOK: u8 = 39;
     /// `store::WebhookDelivery` by webhook name, 0, event id.
     pub const WEBHOOK_DELIVERY: u8 = 40;
-    /// `store::NotifierProgress` by event source.
+    /// `store::NotifierProgress` by event source, and `store::AnnouncedIncidents` under `incidents`.
     pub const NOTIFIER: u8 = 41;
     /// `store::Enrolment` by the name of its token.
     pub const ENROLMENT: u8 = 42;
@@ -98,6 +100,8 @@ pub mod table {
     pub const FILE_PART: u8 = 45;
     /// The markers of [`crate::control::storage`].
     pub const STORAGE: u8 = 46;
+    /// `store::IncidentExplanation` by overlay, 0, start, kind.
+    pub const INCIDENT_EXPLANATION: u8 = 47;
     /// `store::Region` by [`crate::layout::region_key`].
     pub const REGION: u8 = 50;
     /// In any group: `store::AuditCheckpoint` under `audit`, and under `bodies` an empty document whose version is the

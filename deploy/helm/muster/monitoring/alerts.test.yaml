@@ -472,6 +472,36 @@ tests:
       - eval_time: 12m
         expr: *firing
         exp_samples: [{labels: '{alertname="MusterReviewPending"}', value: 1}]
+  - name: fires MusterDataExposed
+    interval: 1m
+    input_series:
+      - series: 'muster_leak_incidents{job="muster", instance="a", verdict="exposed"}'
+        values: 0x10 1x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 12m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterDataExposed"}', value: 1}]
+  - name: fires MusterProtectionUnknown
+    interval: 1m
+    input_series:
+      - series: 'muster_leak_incidents{job="muster", instance="a", verdict="unknown"}'
+        values: 0x10 1x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 22m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterProtectionUnknown"}', value: 1}]
+  - name: fires MusterCountsMissing
+    interval: 1m
+    input_series:
+      - series: 'muster_leak_agents{job="muster", instance="a", status="blind"}'
+        values: 0x10 1x90
+    promql_expr_test:
+      - *healthy
+      - eval_time: 42m
+        expr: *firing
+        exp_samples: [{labels: '{alertname="MusterCountsMissing"}', value: 1}]
   - name: a single server and other jobs fire nothing
     interval: 1m
     input_series:

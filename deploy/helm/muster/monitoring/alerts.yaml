@@ -339,3 +339,28 @@ groups:
         annotations:
           summary: "A rollout skipped its approvals and has not been reviewed."
           runbook: docs/operate/runbooks.md#musterreviewpending
+  - name: muster-protection
+    rules:
+      - alert: MusterDataExposed
+        expr: |
+          max by (job) (muster_leak_incidents{job=~".*muster.*", verdict="exposed"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "Collectors can export sensitive data unmasked, or could in the last five minutes."
+          runbook: docs/operate/runbooks.md#musterdataexposed
+      - alert: MusterProtectionUnknown
+        expr: |
+          max by (job) (muster_leak_incidents{job=~".*muster.*", verdict="unknown"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Muster cannot tell whether some collectors mask."
+          runbook: docs/operate/runbooks.md#musterprotectionunknown
+      - alert: MusterCountsMissing
+        expr: |
+          max by (job) (muster_leak_agents{job=~".*muster.*", status="blind"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Connected collectors send no counts of sensitive data."
+          runbook: docs/operate/runbooks.md#mustercountsmissing

@@ -99,7 +99,9 @@ async fn a_match_outlives_the_server_its_pod_and_its_overlay_and_is_in_a_backup(
 
     scene.cli.ok(&words("overlays delete pii --yes"));
     complete(&scene, SENSITIVE).await;
-    expect(&scene, "leaks pii --since 5s", 3, "has been removed");
+    // Agents were exposed until the removal completed.
+    until(&scene, "leaks pii --since 1s", "no longer counts").await;
+    expect(&scene, "leaks pii --since 1s", 3, "has been removed");
     let page = scene.server.write("page.html", "");
     expect(
         &scene,
@@ -180,7 +182,7 @@ async fn after_counting_the_zero_begins_at_the_last_match() {
     expect(&scene, "rollout certificate overlay/pii", 0, &headline);
     until(&scene, "leaks", "records since 2").await;
     let (_, text) = run(&scene, "leaks");
-    let since = text.lines().next().unwrap().rsplit(' ').next().unwrap();
+    let since = text.lines().next().unwrap().rsplit(' ').nth(1).unwrap();
     assert!(
         text.starts_with("Protected: 3 collectors")
             && Some(since) >= statement["total"]["last_match"].as_str(),
@@ -207,7 +209,7 @@ async fn after_counting_the_zero_begins_at_the_last_match() {
         ("--since 1s --until 0s", 10, "pending"),
         ("--since 2h --until 1h", 10, "pii r1 counts email\n"),
         ("", 0, "pii r2 masks email; the period also had r1"),
-        ("--since 500d", 10, "Watched: 0% of agent time"),
+        ("--since 500d", 10, "counted 0% of agent time"),
     ] {
         expect(&scene, &format!("leaks {options}"), code, text);
     }
@@ -312,7 +314,7 @@ async fn a_revision_that_sends_its_counts_elsewhere_does_not_pass() {
         .await;
         assert_eq!(json(&scene, "rollout get web")["state"], "running");
     }
-    until(&scene, "leaks", "no counts").await;
+    until(&scene, "leaks -o wide", "no counts").await;
     expect(&scene, "rollout rollback web --reason blind --wait", 0, "");
 }
 
@@ -418,7 +420,7 @@ async fn a_team_cannot_label_itself_into_an_exception_and_sees_only_its_own_evid
     );
     eventually(SOON, "the excluded agent's time", async || {
         let output = admin.run(&["leaks"]);
-        holds(output.stdout.contains("not selected"), output)
+        holds(output.stdout.contains("Not selected"), output)
     })
     .await;
 

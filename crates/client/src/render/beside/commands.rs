@@ -176,6 +176,7 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         Kind::LosingData => Some(format!(
             "the cause is under \"Logged\" if its family sets `telemetry.errors`; `muster agents usage {uid}` shows each component"
         )),
+        Kind::NoCounts => Some(format!("see why: muster agents usage {uid}")),
         Kind::SourceStopped => Some(
             "check that the source still has data and that the collector may read it".to_owned(),
         ),

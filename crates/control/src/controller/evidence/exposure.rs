@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::offer::Reported;
+use fleet::protection::Compliance;
 use otelconfig::gaps::Cause;
 use otelconfig::overlay::qualified;
 use partition::Partition;
@@ -22,7 +23,7 @@ pub(super) fn members(
     matches: &Matches,
     gates: impl Fn(u32, &Row) -> bool,
 ) -> BTreeMap<Uid, String> {
-    let suspects = suspects(partition, rollout);
+    let suspects = suspects(partition, rollout, matches);
     if suspects.is_empty() {
         return BTreeMap::new();
     }
@@ -52,11 +53,11 @@ pub(super) fn members(
             for row in suspects.iter().filter_map(|it| columns.rows.get(it)) {
                 for (at, (used, counter)) in masking.iter().enumerate() {
                     let judged = scope.agent(row, &snapshot).judge(at, &verdicts.of(row)[at]);
-                    if judged.violates_masking()
+                    if matches!(judged, Compliance::Lacks(..))
                         && gates(*counter, row)
                         && !matches.was_exposed(row.uid, &used.name, started_ms)
                     {
-                        exposed.extend(judged.standing.gap().map(|it| (row.uid, describe(it))));
+                        exposed.extend(judged.gap().map(|it| (row.uid, describe(it))));
                     }
                 }
             }
@@ -65,8 +66,8 @@ pub(super) fn members(
     )
 }
 
-/// The updated members that do not run just what they were sent. That has the overlays, so most passes judge no config.
-fn suspects(partition: &Partition, rollout: &store::Rollout) -> BTreeSet<Uid> {
+/// The updated members that do not run just what they were sent, or that the evidence names. Most passes judge no config.
+fn suspects(partition: &Partition, rollout: &store::Rollout, matches: &Matches) -> BTreeSet<Uid> {
     let columns = partition.index().read();
     let members = columns
         .lists
@@ -76,7 +77,7 @@ fn suspects(partition: &Partition, rollout: &store::Rollout) -> BTreeSet<Uid> {
     let rows = members.filter_map(|(uid, _)| columns.rows.get(uid));
     rows.filter(|row| {
         row.delivery.as_ref().is_some_and(|it| {
-            matches!(it.effective, Match::No | Match::More)
+            (matches!(it.effective, Match::No | Match::More) || matches.is_exposed(row.uid))
                 && (*it.rollout == rollout.id || it.revision == rollout.to)
                 && row.reported == Some((it.hash, Reported::Applied))
         })
@@ -85,12 +86,13 @@ fn suspects(partition: &Partition, rollout: &store::Rollout) -> BTreeSet<Uid> {
     .collect()
 }
 
-/// A member that has applied the revision can lack masking only through a local file.
+/// A member that has applied the revision can lack masking only through a local file, or its debug log.
 fn describe((cause, detail): (Cause, &str)) -> String {
     let remedy = match cause {
         Cause::LocalPipeline => {
             "set `localConfig: replace` on the role, or edit the host's local config file"
         }
+        Cause::FamilyConfig => "set it to `info`, or give the agent an exception in the overlay",
         _ => "edit the host's local config file",
     };
     format!("{}: {remedy}", short(detail))

@@ -1,6 +1,6 @@
 //! The present status of the agents without a stored match, from their configs and their latest exports.
 
-use fleet::protection::{Grade, Protection, Setup, Standing};
+use fleet::protection::{Compliance, Protection};
 use fleet::usage::counts::{Step, Subject};
 use fleet::usage::series::Series;
 use otelconfig::gaps::{Cause, Verdict};
@@ -43,7 +43,7 @@ impl Reader<'_> {
             forms: versions,
             expected,
         };
-        let (snapshot, demands) = (self.partition.snapshot(), examiner.demands());
+        let (snapshot, demands) = (self.partition.snapshot(), examiner.demands(&self.counters));
         let is_wanted =
             |row: &Row| !row.alias && request.selector.as_ref().is_none_or(|it| it.matches(row));
         Judge::new(demands.iter().collect()).scan(
@@ -115,12 +115,15 @@ impl Reader<'_> {
     }
 
     fn add(&self, report: &mut Report, agent: &Counted<'_>) {
-        let (row, family, setup) = (agent.row, &*agent.scoped.owner.family, agent.examined.setup);
+        let (row, family) = (agent.row, &*agent.scoped.owner.family);
         self.add_steps(report, family, agent);
         let steps = self
             .steps(agent.series)
             .filter(|it| it.counter == agent.counter.counter);
-        let is_in_scope = setup != Setup::Exempt && setup.grade() != Some(Grade::Apart);
+        let is_in_scope = agent
+            .examined
+            .verdict
+            .is_some_and(|it| it.protection != Protection::OutOfScope);
         let is_there = is_in_scope && row.link == Link::Connected;
         let exception = self.exception(family, row);
         report.absent += u64::from(is_in_scope && !is_there);
@@ -134,7 +137,9 @@ impl Reader<'_> {
         let found = Status::of(evidence);
         let exception = exception.filter(|_| found.is_unverified());
         let status = exception.map_or(found, |_| Status::Excepted);
-        let protection = setup.protection(status, agent.counter.masks);
+        let protection = present_verdict(agent, status, evidence);
+        report.collectors.masked_uncounted_now +=
+            u64::from(status == Status::Uncounted && protection == Protection::Protected);
         report.collectors.counting_now += u64::from(is_there && protection == Protection::Counted);
         let counts = report.family(family);
         counts.last_from_s = counts
@@ -165,20 +170,24 @@ impl Reader<'_> {
     }
 
     fn count(&self, collectors: &mut Collectors, agent: &Counted<'_>, is_in_scope: bool) {
-        let (row, family, setup) = (agent.row, &*agent.scoped.owner.family, agent.examined.setup);
+        let (row, family) = (agent.row, &*agent.scoped.owner.family);
         collectors.all += u64::from(
             (is_in_scope || !family.is_empty()) && self.ran_in_period(&agent.scoped, row),
         );
-        if row.link != Link::Connected || agent.examined.judgement.exception.is_some() {
+        let by_config = agent.examined.protection();
+        collectors.silent_now +=
+            u64::from(agent.examined.is_silent() && by_config != Some(Protection::Updating));
+        if row.link != Link::Connected || agent.scoped.exception(0).is_some() {
             return;
         }
-        collectors.exposed_now += u64::from(setup.grade() == Some(Grade::Exposed));
+        collectors.exposed_now += u64::from(by_config == Some(Protection::Exposed));
         let started_ms = agent
             .series
             .and_then(Series::latest)
             .map(|it| it.started_ms);
         let running = self.steps(agent.series).filter(|it| {
-            setup == Setup::Counter(it.counter)
+            agent.examined.verdict.is_some_and(|it| it.gap.is_none())
+                && it.counter == agent.counter.counter
                 && Some(it.started_ms) == started_ms
                 && it.is_clean()
         });
@@ -291,24 +300,24 @@ impl Reader<'_> {
 }
 
 fn why_uncounted(agent: &Counted<'_>) -> String {
-    let text = match &agent.examined.judgement.standing {
+    let text = match &agent.examined.compliance {
         _ if !agent.row.can(AgentCapabilities::AcceptsRemoteConfig) => {
             otelconfig::gaps::REPORT_ONLY
         }
-        Standing::Lacks(Cause::Unassigned, _) => "no active family manages it",
-        Standing::Lacks(Cause::Pinned, _) => "it is pinned to a revision without the overlay",
-        Standing::Lacks(Cause::Skipped, _) => "its family lacks this version of the overlay",
-        Standing::Lacks(Cause::MissingComponent, _) => {
+        Compliance::Lacks(Cause::Unassigned, _) => "no active family manages it",
+        Compliance::Lacks(Cause::Pinned, _) => "it is pinned to a revision without the overlay",
+        Compliance::Lacks(Cause::Skipped, _) => "its family lacks this version of the overlay",
+        Compliance::Lacks(Cause::MissingComponent, _) => {
             return format!(
                 "its build lacks {}",
                 agent.scoped.missing_components().unwrap_or_default()
             );
         }
-        Standing::Lacks(Cause::NotApplied, _) => agent
+        Compliance::Lacks(Cause::NotApplied, _) => agent
             .scoped
             .key_remedy(Cause::NotApplied)
             .unwrap_or("it does not run its family's stable revision"),
-        Standing::Lacks(_, detail) | Standing::Unknown(detail) => detail,
+        Compliance::Lacks(_, detail) | Compliance::Unknown(detail) => detail,
         _ => uncounted(agent.verdicts),
     };
     text.to_owned()
@@ -316,10 +325,20 @@ fn why_uncounted(agent: &Counted<'_>) -> String {
 
 /// Whether its counts decide its status. They cannot clear a config that is exposed or unknown.
 fn is_counted(agent: &Counted<'_>) -> bool {
-    let Examined { setup, counter, .. } = agent.examined;
-    setup == Setup::Undecided
-        || counter.is_some()
-            && setup
-                .grade()
-                .is_none_or(|it| it.protection() == Protection::Exempt)
+    let examined = &agent.examined;
+    examined.is_provisional
+        || examined.counter.is_some() && !examined.protection().is_some_and(Protection::is_incident)
+}
+
+/// By its config, unless its counts show records that the config does not mask.
+fn present_verdict(agent: &Counted<'_>, status: Status, evidence: Evidence) -> Protection {
+    match agent.examined.protection() {
+        _ if status == Status::Excepted => Protection::Exempt,
+        Some(Protection::Exposed) => Protection::Exposed,
+        _ if evidence.has_backlog || evidence.unreadable > 0 => Protection::Unknown,
+        Some(Protection::Protected) => Protection::Protected,
+        _ if !evidence.is_counted => Protection::Unknown,
+        _ if agent.counter.masks => Protection::Protected,
+        _ => Protection::Counted,
+    }
 }

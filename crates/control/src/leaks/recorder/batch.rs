@@ -5,10 +5,12 @@ use std::io;
 
 use partition::ledger::{Fatal, Log, put_any, table};
 use prost::Message;
-use proto::store::{AgentMatches, GapSpan, LeakCheckpoint, LeakCount, LeakRow, MatchSpan, Write};
+use proto::store::{
+    AgentMatches, GapSpan, LeakCheckpoint, LeakCount, LeakRow, MatchSpan, RosterEntry, Write,
+};
 use proto::uid::Uid;
 use state::leaks::buckets::{self, Bucket};
-use state::leaks::{DAY_S, matches};
+use state::leaks::{DAY_S, matches, roster};
 
 /// Leaves most of an entry to the buckets, and keeps agents' reports from waiting long behind it.
 const MATCH_BYTES_MAX: usize = 512 << 10;
@@ -20,6 +22,7 @@ pub(super) struct Batch<'a> {
     /// The second that it is recorded in. It never goes back, even if this leader's clock is behind its predecessor's.
     pub at_s: u64,
     agents: BTreeMap<Uid, AgentMatches>,
+    roster: BTreeMap<Vec<u8>, RosterEntry>,
     bytes: usize,
     buckets: Vec<Write>,
 }
@@ -33,6 +36,7 @@ impl<'a> Batch<'a> {
             kept_from_s: checkpoint.kept_from_s.max(first_s.unwrap_or(now_s)),
             at_s: now_s.max(checkpoint.through_s),
             agents: BTreeMap::new(),
+            roster: BTreeMap::new(),
             bytes: 0,
             buckets: vec![],
         }
@@ -77,34 +81,58 @@ impl<'a> Batch<'a> {
         &mut self,
         uid: Uid,
         span: MatchSpan,
-        name: impl FnOnce() -> String,
+        names: impl FnOnce() -> AgentMatches,
     ) -> Result<(), Fatal> {
-        self.update(uid, name, |it| matches::push(&mut it.spans, span))
+        self.update(uid, names, |it| matches::push(&mut it.spans, span))
     }
 
     pub fn add_gap(
         &mut self,
         uid: Uid,
         gap: GapSpan,
-        name: impl FnOnce() -> String,
+        names: impl FnOnce() -> AgentMatches,
     ) -> Result<(), Fatal> {
-        self.update(uid, name, |it| matches::push_gap(&mut it.gaps, gap))
+        self.update(uid, names, |it| {
+            matches::push_gap(&mut it.gaps, gap, matches::SPANS_MAX)
+        })
     }
 
     fn update(
         &mut self,
         uid: Uid,
-        name: impl FnOnce() -> String,
+        names: impl FnOnce() -> AgentMatches,
         change: impl FnOnce(&mut AgentMatches),
     ) -> Result<(), Fatal> {
         let pending = self.agents.remove(&uid);
         let mut agent = pending.map_or_else(|| self.stored(uid, self.at_s), Ok)?;
         if agent.name.is_empty() {
-            agent.name = name();
+            AgentMatches {
+                name: agent.name,
+                listed_as: agent.listed_as,
+                ..
+            } = names();
         }
         change(&mut agent);
         self.bytes += agent.encoded_len();
         self.agents.insert(uid, agent);
+        Ok(())
+    }
+
+    /// Changes the stored entry that is like `empty`, or else that one.
+    pub fn update_roster(
+        &mut self,
+        empty: RosterEntry,
+        change: impl FnOnce(&mut RosterEntry),
+    ) -> Result<(), Fatal> {
+        let key = roster::key(&empty);
+        let mut entry = match self.roster.remove(&key) {
+            Some(pending) => pending,
+            None => self.log.get(table::ROSTER, &key)?.map_or(empty, |it| it.1),
+        };
+
+        change(&mut entry);
+        self.bytes += key.len() + entry.encoded_len();
+        self.roster.insert(key, entry);
         Ok(())
     }
 
@@ -127,6 +155,14 @@ impl<'a> Batch<'a> {
     pub fn into_writes(self) -> impl Iterator<Item = Write> {
         let write =
             move |(uid, agent)| put_any(table::AGENT_MATCHES, matches::key(self.at_s, uid), &agent);
-        self.agents.into_iter().map(write).chain(self.buckets)
+        let roster = self
+            .roster
+            .into_iter()
+            .map(|(key, it)| put_any(table::ROSTER, key, &it));
+        self.agents
+            .into_iter()
+            .map(write)
+            .chain(roster)
+            .chain(self.buckets)
     }
 }

@@ -1,14 +1,16 @@
 //! Removes buckets that longer ones have replaced, and evidence beyond the retention.
 
 use partition::Partition;
-use partition::ledger::{Fatal, delete_any, table};
-use proto::store::{LeakCheckpoint, Write};
+use partition::ledger::{Fatal, View, delete_any, table};
+use proto::store::{LeakCheckpoint, RosterEntry, Write};
 use state::leaks::buckets::Bucket;
-use state::leaks::{DAY_S, matches};
+use state::leaks::{DAY_S, matches, roster};
 
 const PAUSE_S: u64 = 600;
 /// In one entry, about 400 KiB.
 const REMOVED_MAX: usize = 10_000;
+/// Entries of the rosters that no longer have an agent.
+const DEPARTED_MAX: usize = 50_000;
 
 /// Returns the deletes, and when to look again.
 pub(super) fn removals(
@@ -40,12 +42,48 @@ pub(super) fn removals(
     remove_while(table::AGENT_MATCHES, &[], &|key| {
         matches::of_key(key).is_some_and(|(day_s, _)| day_s < kept_from_s)
     })?;
+    let departed = departed(&view, checkpoint)?;
+    writes.extend(departed.into_iter().take(REMOVED_MAX - writes.len()));
+
     let pause_s = if writes.len() == REMOVED_MAX {
         0
     } else {
         PAUSE_S
     };
     Ok((writes, now_s + pause_s))
+}
+
+/// Removes the rosters' entries that ended before the retention, and beyond the limit those that lasted shortest.
+fn departed(view: &View, checkpoint: &mut LeakCheckpoint) -> Result<Vec<Write>, Fatal> {
+    let mut writes = vec![];
+    let mut kept = vec![];
+    for stored in view.scan::<RosterEntry>(table::ROSTER, &[]) {
+        let (key, _, entry) = stored?;
+        let ended = checkpoint
+            .overlays
+            .get(&entry.overlay)
+            .filter(|it| it.ended);
+        let end_s = roster::end_s(&entry).min(ended.map_or(roster::OPEN, |it| it.complete_s));
+        if end_s < checkpoint.kept_from_s {
+            writes.push(delete_any(table::ROSTER, key));
+        } else if roster::end_s(&entry) != roster::OPEN {
+            kept.push(entry);
+        }
+    }
+
+    let excess = kept.len().saturating_sub(DEPARTED_MAX);
+    kept.sort_by_cached_key(|it| {
+        roster::stays(it)
+            .map(|[from_s, to_s]| to_s - from_s)
+            .sum::<u64>()
+    });
+    for entry in &kept[..excess] {
+        writes.push(delete_any(table::ROSTER, roster::key(entry)));
+        if let Some(recording) = checkpoint.overlays.get_mut(&entry.overlay) {
+            recording.roster_from_s = recording.roster_from_s.max(roster::end_s(entry));
+        }
+    }
+    Ok(writes)
 }
 
 #[cfg(test)]

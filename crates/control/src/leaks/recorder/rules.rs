@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use fleet::desired_state::Epoch;
-use fleet::protection::{Grade, Lapse};
+use fleet::protection::{AgentVerdict, Protection};
 use fleet::usage::counts::{Interval, Step, Subject};
 use otelconfig::gaps::Demand;
 use otelconfig::overlay::{Overlay, qualified};
@@ -61,6 +61,8 @@ pub(super) struct Rules {
     intervals_ms: BTreeMap<String, u64>,
     /// When the cluster was last restored from a backup; 0 if never.
     pub restored_ms: u64,
+    /// When the newest rollout of the overlay started or ended.
+    pub rolled_out_ms: u64,
 }
 
 /// Agents whose counts are added up.
@@ -106,6 +108,9 @@ impl Rules {
                 .filter_map(|it| versions::counter(documents, name, *it))
                 .collect(),
             intervals_ms: intervals(documents),
+            rolled_out_ms: versions::rollouts(documents, &rule)
+                .next()
+                .map_or(0, |it| it.started_ms.max(it.ended_ms)),
             restored_ms: documents
                 .identity
                 .values()
@@ -124,7 +129,7 @@ impl Rules {
     /// What effective configs are judged by, with its digest.
     pub fn demands(&self) -> &(Arc<[Demand]>, Digest) {
         self.demands.get_or_init(|| {
-            let demands = self.examiner().demands();
+            let demands = self.examiner().demands(&self.counters);
             let digest = Judge::new(demands.iter().collect()).digest();
             (demands.into(), digest)
         })
@@ -152,17 +157,22 @@ impl Rules {
     }
 
     /// Why an export of an agent with this counter does not cover all of its records. `step` is this overlay's.
-    pub fn lapse(&self, export: &Interval, step: Option<&Step>, counter: u32) -> Option<Lapse> {
+    pub fn incomplete(
+        &self,
+        export: &Interval,
+        step: Option<&Step>,
+        counter: u32,
+    ) -> Option<AgentVerdict> {
         let counter = self.counters.get(&counter)?;
         match step {
             Some(_) if self.examiner().is_older(counter) => {
-                Some(Grade::Updating.because(Gap::OlderVersion))
+                Some(Protection::Updating.because(Gap::OlderVersion))
             }
             Some(it) if it.total(&Subject::Unreadable) > 0 => {
-                Some(Grade::Unknown.because(Gap::Unreadable))
+                Some(Protection::Unknown.because(Gap::Unreadable))
             }
             None if export.has_sent && counter.sample_percent == 100 => {
-                Some(Grade::Unknown.because(Gap::NoCounts))
+                Some(Protection::Protected.because(Gap::NoCounts))
             }
             _ => None,
         }

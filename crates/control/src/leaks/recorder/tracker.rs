@@ -6,21 +6,26 @@ mod exports;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use fleet::protection::{Grade, Protection};
-use fleet::usage::watch::{Position, Stretch, Watch};
+use fleet::protection::Protection;
+use fleet::usage::watch::{Position, Stretch, Timing, Watch};
+use otelconfig::gaps::Cause;
 use otelconfig::sensitive::gap::Gap;
+use partition::Partition;
+use partition::ledger::Fatal;
 use proto::store::{GapSpan, LeakRecording, LeakRow, LeakRowKind, WatchPosition};
 use proto::uid::Uid;
 use state::leaks::rows::ANY;
 
 use super::names::Names;
+use super::roster::{Listing, Roster};
 use super::rules::{Group, Rules};
+use crate::leaks::SILENT_MAX;
 
 /// How long the start of a rollout can take to reach this node.
 const REPLICATION_MS: u64 = 2_000;
 /// Agents that a checkpoint names. The time of further ones is still a gap.
 const BACKLOGS_MAX: usize = 20_000;
-/// In a checkpoint. For further agents, a failover makes the time around their last restart unknown.
+/// In a checkpoint. For further agents, a failover records the last two export intervals again.
 const POSITIONS_MAX: usize = 2_000;
 
 pub(super) struct Tracker {
@@ -31,6 +36,9 @@ pub(super) struct Tracker {
     /// Not committed yet.
     rows: Vec<LeakRow>,
     pub names: Names,
+    pub roster: Roster,
+    /// When the names and the roster were last written. `None` once they are loaded.
+    unloaded_s: Option<u64>,
     /// In the log of changed agents. `None`: all must be read.
     position: Option<u64>,
     /// The time of this pass.
@@ -54,8 +62,15 @@ pub(super) struct Tracker {
 struct Tracked {
     watch: Watch,
     group: Arc<Group>,
-    /// What its config lacks.
+    /// Why its config lacks the overlay, and what it lacks.
+    cause: Option<Cause>,
     detail: Box<str>,
+    /// Of the config that has its verdict: the key, and the counter or 0.
+    effective: Arc<str>,
+    counter: u32,
+    /// See [`state::inventory::Row::lost_config_ms`]. An earlier loss is recorded.
+    lost_config_ms: u64,
+    listed: Box<[Arc<Listing>]>,
     /// Of its collector, as it has reported.
     started_ms: u64,
     /// Its watch begins with its first collector.
@@ -64,20 +79,27 @@ struct Tracked {
     is_forgotten: bool,
 }
 
+impl Tracked {
+    fn advance(&mut self, partition: &Partition, now_ms: u64) -> Option<Stretch> {
+        let timing = Timing {
+            interval_ms: self.group.interval_ms,
+            lost_after_ms: partition.lost_after_ms(),
+        };
+        self.watch.advance(now_ms, timing)
+    }
+}
+
 fn stored_positions(recording: &LeakRecording) -> BTreeMap<Uid, Position> {
     let with_backlog = Position {
         until_ms: recording.complete_s * 1000,
-        holding: Some(Grade::Unknown),
-        ..Position::default()
+        holding: Some(Protection::Unknown),
     };
     let positions = recording.positions.iter().map(|it| {
         (
             &it.uid,
             Position {
                 until_ms: it.until_ms,
-                has_stopped: it.has_stopped,
-                awaits_export: it.awaits_export,
-                holding: it.holding.map(Grade::of_number),
+                holding: it.holding.map(Protection::of_number),
             },
         )
     });
@@ -106,14 +128,17 @@ impl Tracker {
         } else {
             complete_ms.min(pass[1])
         };
-        // Each known agent's time in an outage is graded by itself. A restore has also lost agents.
-        let (lapse, since_ms) = match begins {
-            true => (Grade::BeforeMasking.because(Gap::NotRecorded), complete_ms),
+        // Each known agent's time in an outage has its own verdict. A restore has also lost agents.
+        let (protection, interruption, since_ms) = match begins {
+            true => (Protection::BeforeMasking, Gap::NotRecorded, complete_ms),
             false if rules.restored_ms > stored_s * 1000 => {
-                (Grade::Unknown.because(Gap::Restored), complete_ms)
+                (Protection::Unknown, Gap::Restored, complete_ms)
             }
-            false => (Grade::Apart.because(Gap::Outage), stored_s * 1000),
+            false => (Protection::OutOfScope, Gap::Outage, stored_s * 1000),
         };
+        if recording.roster_from_s == 0 {
+            recording.roster_from_s = from_ms / 1000;
+        }
         if is_new {
             (recording.first_s, recording.complete_s) = (from_ms / 1000, from_ms / 1000);
         }
@@ -123,8 +148,8 @@ impl Tracker {
             ..Group::default()
         };
         let gap = LeakRow {
-            gap: lapse.gap as u32,
-            ..all.row(LeakRowKind::Gap, lapse.grade.number(), [since_ms, pass[1]])
+            gap: interruption as u32,
+            ..all.row(LeakRowKind::Gap, protection.number(), [since_ms, pass[1]])
         };
         Tracker {
             rules,
@@ -132,6 +157,8 @@ impl Tracker {
             groups: BTreeSet::new(),
             rows: Vec::from_iter((!is_new).then_some(gap)),
             names: Names::default(),
+            roster: Roster::default(),
+            unloaded_s: Some(if begins { complete_ms / 1000 } else { stored_s }),
             position: None,
             now_ms: pass[1],
             first_ms: if begins {
@@ -147,10 +174,25 @@ impl Tracker {
             },
             stored_ms: stored_s * 1000,
             counted_ms,
-            interruption: lapse.gap,
+            interruption,
             must_recall: !begins,
             has_ended: false,
         }
+    }
+
+    /// Reads what the previous leader left open, once.
+    pub fn load(&mut self, partition: &Partition) -> Result<(), Fatal> {
+        let Some(stored_s) = self.unloaded_s.take() else {
+            return Ok(());
+        };
+        let view = partition.ledger.view()?;
+        self.roster = Roster::load(&view, &self.rules.name)?;
+
+        match self.must_recall {
+            true => self.names = Names::load(&view, &self.rules.name, stored_s)?,
+            false => self.roster.close_unused(stored_s * 1000),
+        }
+        Ok(())
     }
 
     pub fn set_rules(&mut self, rules: Arc<Rules>) {
@@ -164,56 +206,54 @@ impl Tracker {
     }
 
     pub fn has_rows(&self) -> bool {
-        !self.rows.is_empty() || self.names.has_unstored()
+        !self.rows.is_empty() || self.names.has_unstored() || self.roster.has_unstored()
     }
 
     /// Adds a row for a part of an agent's time, and names the agent if that was exposed or unknown.
     fn add(&mut self, uid: Uid, agent: &Tracked, stretch: Stretch, counter: u32) {
-        let (group, times) = (&agent.group, [stretch.from_ms, stretch.to_ms]);
-        let lapse = stretch
-            .lapse
-            .map(|it| match group.is_excepted && it.gap != Gap::NotSelected {
-                true => Grade::Apart.because(Gap::Excepted),
-                false => it,
-            });
-        let row = match lapse {
+        let group = &agent.group;
+        let mut verdict = stretch.verdict;
+        let needs_exception = verdict.gap.is_some() && verdict.protection < Protection::OutOfScope;
+        if group.is_excepted && needs_exception {
+            verdict = Protection::OutOfScope.because(Gap::Excepted);
+        }
+
+        let times = [stretch.from_ms, stretch.to_ms];
+        let mut row = match verdict.gap {
             None => group.row(LeakRowKind::Clean, counter, times),
-            Some(it) => LeakRow {
-                gap: it.gap as u32,
-                ..group.row(LeakRowKind::Gap, it.grade.number(), times)
+            Some(gap) => LeakRow {
+                gap: gap as u32,
+                ..group.row(LeakRowKind::Gap, verdict.protection.number(), times)
             },
         };
-        match lapse.filter(|it| it.grade.protection() != Protection::Exempt) {
-            None => self.names.end(uid),
-            Some(it) => self.names.add(
-                uid,
-                GapSpan {
-                    overlay: self.rules.name.clone(),
-                    family: row.family.clone(),
-                    team: row.team.clone(),
-                    gap: row.gap,
-                    exposed: it.grade == Grade::Exposed,
-                    detail: if it.gap == Gap::NoOverlay {
-                        agent.detail.to_string()
-                    } else {
-                        String::new()
-                    },
-                    seen_ms: self.now_ms,
-                    from_s: row.from_s,
-                    to_s: row.to_s,
-                    open: false,
-                },
-            ),
+        row.agent_ms = stretch.to_ms - stretch.from_ms;
+
+        if let Some(gap) = verdict.gap.filter(|_| verdict.protection.is_incident()) {
+            let cause = agent.cause.filter(|_| gap == Gap::NoOverlay);
+            let named = GapSpan {
+                overlay: self.rules.name.clone(),
+                family: row.family.clone(),
+                team: row.team.clone(),
+                gap: row.gap,
+                exposed: verdict.protection == Protection::Exposed,
+                cause: cause.map_or(gap.name(), Cause::name).to_owned(),
+                detail: cause.map(|_| agent.detail.to_string()).unwrap_or_default(),
+                seen_ms: self.now_ms,
+                from_s: row.from_s,
+                to_s: row.to_s,
+                open: false,
+            };
+            self.names.add(uid, named);
+        } else {
+            self.names.end(uid);
         }
-        self.rows.push(LeakRow {
-            agent_ms: stretch.to_ms - stretch.from_ms,
-            ..row
-        });
+        self.rows.push(row);
     }
 
     /// Returns the rows to commit. Only once it has all exports can it tell which ones are overdue.
     pub fn finish(
         &mut self,
+        partition: &Partition,
         recording: &mut LeakRecording,
         now_ms: u64,
         has_all_exports: bool,
@@ -221,22 +261,22 @@ impl Tracker {
         if has_all_exports {
             let mut agents = std::mem::take(&mut self.agents);
             agents.retain(|uid, agent| {
-                match agent.watch.advance(now_ms, agent.group.interval_ms) {
-                    Some(stretch) => self.add(*uid, agent, stretch, 0),
-                    None if agent.watch.setup().grade().is_some()
-                        && agent.watch.open_since_ms().is_some() => {}
-                    None => self.names.end(*uid),
+                if let Some(stretch) = agent.advance(partition, now_ms) {
+                    self.add(*uid, agent, stretch, 0);
                 }
                 // The position of a forgotten agent tells the next leader that its time is accounted for.
-                let position = || agent.watch.position(recording.complete_s * 1000, now_ms);
-                let is_kept = !agent.is_forgotten
+                !agent.is_forgotten
                     || agent.watch.open_since_ms().is_some()
-                    || position().is_some();
-                if !is_kept {
-                    self.names.end(*uid);
-                }
-                is_kept
+                    || agent.watch.position(recording.complete_s * 1000).is_some()
             });
+
+            let goes_on = |uid| {
+                !self.has_ended
+                    && agents
+                        .get(&uid)
+                        .is_some_and(|it| it.watch.open_since_ms().is_some())
+            };
+            self.names.end_unless(now_ms / 1000, goes_on);
             self.agents = agents;
             self.groups.retain(|it| Arc::strong_count(it) > 1);
             self.checkpoint(recording, now_ms);
@@ -260,14 +300,25 @@ impl Tracker {
             .take(BACKLOGS_MAX)
             .map(|it| it.0.to_vec())
             .collect();
+        let is_silent = |watch: &Watch| {
+            watch.open_since_ms().is_some()
+                && watch
+                    .verdict()
+                    .is_some_and(|it| it.gap == Some(Gap::Silent))
+        };
+        recording.silent = watches()
+            .filter(|it| is_silent(it.1))
+            .take(SILENT_MAX)
+            .map(|it| it.0.to_vec())
+            .collect();
+
         let positions = watches().filter_map(|(uid, watch)| {
-            let it = watch.position(recording.complete_s * 1000, now_ms)?;
+            let it = watch.position(recording.complete_s * 1000)?;
             Some(WatchPosition {
                 uid: uid.to_vec(),
                 until_ms: it.until_ms,
-                has_stopped: it.has_stopped,
-                awaits_export: it.awaits_export,
-                holding: it.holding.map(Grade::number),
+                holding: it.holding.map(Protection::number),
+                ..WatchPosition::default()
             })
         });
         recording.positions = positions.take(POSITIONS_MAX).collect();

@@ -11,15 +11,27 @@ use crate::certificate::verdict;
 
 /// Rows of one table. The JSON has all of them.
 const ROWS_MAX: usize = 1_000;
+/// Agents that a row names.
+const NAMED_MAX: usize = 10;
 
 impl Document {
     /// A self-contained HTML page.
     pub fn page(&self) -> String {
         let (mut out, statement) = (HEAD.to_owned(), &self.statement);
         // Writing to a string cannot fail.
-        let _ = [summary, chart, unprotected, findings, versions, families]
-            .iter()
-            .try_for_each(|part| part(&mut out, statement));
+        let _ = [
+            summary,
+            incidents,
+            chart,
+            unprotected,
+            findings,
+            method,
+            versions,
+            families,
+            covered,
+        ]
+        .iter()
+        .try_for_each(|part| part(&mut out, statement));
         let _ = signature(
             &mut out,
             [&self.merkle_root, &self.key_fingerprint, &self.signature],
@@ -91,7 +103,7 @@ fn chart(out: &mut String, statement: &Statement) -> fmt::Result {
     }
     writeln!(
         out,
-        "</svg>\n<p class=\"ends\"><span>{}</span><span>Dark: matches. Light: the share that was not watched.</span><span>{}</span></p>",
+        "</svg>\n<p class=\"ends\"><span>{}</span><span>Dark: matches. Light: the share that was not counted.</span><span>{}</span></p>",
         Text(&statement.from),
         Text(&statement.to)
     )
@@ -143,6 +155,102 @@ fn agent_time(gap: &Gap) -> String {
         0 => "unknown".to_owned(),
         seconds => duration(seconds.saturating_mul(1000)),
     }
+}
+
+fn incidents(out: &mut String, statement: &Statement) -> fmt::Result {
+    let Some(audit) = &statement.audit else {
+        return Ok(());
+    };
+    let rows = audit.incidents.iter().map(|it| {
+        let explanations = it
+            .explanations
+            .iter()
+            .map(|it| format!("{} ({}, {})", it.text, it.by, it.at));
+        [
+            it.id.clone(),
+            format!("{}; {}", it.detail, it.describe_records()),
+            it.describe_times(),
+            it.describe_agents(NAMED_MAX),
+            Vec::from_iter(explanations).join("; "),
+        ]
+    });
+    table(
+        out,
+        "Incidents",
+        ["Incident", "What happened", "When", "Agents", "Explanation"],
+        rows,
+    )
+}
+
+fn method(out: &mut String, statement: &Statement) -> fmt::Result {
+    let Some(audit) = &statement.audit else {
+        return Ok(());
+    };
+    let patterns = audit.patterns.iter().map(|it| {
+        let versions = Vec::from_iter(it.versions.iter().map(u64::to_string));
+        [it.name.clone(), it.definition.clone(), versions.join(", ")]
+    });
+    table(out, "Patterns", ["Pattern", "Finds", "Versions"], patterns)?;
+
+    let tests = audit.tests.iter().map(|it| {
+        let demand = if it.keeps {
+            "always keeps"
+        } else {
+            "never exports"
+        };
+        let mut result = it.outcome.clone();
+        if !it.accepted.is_empty() {
+            result += &format!(", except in {}", it.accepted.join(", "));
+        }
+        if !it.detail.is_empty() {
+            result += &format!(" ({})", it.detail);
+        }
+        [
+            it.version.to_string(),
+            format!("{demand} {}", it.value),
+            result,
+            thousands(it.configs),
+            it.binary.clone(),
+        ]
+    });
+    table(
+        out,
+        "Leak tests",
+        ["Version", "Test", "Result", "Configs", "Collector"],
+        tests,
+    )
+}
+
+fn covered(out: &mut String, statement: &Statement) -> fmt::Result {
+    let Some(audit) = &statement.audit else {
+        return Ok(());
+    };
+    let rows = audit.covered.iter().map(|it| {
+        [
+            it.name.clone(),
+            family(&it.family),
+            it.describe_times(),
+            it.result(),
+        ]
+    });
+    table(
+        out,
+        "Covered hosts and workloads",
+        ["Name", "Family", "When", "Incidents"],
+        rows,
+    )?;
+
+    if !audit.covered_incomplete.is_empty() {
+        writeln!(
+            out,
+            "<p>This list is incomplete: {}.</p>",
+            Text(&audit.covered_incomplete)
+        )?;
+    }
+    writeln!(
+        out,
+        "<p>Check any name in the JSON with <code>muster rollout verify FILE --key KEY --host NAME</code>.</p>"
+    )
 }
 
 fn unprotected(out: &mut String, statement: &Statement) -> fmt::Result {

@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use primitives::wording::{duration, plural, thousands};
 use proto::api::Protection;
 
+use super::audit::Audit;
 use super::{Gap, INCOMPLETE, Records, Statement, Version};
 use crate::certificate::document::approval;
 use crate::certificate::verdict::{self, ALLOWED, NEVER_CONNECTED, Verdict};
 
 /// Agents that one answer names.
 const NAMED_MAX: usize = 10;
+const INCIDENTS_MAX: usize = 5;
 
 type Answer = (&'static str, String);
 
@@ -48,6 +50,36 @@ fn or_none(parts: &[String]) -> String {
     }
 }
 
+fn incidents(audit: &Audit) -> Vec<Answer> {
+    let mut answers = Vec::new();
+    if !audit.protected.is_empty() {
+        answers.push(("Protected", format!("{} of agent time", audit.protected)));
+    }
+
+    for incident in audit.incidents.iter().take(INCIDENTS_MAX) {
+        let explained = if incident.explanations.is_empty() {
+            "not explained"
+        } else {
+            "explained"
+        };
+        answers.push((
+            "Incident",
+            format!(
+                "{}, {}; {}; {explained}",
+                incident.id,
+                incident.describe_times(),
+                incident.describe_records()
+            ),
+        ));
+    }
+    match audit.incidents.len() {
+        0 => answers.push(("Incidents", "none".to_owned())),
+        1..=INCIDENTS_MAX => {}
+        all => answers.push(("Incidents", format!("{all} in all"))),
+    }
+    answers
+}
+
 impl Statement {
     /// What an auditor asks first, each with its answer. A name can repeat.
     pub fn answers(&self) -> Vec<(&'static str, String)> {
@@ -74,28 +106,48 @@ impl Statement {
             answers.push((INCOMPLETE, text));
             caveats.insert(0, "the verdict is incomplete".to_owned());
         }
+        answers.extend(
+            self.audit
+                .iter()
+                .map(|it| ("Installation", self.installation(it))),
+        );
         answers.extend([
             ("Overlay", self.overlay.clone() + &only),
             ("Period", format!("{} to {}{pending}", self.from, self.to)),
         ]);
         answers.extend(self.verdict.iter().flat_map(|it| self.population(it)));
+        answers.extend(self.audit.iter().flat_map(incidents));
         answers.extend([
             ("Masks", self.masks()),
             ("Leaked", self.leaked()),
             ("Masked", self.masked_records()),
         ]);
+        answers.extend(
+            self.audit
+                .iter()
+                .map(|it| ("Leak tests", it.test_summary())),
+        );
         answers.extend(self.verdict.iter().flat_map(|it| self.terms(it)));
         let watched = format!(
             "{} of agent time since {}; {} with masking",
             self.watched, self.from, self.masked
         );
         answers.extend([
-            ("Watched", watched),
+            ("Counted", watched),
             ("Gaps", or_none(&causes)),
             ("Caveats", or_none(&caveats)),
             ("Method", self.method.clone()),
         ]);
         answers
+    }
+
+    fn installation(&self, audit: &Audit) -> String {
+        match (audit.installation.as_str(), self.cluster.as_str()) {
+            ("", "") => "not named".to_owned(),
+            (name, "") => name.to_owned(),
+            ("", cluster) => format!("cluster {cluster}"),
+            (name, cluster) => format!("{name}, cluster {cluster}"),
+        }
     }
 
     /// What the headline leaves out of the period.
@@ -215,7 +267,7 @@ impl Statement {
         let Some(newest) = completed.or(masking.last()) else {
             return "nothing: no version of this period masks".to_owned();
         };
-        if self.total.examined == 0 {
+        if self.total.examined == 0 && self.shown_as() != Protection::Protected {
             return "not shown: no record was examined".to_owned();
         }
         let stable = self.versions.iter().rfind(|it| it.state == "completed");
@@ -278,6 +330,12 @@ impl Statement {
                 Vec::from_iter(kinds).join(", "),
                 plural(agents.count() as u64, "agent")
             );
+        }
+        let mut incidents = self.audit.iter().flat_map(|it| &it.incidents);
+        if incidents
+            .any(|it| it.records.is_none() && it.protection == verdict::name(Protection::Exposed))
+        {
+            text = format!("not counted where masking was missing; elsewhere {text}");
         }
         if matched > leaked {
             text += &format!(

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
-use fleet::offer::Reported;
-use fleet::protection::Setup;
+use fleet::protection::{AgentVerdict, Compliance, Protection};
 use fleet::usage::watch::{GOODBYE_MS, Position, Watch};
 use otelconfig::gaps::Verdict;
+use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
 use partition::client::configs;
 use partition::ledger::{Fatal, table};
@@ -18,50 +18,17 @@ use state::inventory::{Interner, Row};
 use super::{Tracked, Tracker};
 use crate::leaks::examiner::Examined;
 use crate::leaks::matches;
+use crate::leaks::recorder::roster::Listing;
 use crate::leaks::recorder::rules::Group;
-use crate::survey::short;
 use crate::survey::verdicts::Judge;
+use crate::survey::{scope, short};
 
 /// A uid can be much older than the collector that uses it, so it dates a start only within this time.
 const UID_AGE_MS_MAX: u64 = 3_600_000;
 /// A collector that registers within this time is new. An older one may have been counted before it was forgotten.
 const REGISTRATION_MS: u64 = 30_000;
-
-impl Tracked {
-    fn follow_link(&mut self, row: &Row, has_restarted: bool, previous_ms: u64) {
-        // Until its collector is up, a returning agent's record has the start of the one before.
-        let started_ms = earliest(
-            previous_ms,
-            (has_restarted || row.healthy).then_some(row.started_ms),
-        );
-        match row.link {
-            Link::Connected => self.watch.connect(started_ms, self.said_goodbye),
-            _ => self.watch.disconnect(row.link_since_ms),
-        }
-        self.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
-    }
-
-    fn follow_collector(&mut self, row: &Row, has_restarted: bool, now_ms: u64) {
-        if has_restarted {
-            self.watch.note_start(now_ms);
-        }
-        if row.healthy {
-            self.watch.note_running(row.started_ms);
-        }
-        if row.crashed().is_some() || matches!(row.reported, Some((_, Reported::Failed))) {
-            self.watch.note_crash();
-        }
-    }
-
-    /// A new agent's `first` config can last less than a pass, so it comes from its record.
-    fn begin(&mut self, row: &Row, first: Option<Setup>, present: Setup, now_ms: u64) {
-        if let Some(first) = first {
-            self.watch.set(first, now_ms, now_ms);
-        } else if row.delivery.is_none() && present != Setup::Undecided {
-            self.watch.expect_first_collector(now_ms);
-        }
-    }
-}
+/// For this long after a rollout of the overlay, a queue that a new pod finds can have records from before it.
+const INHERITANCE_MS: u64 = 86_400_000;
 
 impl Tracker {
     /// Reads the agents whose records have changed.
@@ -135,6 +102,8 @@ impl Tracker {
             self.follow((partition, &snapshot), &row, &unreported, accounted_ms);
             self.mark_forgotten(uid, record.link_since_ms);
         }
+
+        self.roster.close_unused(self.stored_ms);
         Ok(())
     }
 
@@ -145,93 +114,273 @@ impl Tracker {
         verdicts: &[Verdict],
         previous_ms: u64,
     ) {
-        let (scoped, examiner, now_ms) = (
-            self.rules.scope.agent(row, snapshot),
-            self.rules.examiner(),
-            self.now_ms,
-        );
-        let Examined {
-            setup, judgement, ..
-        } = examiner.examine(&scoped, row, verdicts);
-        let group = self.rules.group(&scoped, row);
+        let rules = self.rules.clone();
+        let scoped = rules.scope.agent(row, snapshot);
+        let examined = rules.examiner().examine(&scoped, row, verdicts);
+        let group = rules.group(&scoped, row);
         let group = self
             .groups
             .get(&group)
             .cloned()
             .unwrap_or_else(|| Arc::new(group));
         self.groups.insert(group.clone());
-        let mut agent = self
-            .agents
-            .remove(&row.uid)
-            .unwrap_or_else(|| self.track(partition, row, group.clone()));
+
+        let known = self.agents.remove(&row.uid);
+        let mut agent =
+            known.unwrap_or_else(|| self.track(partition, row, &examined, group.clone()));
         let has_restarted =
             std::mem::replace(&mut agent.started_ms, row.started_ms) != row.started_ms;
-        let mut since_ms = earliest(previous_ms, has_restarted.then_some(row.started_ms));
-        agent.follow_link(row, has_restarted, previous_ms);
-        if agent.is_new && agent.watch.setup() == Setup::Undecided {
-            since_ms = first_config(partition, row).map_or(since_ms, |it| it.offered_ms);
-            agent.begin(row, examiner.first_setup(&scoped, row), setup, now_ms);
+        // Until its collector is up, a returning agent's record has the start of the one before.
+        let started_ms = earliest(
+            previous_ms,
+            (has_restarted || row.healthy).then_some(row.started_ms),
+        );
+        if row.link == Link::Connected {
+            agent
+                .watch
+                .connect(agent.said_goodbye.then_some(started_ms), self.now_ms);
         }
-        let has_changed = ![Setup::Undecided, agent.watch.setup()].contains(&setup);
-        if has_changed && let Some(ended) = agent.watch.set(setup, since_ms, now_ms) {
-            self.add(row.uid, &agent, ended, 0);
-        }
-        agent.follow_collector(row, has_restarted, now_ms);
-        agent.detail = judgement.standing.gap().map_or("", |it| short(it.1)).into();
-        (agent.group, agent.is_forgotten) = (group, false);
+        agent.said_goodbye = row.link == Link::Left || row.has_stopped_cleanly();
+
+        let opened_ms = agent.watch.open_since_ms();
+        let before = agent.watch.verdict();
+        let offered_ms = self.follow_start(partition, row, &scoped, &mut agent);
+        self.follow_config(row, &examined, &mut agent, offered_ms.unwrap_or(started_ms));
+        agent.group = group;
+        agent.is_forgotten = false;
+        self.follow_absence(partition, row, &examined, &mut agent, opened_ms);
 
         // A new gap is committed with this pass.
-        if has_changed
-            && setup.grade().is_some()
-            && let Some(begun) = agent.watch.advance(now_ms, agent.group.interval_ms)
+        if agent.watch.verdict() != before
+            && let Some(begun) = agent.advance(partition, self.now_ms)
         {
             self.add(row.uid, &agent, begun, 0);
         }
         self.agents.insert(row.uid, agent);
     }
 
-    /// A new agent's time begins at its reported start, however late it connects.
-    fn track(&self, partition: &Partition, row: &Row, group: Arc<Group>) -> Tracked {
+    /// What a new or restored agent ran before its offer can last less than a pass, so it comes from its record. Returns the
+    /// time of that offer.
+    fn follow_start(
+        &mut self,
+        partition: &Partition,
+        row: &Row,
+        scoped: &scope::Agent<'_>,
+        agent: &mut Tracked,
+    ) -> Option<u64> {
+        let (ran, gap) = if agent.is_new
+            && !agent.watch.is_decided()
+            && let Some(first) = first_config(partition, row)
+        {
+            (Some(first), Gap::Starting)
+        } else if row.lost_config_ms() > agent.lost_config_ms {
+            agent.lost_config_ms = row.lost_config_ms();
+            let lost = record(partition, row)?.lost_config?;
+            (
+                lost.ran,
+                if lost.restored {
+                    Gap::RestoredHost
+                } else {
+                    Gap::Starting
+                },
+            )
+        } else {
+            return None;
+        };
+
+        let verdict = self
+            .rules
+            .examiner()
+            .before_offer(scoped, ran.as_ref(), gap);
+        let offered_ms = ran
+            .as_ref()
+            .map_or(row.lost_config_ms(), |it| it.offered_ms);
+        // A collector reports its config before it is healthy, and its start only then.
+        let reported_ms = ran.map(|it| it.started_ms);
+        let started_ms = earliest(offered_ms.saturating_sub(GOODBYE_MS), reported_ms);
+        self.set(row.uid, agent, verdict, Some(started_ms));
+        Some(offered_ms)
+    }
+
+    /// `started_ms` is the start of its present collector.
+    fn follow_config(
+        &mut self,
+        row: &Row,
+        examined: &Examined<'_>,
+        agent: &mut Tracked,
+        started_ms: u64,
+    ) {
+        let is_unknown = examined
+            .verdict
+            .is_some_and(|it| it.protection != Protection::Protected);
+        if examined.is_provisional && (agent.watch.is_decided() || is_unknown) {
+            return;
+        }
+
+        let has_changed =
+            std::mem::replace(&mut agent.effective, row.effective.clone()) != row.effective;
+        self.set(
+            row.uid,
+            agent,
+            examined.verdict,
+            has_changed.then_some(started_ms),
+        );
+
+        let lacking = examined.compliance.gap();
+        agent.cause = lacking.map(|it| it.0);
+        agent.detail = lacking.map_or("", |it| short(it.1)).into();
+        agent.counter = examined.counter.map_or(0, |it| it.counter);
+    }
+
+    fn set(
+        &mut self,
+        uid: Uid,
+        agent: &mut Tracked,
+        verdict: Option<AgentVerdict>,
+        started_ms: Option<u64>,
+    ) {
+        let has_changed = agent.watch.is_decided() && agent.watch.verdict() != verdict;
+        if let Some(ended) = agent.watch.set(verdict, started_ms, self.now_ms) {
+            self.add(uid, agent, ended, 0);
+        }
+        if has_changed {
+            self.names.end(uid);
+        }
+    }
+
+    /// An absent agent's time ends, unless it may run without masking. It is on the roster for as long, from `opened_ms` on.
+    fn follow_absence(
+        &mut self,
+        partition: &Partition,
+        row: &Row,
+        examined: &Examined<'_>,
+        agent: &mut Tracked,
+        opened_ms: Option<u64>,
+    ) {
+        let goes_on = row.link == Link::Connected || examined.is_silent();
+        if examined.is_silent() {
+            agent.watch.connect(None, self.now_ms);
+        }
+
+        let is_in_scope = !matches!(
+            examined.compliance,
+            Compliance::NoCollector | Compliance::NotSelected
+        );
+        let has_run = goes_on || opened_ms.is_some_and(|it| it < row.link_since_ms);
+        let mut wanted = Vec::new();
+        if is_in_scope && has_run {
+            wanted.extend(matches::listed_as(row).into_iter().map(|name| Listing {
+                name: name.into(),
+                family: agent.group.family.as_str().into(),
+                is_excepted: agent.group.is_excepted,
+            }));
+        }
+        let since_ms = opened_ms.filter(|_| agent.listed.is_empty());
+        self.roster
+            .update(&mut agent.listed, wanted, since_ms.unwrap_or(self.now_ms));
+
+        if !goes_on {
+            agent
+                .watch
+                .disconnect(row.link_since_ms, partition.lost_after_ms());
+            self.roster
+                .update(&mut agent.listed, vec![], row.link_since_ms);
+        }
+    }
+
+    fn track(
+        &self,
+        partition: &Partition,
+        row: &Row,
+        examined: &Examined<'_>,
+        group: Arc<Group>,
+    ) -> Tracked {
         let stored = self
             .stored
             .get(&row.uid)
             .filter(|_| row.first_seen_ms < self.counted_ms);
         let is_new = stored.is_none() && row.first_seen_ms >= self.from_ms;
-        let watch = if is_new {
-            let created_ms = row
-                .uid
-                .created_ms()
-                .filter(|it| it + UID_AGE_MS_MAX >= row.first_seen_ms);
-            let starts = [
-                created_ms,
-                first_config(partition, row).map(|it| it.started_ms),
-                Some(row.started_ms),
-            ];
-            let counted_ms = match row.first_seen_ms >= self.counted_ms {
-                true => row.first_seen_ms.saturating_sub(REGISTRATION_MS),
-                false => self.counted_ms,
-            };
-            Watch::new(
-                earliest(row.first_seen_ms, starts.into_iter().flatten()).max(self.first_ms),
-                counted_ms,
-            )
-        } else {
-            let mut position = stored.copied().unwrap_or(Position {
-                until_ms: self.from_ms,
-                ..Position::default()
-            });
-            position.awaits_export |= row.started_ms > position.until_ms;
-            Watch::resume(position, self.interruption, self.counted_ms).unseen_since(self.stored_ms)
+        let watch = match is_new {
+            true => self.new_watch(partition, row),
+            false => self.resumed_watch(row, examined, stored.copied()),
         };
+
+        let open = self.names.open_gap(row.uid);
         Tracked {
             watch,
             group,
-            detail: Box::default(),
+            cause: open.and_then(|it| fleet::protection::incident::cause_named(&it.cause)),
+            detail: open.map_or("", |it| &it.detail).into(),
+            effective: Arc::default(),
+            counter: 0,
+            lost_config_ms: self.stored_ms.max(self.first_ms),
+            listed: Box::default(),
             started_ms: row.started_ms,
             is_new,
             said_goodbye: false,
             is_forgotten: false,
         }
+    }
+
+    /// A new agent's time begins at its reported start, however late it connects.
+    fn new_watch(&self, partition: &Partition, row: &Row) -> Watch {
+        let created_ms = row
+            .uid
+            .created_ms()
+            .filter(|it| it + UID_AGE_MS_MAX >= row.first_seen_ms);
+        let starts = [
+            created_ms,
+            first_config(partition, row).map(|it| it.started_ms),
+            Some(row.started_ms),
+        ];
+        let from_ms = earliest(row.first_seen_ms, starts.into_iter().flatten());
+        let counted_ms = match row.first_seen_ms >= self.counted_ms {
+            true => row.first_seen_ms.saturating_sub(REGISTRATION_MS),
+            false => self.counted_ms,
+        };
+
+        let mut watch = Watch::new(from_ms.max(self.first_ms), counted_ms, self.now_ms);
+        if self.now_ms < self.rules.rolled_out_ms + INHERITANCE_MS {
+            watch.may_inherit_backlog();
+        }
+        watch
+    }
+
+    fn resumed_watch(&self, row: &Row, examined: &Examined<'_>, stored: Option<Position>) -> Watch {
+        let mut position = stored.unwrap_or(Position {
+            until_ms: self.from_ms,
+            holding: None,
+        });
+
+        // Its config may have changed while no leader recorded, so the stored verdict holds until now.
+        let by_config = self.names.open_gap(row.uid).and_then(|open| {
+            let gap = Gap::of_number(open.gap)
+                .filter(|it| !matches!(it, Gap::Backlog | Gap::Unreadable))?;
+            let protection = if open.exposed {
+                Protection::Exposed
+            } else {
+                Protection::Unknown
+            };
+            Some(protection.because(gap))
+        });
+        if by_config.is_some() {
+            position.until_ms = self.stored_ms;
+        } else if row.link == Link::Lost && examined.protection() == Some(Protection::Protected) {
+            // If it returns, all of its silence is recorded.
+            let gone_ms = (row.link_since_ms + GOODBYE_MS).max(self.first_ms);
+            position.until_ms = position.until_ms.min(gone_ms);
+        }
+
+        // Its own time is recorded from the start, so that cause is only the partition's.
+        let uncounted = match self.interruption {
+            Gap::NotRecorded => Gap::NoCounts,
+            other => other,
+        };
+        let mut watch = Watch::resume(position, uncounted, self.counted_ms);
+        if by_config.is_some() {
+            watch.set(by_config, None, self.now_ms);
+        }
+        watch
     }
 
     fn forget(
@@ -258,7 +407,8 @@ impl Tracker {
 
     fn mark_forgotten(&mut self, uid: Uid, gone_ms: u64) {
         if let Some(agent) = self.agents.get_mut(&uid) {
-            agent.watch.disconnect(gone_ms);
+            agent.watch.disconnect(gone_ms, 0);
+            self.roster.update(&mut agent.listed, vec![], gone_ms);
             agent.is_forgotten = true;
         }
     }
@@ -266,12 +416,12 @@ impl Tracker {
 
 fn first_config(partition: &Partition, row: &Row) -> Option<store::FirstConfig> {
     row.first_exits.as_ref()?;
-    partition
-        .ledger
-        .get::<store::Agent>(table::AGENT, row.uid.as_bytes())
-        .ok()??
-        .1
-        .first_config
+    record(partition, row)?.first_config
+}
+
+fn record(partition: &Partition, row: &Row) -> Option<store::Agent> {
+    let stored = partition.ledger.get(table::AGENT, row.uid.as_bytes());
+    Some(stored.ok()??.1)
 }
 
 /// The earliest of `seen_ms` and some times on the agent's clock, of which 0 is unknown.

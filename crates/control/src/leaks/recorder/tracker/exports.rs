@@ -1,6 +1,6 @@
 //! Turns one export into rows, and into a match that is stored with its agent.
 
-use fleet::protection::{Grade, Setup};
+use fleet::protection::Protection;
 use fleet::usage::counts::{Interval, Queued, Step, Subject};
 use fleet::usage::watch::{Shown, Stretch};
 use partition::Partition;
@@ -23,20 +23,16 @@ impl Tracked {
         step: Option<&Step>,
         queues: impl FnOnce() -> Result<(bool, bool), Fatal>,
     ) -> Result<([Option<Stretch>; 2], u32), Fatal> {
-        let counter = match (step, self.watch.setup()) {
-            (Some(it), _) => it.counter,
-            (None, Setup::Counter(counter)) => counter,
-            _ => 0,
-        };
+        let counter = step.map_or(self.counter, |it| it.counter);
         let masks = rules.counters.get(&counter).is_some_and(|it| it.masks);
         let examined = step.map_or([0; 3], |it| it.examined.map(u64::from));
         let mut shown = Shown {
-            lapse: rules.lapse(export, step, counter),
+            incomplete: rules.incomplete(export, step, counter),
             matches: step.filter(|it| !it.is_clean()).map(|_| {
                 if masks {
-                    Grade::Exposed
+                    Protection::Exposed
                 } else {
-                    Grade::BeforeMasking
+                    Protection::BeforeMasking
                 }
             }),
             recovers_matches: masks,
@@ -111,7 +107,7 @@ impl Tracker {
             }
             if !span.counts.is_empty() {
                 attribute(&mut row, &mut span, latest);
-                batch.add_match(uid, span, || matches::name(partition, uid))?;
+                batch.add_match(uid, span, || matches::names(partition, uid))?;
             }
         } else if is_new {
             row.counts.extend(select(latest, is_match));

@@ -1,0 +1,122 @@
+//! Keeps one overlay's [roster](state::leaks::roster) up to date.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use partition::ledger::{Fatal, View, table};
+use proto::store::RosterEntry;
+use state::leaks::roster;
+
+use super::batch::Batch;
+
+/// A host or a workload in one family.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Listing {
+    pub name: Box<str>,
+    pub family: Box<str>,
+    pub is_excepted: bool,
+}
+
+/// With its time in Unix seconds.
+enum Change {
+    Enter(u64),
+    Leave(u64),
+}
+
+#[derive(Default)]
+pub(super) struct Roster {
+    overlay: String,
+    /// The number of agents of each open entry.
+    open: BTreeMap<Arc<Listing>, u32>,
+    unstored: VecDeque<(Arc<Listing>, Change)>,
+}
+
+impl Roster {
+    /// Has the entries that an earlier leader left open, as yet without agents.
+    pub fn load(view: &View, overlay: &str) -> Result<Self, Fatal> {
+        let mut open = BTreeMap::new();
+        for stored in view.scan::<RosterEntry>(table::ROSTER, &roster::prefix(overlay)) {
+            let (.., entry) = stored?;
+            if roster::end_s(&entry) == roster::OPEN {
+                let listing = Listing {
+                    name: entry.name.into(),
+                    family: entry.family.into(),
+                    is_excepted: entry.excepted,
+                };
+                open.insert(Arc::new(listing), 0);
+            }
+        }
+        Ok(Roster {
+            overlay: overlay.to_owned(),
+            open,
+            unstored: VecDeque::new(),
+        })
+    }
+
+    /// Closes the loaded entries that have got no agent.
+    pub fn close_unused(&mut self, at_ms: u64) {
+        for (listing, _) in self.open.extract_if(.., |_, agents| *agents == 0) {
+            self.unstored
+                .push_back((listing, Change::Leave(at_ms / 1000)));
+        }
+    }
+
+    /// Moves an agent from the listings that it has to the `wanted` ones.
+    pub fn update(&mut self, listed: &mut Box<[Arc<Listing>]>, wanted: Vec<Listing>, at_ms: u64) {
+        if listed.iter().map(Arc::as_ref).eq(&wanted) {
+            return;
+        }
+
+        let entered = wanted.into_iter().map(|it| self.enter(it, at_ms)).collect();
+        for listing in std::mem::replace(listed, entered) {
+            self.leave(listing, at_ms);
+        }
+    }
+
+    fn enter(&mut self, listing: Listing, at_ms: u64) -> Arc<Listing> {
+        let shared = self.open.get_key_value(&listing).map(|it| it.0.clone());
+        let listing = shared.unwrap_or_else(|| {
+            let new = Arc::new(listing);
+            self.unstored
+                .push_back((new.clone(), Change::Enter(at_ms / 1000)));
+            new
+        });
+
+        *self.open.entry(listing.clone()).or_default() += 1;
+        listing
+    }
+
+    fn leave(&mut self, listing: Arc<Listing>, at_ms: u64) {
+        if let Some(agents) = self.open.get_mut(&listing).filter(|it| **it > 1) {
+            *agents -= 1;
+            return;
+        }
+        self.open.remove(&listing);
+        self.unstored
+            .push_back((listing, Change::Leave(at_ms.div_ceil(1000))));
+    }
+
+    pub fn has_unstored(&self) -> bool {
+        !self.unstored.is_empty()
+    }
+
+    /// Moves as many changes as fit into the batch.
+    pub fn store(&mut self, batch: &mut Batch<'_>) -> Result<(), Fatal> {
+        while !batch.is_full()
+            && let Some((listing, change)) = self.unstored.pop_front()
+        {
+            let empty = RosterEntry {
+                overlay: self.overlay.clone(),
+                name: listing.name.to_string(),
+                family: listing.family.to_string(),
+                excepted: listing.is_excepted,
+                ..RosterEntry::default()
+            };
+            batch.update_roster(empty, |entry| match change {
+                Change::Enter(at_s) => roster::enter(entry, at_s),
+                Change::Leave(at_s) => roster::leave(entry, at_s),
+            })?;
+        }
+        Ok(())
+    }
+}
