@@ -88,7 +88,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   const [saved] = await Promise.all([page.waitForEvent('download'), button(page, 'Download Certificate').click()])
   const certificate = await page.context().newPage()
   await certificate.setContent(await readFile(await saved.path(), 'utf8'))
-  for (const answer of [/^Covered/, 'Allowed', 'Approval', 'Watched', 'Leaked'])
+  for (const answer of [/^Covered/, 'Allowed', 'Approval', 'Counted', 'Leaked'])
     await expect(certificate.getByRole('term').filter({ hasText: answer })).toBeInViewport()
 
   await page.getByLabel('Period').selectOption('between dates')
@@ -119,4 +119,9 @@ test('a leak leads every page in red, and names its agent', async ({ page, serve
   await expect(page.getByRole('main').locator('[data-tone=ok]')).toHaveCount(0)
   await loadAxe(page)
   await expectAccessible(page, 'a leak')
+
+  await expect(card(page, 'Incidents')).toContainText('Matches left despite masking')
+  await act(page, 'Explain', { Explanation: '<b>SEC-7</b>' })
+  await expect(card(page, 'Incidents')).toContainText('<b>SEC-7</b>')
+  await expect(notice(page, 'bad')).toContainText(exposed)
 })

@@ -172,6 +172,7 @@ const SENTENCES: Record<Exclude<Kind, Kind.UNSPECIFIED>, (reason: Reason, status
   [Kind.LOSING_DATA]: (r) => capitalize(r.detail) || `Losing data at ${r.name || 'an exporter'}`,
   [Kind.BACKLOGGED]: (r) => capitalize(r.detail),
   [Kind.SOURCE_STOPPED]: (r) => capitalize(r.detail),
+  [Kind.NO_COUNTS]: (r) => `Its own metrics do not arrive, so nothing checks its records for overlay ${r.name}`,
 }
 
 /** The server's sentence stands in for a reason of a newer release, and for text that an older one stored. */

@@ -15,7 +15,7 @@ const NAMED_MAX = 3
 /** The certificate covers the whole fleet, so a team's role has none. */
 export function CertificateFiles({ overlay, period }: { overlay: string; period: Period }) {
   const load = (format: CertificateFormat) => () =>
-    exportPeriodCertificate({ overlay, format, withVerdict: true, ...period })
+    exportPeriodCertificate({ overlay, format, withVerdict: true, withAudit: true, ...period })
   return (
     useReadsFleet() && (
       <>

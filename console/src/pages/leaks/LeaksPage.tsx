@@ -32,13 +32,15 @@ import { Message } from '../../ui/Message'
 import { Empty, Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import { CertificateFiles, Gaps } from './Evidence'
+import { Incidents } from './Incidents'
 import { FirstOverlay, Outdated, StartMasking } from './LeakActions'
 import { LeakChart } from './LeakChart'
 import { PeriodFilter } from './PeriodFilter'
-import { AgentGaps, AGENTS_SHOWN, ExposedStarts, Scope, Verdict } from './Verdict'
+import { ExposedStarts, Scope, Verdict } from './Verdict'
 
 /** A longer period changes slowly, and costs more to read. */
 const SLOW_POLL_MS = 60_000
+const AGENTS_SHOWN = 5
 
 const familyLink = (family: string) => (family ? <FamilyLink name={family} /> : '–')
 
@@ -133,22 +135,17 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
   const { name, masks, verdict, period, history, families, sources, agents, unlisted } = leaks
   const isPresent = !asked.untilMs && !leaks.removed
   const leadsWithAgents = verdict?.protection === Protection.EXPOSED || verdict?.protection === Protection.UNKNOWN
-  const named = (
-    <>
-      {agents.length > 0 && (
-        <Card title="Agents that are not clean" flush>
-          <LongTable
-            label={`Agents of ${name}`}
-            rows={agents}
-            rowId={({ uid }) => uid}
-            columns={AGENT_COLUMNS}
-            step={AGENTS_SHOWN}
-          />
-          {unlisted > 0n && <p className="pager muted">Use a selector to see {plural(unlisted, 'more agent')}.</p>}
-        </Card>
-      )}
-      {verdict && <AgentGaps overlay={name} verdict={verdict} />}
-    </>
+  const named = agents.length > 0 && (
+    <Card title="Agents that are not clean" flush>
+      <LongTable
+        label={`Agents of ${name}`}
+        rows={agents}
+        rowId={({ uid }) => uid}
+        columns={AGENT_COLUMNS}
+        step={AGENTS_SHOWN}
+      />
+      {unlisted > 0n && <p className="pager muted">Use a selector to see {plural(unlisted, 'more agent')}.</p>}
+    </Card>
   )
   return (
     <>
@@ -158,6 +155,7 @@ function Overlay({ leaks, asked, isFiltered }: { leaks: OverlayLeaks; asked: Per
           {`Older counts are stored in longer steps, so this period begins at ${timestamp(period.fromMs)}. Choose a later start to leave out the time before masking.`}
         </Notice>
       )}
+      <Incidents overlay={name} incidents={verdict?.incidents ?? []} />
       {leadsWithAgents && named}
       {verdict && <ExposedStarts verdict={verdict} />}
       {isPresent && <Outdated name={name} reason={leaks.outdated} />}

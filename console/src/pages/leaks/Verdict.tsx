@@ -1,18 +1,16 @@
 import type { ReactNode } from 'react'
 import { Link } from 'react-router'
 import { FamilyLink } from '../../components/links'
-import type { AgentGap, LeakVerdict, OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
+import type { LeakVerdict, OverlayLeaks } from '../../gen/muster/v1/leaks_pb'
 import { capitalize, count, duration, plural, revision, timestamp, withTimes } from '../../model/format'
 import { describeAgents, headline, matchedShare } from '../../model/leaks'
-import { protectionStatus } from '../../model/status'
 import { paths } from '../../paths'
-import type { Column } from '../../ui/DataTable'
-import { LongTable } from '../../ui/LongTable'
 import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
 
-export const AGENTS_SHOWN = 5
+/** Rounded down, so that only the whole is 100%. */
+const agentTime = (share: number) => `${Math.floor(share * 10_000) / 100}% of agent time`
 
 export function Verdict({ leaks, action }: { leaks: OverlayLeaks; action: ReactNode }) {
   const { name, masks, patterns, verdict } = leaks
@@ -23,31 +21,6 @@ export function Verdict({ leaks, action }: { leaks: OverlayLeaks; action: ReactN
       {patterns.join(', ')}. {leaks.removed && <b>It has been removed, and no longer does. </b>}
       {verdict?.incomplete && <b>Incomplete: {withTimes(verdict.incomplete)}.</b>}
     </Notice>
-  )
-}
-
-const GAP_COLUMNS: Column<AgentGap>[] = [
-  { header: 'Agent', cell: ({ uid, name }) => <Link to={paths.agent(uid)}>{name || uid}</Link> },
-  { header: 'Family', cell: ({ family }) => (family ? <FamilyLink name={family} /> : '–') },
-  { header: 'Verdict', cell: ({ protection }) => protectionStatus(protection).label },
-  { header: 'First', cell: ({ fromMs }) => timestamp(fromMs) },
-  { header: 'Last', cell: ({ toMs }) => timestamp(toMs) },
-  { header: 'Detail', layout: 'wrap', cell: ({ detail }) => <Message text={capitalize(detail)} /> },
-]
-
-export function AgentGaps({ overlay, verdict: { agents } }: { overlay: string; verdict: LeakVerdict }) {
-  return (
-    agents.length > 0 && (
-      <Card title="Exposed or unknown time" flush>
-        <LongTable
-          label={`Exposed or unknown time of ${overlay}`}
-          rows={agents}
-          rowId={({ uid, family, protection, cause, fromMs }) => [uid, family, protection, cause, fromMs].join()}
-          columns={GAP_COLUMNS}
-          step={AGENTS_SHOWN}
-        />
-      </Card>
-    )
   )
 }
 
@@ -84,8 +57,9 @@ export function Scope({ leaks: { verdict, period, total, absent } }: { leaks: Ov
         facts={{
           ...notes,
           Agents: [describeAgents(total), absent > 0n && `${count(absent)} absent`].filter(Boolean).join(', '),
-          Watched:
-            `${Math.floor(period.watched * 10_000) / 100}% of agent time, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}` +
+          Protected: verdict?.protectedShare !== undefined && agentTime(verdict.protectedShare),
+          Counted:
+            `${agentTime(period.watched)}, from ${timestamp(period.fromMs)} to ${timestamp(period.toMs)}` +
             (pendingMs > 0n ? `; counts for the last ${duration(pendingMs)} are still to come` : ''),
           Records:
             total.matched > 0n &&

@@ -17,6 +17,8 @@ export const EVENTS = [
   EventType.POLICY_VIOLATED,
   EventType.DATA_LOST,
   EventType.SOURCE_STOPPED,
+  EventType.INCIDENT_STARTED,
+  EventType.INCIDENT_ENDED,
 ]
 
 export function AddWebhook({ onSecret }: { onSecret: (issued: Issued) => void }) {
