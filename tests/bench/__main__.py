@@ -44,7 +44,7 @@ OTHERS = [
     *(delivery.default_plan, connections.rebalance, fleet.fleet, wave.wave, addons.addons, changes.changes),
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
-    *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.evidence_flood),
+    *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
     *(balance.balance, durability.durability, updater.updater),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}

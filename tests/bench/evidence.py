@@ -5,11 +5,12 @@ import json
 import os
 import subprocess
 import time
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
 from . import authoring, load, manifests, readings, servers
-from .figures import ROUNDS, Figure, never, scaled
+from .figures import ROUNDS, Figure, never, ratios, scaled
 from .programs import Programs, run, wait_for
 from .sensitive import agents_with, overlay
 
@@ -21,6 +22,7 @@ MEASURED_S = max(EXPORT_S, scaled(120, least=4))
 FLEET = load.Fleet(authoring.FLEET.agents, EXPORT_S // 2, connections=1024, pods="minimal", registrations_per_s=600)
 # How long the Raft log keeps large entries.
 LOG_MINUTES = 35
+BASELINE = "a340e228"
 
 
 def mib(directory: Path) -> float:
@@ -72,6 +74,45 @@ def evidence_year(programs: Programs) -> Iterator[Figure]:
     statement = json.loads(file.read_text())["statement"]
     missing = [abs(leaked - found) for found in (statement["total"]["leaked"], len(statement["agents"]))]
     yield never(f"of {leaked:,} leaks, missing from the certificate", missing)
+
+
+def certificate_seconds(programs: Programs, generated: Path, *options: object) -> list[float]:
+    with servers.serve(programs, "30s", data=generated, tokens=False) as server:
+        server.cli(*START)
+        return [seconds(server, 0, "leaks", *options) for _ in range(ROUNDS)]
+
+
+def data_with(programs: Programs, text: str) -> Path:
+    with servers.serve(programs, "30s", tokens=False) as server:
+        server.apply(text)
+        return restored(server)
+
+
+def quarter(programs: Programs) -> Iterator[Figure]:
+    """A simulated quarter of 10,000 agents with daily faults: its verdict, its incidents and its certificate"""
+    data = data_with(programs, manifests.CANARY_FIRST + overlay("action: mask, native: ['*'], patterns: [email]"))
+    simulated = json.loads(run(programs.fleet, "quarter", scaled(10_000, least=100), data))
+    ordinary, exposed = simulated["ordinary"], simulated["exposed"]
+    print(ordinary["headline"])
+    yield never("ordinary quarters that are not protected", [int(not ordinary["is_protected"])])
+    yield never("incidents in the ordinary quarter", [ordinary["incidents"]])
+    yield Figure("percent of its agent time that was not counted", [100 * (1 - ordinary["counted"])])
+
+    file = programs.path("quarter.json")
+    since, until = (time.strftime("%F", time.gmtime(exposed[key] / 1000)) for key in ("since_ms", "until_ms"))
+    signed = certificate_seconds(programs, data, "--since", since, "--until", until, "--certificate", file)
+    audit = json.loads(file.read_text())["statement"]["audit"]
+    listed, planted = Counter(it["cause"] for it in audit["incidents"]), Counter(simulated["planted"])
+    yield never("of five planted exposures, missing from the certificate", [(planted - listed).total()])
+    yield never("other incidents in it", [(listed - planted).total()])
+    yield Figure("hosts and workloads that it names", [len(audit["covered"])])
+    yield Figure("certificate, signed, downloaded and verified, s", signed)
+
+    baseline = programs.with_server_of(BASELINE)
+    data = data_with(baseline, MANIFESTS)
+    run(programs.fleet, "year", scaled(1000, least=10), data)
+    year = certificate_seconds(baseline, data, "--since=365d", "--certificate", programs.path("year.json"))
+    yield Figure(f"against the certificate of evidence-year on {BASELINE}", ratios(signed, year), at_most=3)
 
 
 def prepare(server: servers.Muster) -> None:

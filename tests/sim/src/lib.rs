@@ -66,6 +66,7 @@ mod disk;
 mod ledger;
 mod network;
 mod peers;
+pub mod quarter;
 mod round_trips;
 mod store;
 mod types;

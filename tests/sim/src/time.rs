@@ -49,18 +49,25 @@ const BEGAN_MS: u64 = 1_700_000_000_000;
 
 /// Wall time, the same on all nodes.
 pub fn wall_ms() -> u64 {
-    BEGAN_MS + now_ms()
+    BEGAN_MS + SKIPPED_MS.get() + now_ms()
+}
+
+/// Moves the wall clock on without running any timer, so that months can pass.
+pub fn skip_ms(ms: u64) {
+    SKIPPED_MS.set(SKIPPED_MS.get() + ms);
 }
 
 thread_local! {
     static ENTROPY: RefCell<Chance> = RefCell::new(Chance::new(0));
     static BATCH: Cell<usize> = const { Cell::new(0) };
+    static SKIPPED_MS: Cell<u64> = const { Cell::new(0) };
 }
 
 /// Puts the server's code on this thread on virtual time, with random numbers from `seed`. Work that the server
 /// spreads over several passes takes `batch` agents in each.
 pub fn simulate(seed: u64, batch: usize) {
     BATCH.set(batch);
+    SKIPPED_MS.set(0);
     ENTROPY.set(Chance::new(!seed));
     partition::runtime::simulate(&Virtual);
 }

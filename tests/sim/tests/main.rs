@@ -7,6 +7,7 @@ mod faults;
 mod governance;
 mod incidents;
 mod many_rollouts;
+mod quarter;
 mod scenarios;
 #[path = "../../../crates/fleet/tests/seeds.rs"]
 mod seeds;

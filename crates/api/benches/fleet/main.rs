@@ -1,10 +1,11 @@
 //! What a large fleet costs the state cluster, on a real node: `tick` is one look of the controller at a rollout,
 //! `preview` a preview with grouped diffs, `query` pages and counts of agents, `search` a config search, `flows` the map.
-//! `year` generates stored evidence, and `revisions` a history. Each prints one JSON object; `scripts/bench` runs them.
+//! `year` and `quarter` generate stored evidence, and `revisions` a history. Each prints one JSON object; `scripts/bench` runs them.
 //!
-//! Usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR
+//! Usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|quarter|revisions COUNT DATA_DIR
 
 mod preview;
+mod quarter;
 mod query;
 mod revisions;
 mod search;
@@ -42,6 +43,9 @@ fn main() {
         Some("year") if words.len() == 3 => {
             runtime.block_on(year::run(words[2].as_ref(), number(1, 0)))
         }
+        Some("quarter") if words.len() == 3 => {
+            runtime.block_on(quarter::run(words[2].as_ref(), number(1, 0)))
+        }
         Some("revisions") if words.len() == 3 => {
             runtime.block_on(revisions::run(words[2].as_ref(), number(1, 0)))
         }
@@ -54,7 +58,7 @@ fn main() {
 
 fn usage() -> ! {
     eprintln!(
-        "usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|revisions COUNT DATA_DIR"
+        "usage: fleet tick|preview|query|search|flows AGENTS ROUNDS, or fleet year|quarter|revisions COUNT DATA_DIR"
     );
     std::process::exit(2);
 }
