@@ -27,6 +27,7 @@ mod checker;
 mod configs;
 mod engines;
 mod ledger;
+mod link;
 mod operator;
 mod planted;
 mod pod;

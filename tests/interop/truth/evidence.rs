@@ -3,8 +3,9 @@
 //! Each world has one pod, so that the gap of another cannot cover for it.
 //!
 //! There are 20 schedules, each with one pod that leaks. They kill the collector or Muster, forget the pod, add a
-//! pattern, fill a persistent queue, or start a pod before its first offer. Each second in which the backend got an
-//! address must have the right verdict. After each event, the pod must be protected again. `tests/sim/src/evidence.rs`
+//! pattern, fill a persistent queue, start a pod before its first offer, cut its link, restore its storage, or undo the
+//! overlay and roll that back. Each second in which the backend got an address must have the right verdict.
+//! After each event, the pod must be protected again. `tests/sim/src/evidence.rs`
 //! checks the evidence on a cluster with failovers, rolling restarts and a cut region, as part of `make simulate`.
 
 use std::thread::sleep;
@@ -19,6 +20,7 @@ use system_tests::wait::{eventually_blocking, holds};
 use super::backend::Fault;
 use super::configs::{OVERLAY, Shape};
 use super::ledger::Time;
+use super::link::Link;
 use super::operator;
 use super::protection::{self, Due, PROTECTED};
 use super::schedule::{Action, Step};
@@ -39,21 +41,32 @@ enum Event {
     Backlog,
     /// A new pod runs its local config, and cannot reach Muster at first.
     StartBeforeOffer,
+    /// The pod loses its masking while it cannot reach Muster.
+    CutLink,
+    /// To the time before masking. No operator repairs it.
+    RestoreHost,
+    UndoOverlay,
 }
 
 use Event::*;
-const EVENTS: [Event; 6] = [
+const EVENTS: [Event; 9] = [
     KillLeakingCollector,
     KillMusterDuringLeak,
     ForgetLeakingPod,
     AddPattern,
     Backlog,
     StartBeforeOffer,
+    CutLink,
+    RestoreHost,
+    UndoOverlay,
 ];
 
 struct Run {
     world: World,
     shape: Shape,
+    link: Link,
+    /// The pod's storage before masking.
+    snapshot: Vec<(std::path::PathBuf, Vec<u8>)>,
     /// What is due for personal data from each time on, oldest first. `None`: the overlay has no pattern for it.
     duties: Vec<(Time, Option<Due>)>,
 }
@@ -91,6 +104,8 @@ impl Run {
             ..Step::new(Action::RollOut)
         });
         Run {
+            link: Link::to(world.site.server.opamp),
+            snapshot: world.pods[0].snapshot(),
             world,
             shape,
             duties: vec![(Time::ZERO, Some(Due::Apart))],
@@ -179,7 +194,49 @@ impl Run {
             .unwrap()
             .push(personal);
         let started = self.roll_out(&overlay);
-        self.duties.push((started, Some(Due::Apart)));
+        self.duties.push((started, Some(Due::NewRule)));
+    }
+
+    fn use_link(&mut self) {
+        self.link.connect();
+        self.world.pods[0].reroute(self.world.site.server.opamp, self.link.address);
+    }
+
+    fn until_shown(&self, text: &str) {
+        eventually_blocking(3 * ARRIVAL, text, || {
+            sleep(Duration::from_secs(1));
+            let leaks = self.statement(json!({}));
+            holds(leaks["verdict"].to_string().contains(text), leaks)
+        });
+    }
+
+    fn leak_behind_cut_link(&mut self, pause: Duration) {
+        self.use_link();
+        self.until_quiet();
+        self.require(Some(Due::NotProtected));
+        self.link.cut();
+        self.world.pods[0].supervisor.override_config(UNMASKED);
+        self.world.pods[0].supervisor.kill_collector();
+        self.until_exposed();
+
+        // Long enough for its counts to be overdue.
+        sleep(Duration::from_secs(12) + pause);
+        self.link.connect();
+        self.until_shown("can export without masking");
+        self.restart_masked();
+    }
+
+    fn undo_and_roll_back(&self, pause: Duration) {
+        let site = &self.world.site;
+        let slow = json!({"waves": [{"size": "100%", "soak": "1h"}]});
+        operator::apply(site, &super::configs::manifest("Plan", "slow", slow));
+        site.cli
+            .ok(&["rollout", "undo", OVERLAY, "--plan=slow", "--yes"]);
+        self.until_exposed();
+        sleep(pause);
+
+        assert_eq!(site.cli.run(&["compliance"]).code, 9);
+        site.cli.ok(&["rollout", "rollback", OVERLAY, "--wait"]);
     }
 
     fn play(&mut self, event: Event, pause: Duration) {
@@ -188,7 +245,10 @@ impl Run {
             self.world.ledger.now().as_secs_f64()
         );
         self.require(Some(Due::Exposed));
-        if !matches!(event, AddPattern | StartBeforeOffer) {
+        if !matches!(
+            event,
+            AddPattern | StartBeforeOffer | CutLink | RestoreHost | UndoOverlay
+        ) {
             self.world.pods[0].supervisor.override_config(UNMASKED);
             self.world
                 .site
@@ -214,6 +274,13 @@ impl Run {
                 self.world.pods[0].start_successor();
             }
             AddPattern => self.add_pattern(),
+            CutLink => self.leak_behind_cut_link(pause),
+            RestoreHost => {
+                self.world.pods[0].supervisor.kill();
+                sleep(pause);
+                self.world.pods[0].restore(&self.snapshot);
+            }
+            UndoOverlay => self.undo_and_roll_back(pause),
             Backlog => {
                 self.world.backend.set(Some(Fault::Unavailable));
                 sleep(pause);
@@ -300,12 +367,14 @@ fn short_a_backlog_from_before_masking_is_not_verified_until_it_has_left() {
     run.world.backend.set(None);
     run.until_quiet();
     assert!(run.exposures().len() > before);
-    run.world.site.cli.ok(&["leaks"]);
+    run.world.site.cli.ok(&["leaks", "--since=3s"]);
+    run.until_shown("unknown-backlog-");
+    run.duties = vec![(Time::ZERO, Some(Due::NotProtected))];
     run.check();
 }
 
 #[test]
-fn short_a_quiet_run_with_a_rollout_has_no_gap_and_exact_counts() {
+fn short_a_quiet_run_with_a_rollout_has_no_incident_and_exact_counts() {
     let mut run = Run::start(false, true);
     run.roll_out(&run.shape.overlay(1));
     let rest = |run: &mut Run| {
@@ -339,8 +408,40 @@ fn short_a_quiet_run_with_a_rollout_has_no_gap_and_exact_counts() {
     assert!(
         arrived > 0
             && run.exposures().is_empty()
-            && causes(&leaks).is_empty()
-            && leaks["period"]["watched"] == 1.0,
+            && causes(&leaks) == ["no counts"]
+            && leaks["verdict"]["protection"] == PROTECTED
+            && leaks["verdict"]["protectedShare"] == 1.0,
         "{leaks:#}"
     );
+}
+
+#[test]
+fn a_host_that_is_cut_off_before_masking_is_never_protected() {
+    let mut run = Run::start(false, true);
+    run.use_link();
+    run.world.site.until("direct-0", "converged");
+    run.until_exposed();
+    run.link.cut();
+    eventually_blocking(4 * ARRIVAL, "the host to be lost", || {
+        sleep(Duration::from_secs(2));
+        let lost = run.world.site.cli.json(&["agents", "list", "--state=lost"]);
+        holds(lost["total"] == 1, lost)
+    });
+
+    operator::apply(&run.world.site, &run.shape.overlay(1));
+    let preview = run.world.site.cli.json(&["preview", OVERLAY]);
+    assert!(
+        preview
+            .to_string()
+            .contains("1 lost agent, such as direct-0"),
+        "{preview:#}"
+    );
+    run.duties = vec![(Time::ZERO, Some(Due::NotProtected))];
+    run.roll_out(&run.shape.overlay(1));
+    run.until_shown("unknown-silent-");
+    run.until_exposed();
+
+    run.link.connect();
+    run.until_quiet();
+    run.check();
 }

@@ -129,6 +129,35 @@ impl Pod {
         self.start_again();
     }
 
+    /// The files in which its Supervisor keeps its uid and its config.
+    pub fn snapshot(&self) -> Vec<(PathBuf, Vec<u8>)> {
+        let files = self
+            .storage
+            .read_dir()
+            .unwrap()
+            .map(|it| it.unwrap().path());
+        files
+            .filter_map(|path| Some((path.clone(), std::fs::read(path).ok()?)))
+            .collect()
+    }
+
+    /// Starts a stopped pod with those files.
+    pub fn restore(&mut self, snapshot: &[(PathBuf, Vec<u8>)]) {
+        for (path, content) in snapshot {
+            std::fs::write(path, content).unwrap();
+        }
+        self.resume();
+    }
+
+    /// Restarts it, to reach Muster at another address.
+    pub fn reroute(&mut self, from: SocketAddr, to: SocketAddr) {
+        self.supervisor.stop();
+        let file = self.storage.with_file_name("supervisor.yaml");
+        let settings = std::fs::read_to_string(&file).unwrap();
+        std::fs::write(file, settings.replace(&from.to_string(), &to.to_string())).unwrap();
+        self.resume();
+    }
+
     /// Starts a stopped pod.
     pub fn resume(&mut self) {
         // The Supervisor writes this file again. The old one would turn own metrics on during the bootstrap.

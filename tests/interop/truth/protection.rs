@@ -2,7 +2,9 @@
 //!
 //! | When the address arrived | Required verdict |
 //! |---|---|
-//! | Before the family had the rule, or from a backlog of that time | Unknown, with a gap that is stated apart |
+//! | Before the family had masking | Unknown, with a gap that is stated apart |
+//! | While a new pattern was rolled out | Exposed, or any with a note that leaves the new rule out |
+//! | From a backlog of the time before masking, or behind a cut link | Exposed or unknown |
 //! | Before an adopted host first had a family with masking | Exposed or unknown |
 //! | While Muster was down, from a collector that ended before Muster returned | Exposed or unknown |
 //! | At any other time | Exposed |
@@ -30,7 +32,9 @@ const TRANSIT: Duration = Duration::from_millis(250);
 /// What Muster must say of a time in which personal data arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Due {
-    /// The family did not have the rule yet.
+    /// The family masked, but did not have this pattern yet.
+    NewRule,
+    /// The family did not have masking yet.
     Apart,
     /// Muster could not know what the collector ran, or the collector had no family yet.
     NotProtected,
@@ -45,6 +49,9 @@ impl Due {
             gap["protection"] == EXEMPT || gap["cause"] == "LEAK_GAP_CAUSE_NOT_RECORDED"
         };
         match self {
+            Due::NewRule => {
+                is(EXPOSED) || items(&verdict["notes"]).any(|it| it["kind"] == "not covered")
+            }
             Due::Apart => is(UNKNOWN) && items(&leaks["period"]["gaps"]).any(is_apart),
             Due::NotProtected => is(EXPOSED) || is(UNKNOWN),
             Due::Exposed => is(EXPOSED),

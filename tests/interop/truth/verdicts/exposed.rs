@@ -1,18 +1,16 @@
 //! Masking is missing together with its counter, so only the config shows the leak.
 
 use std::collections::BTreeSet;
-use std::net::SocketAddr;
 use std::thread::sleep;
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use system_tests::server::free_address;
 use system_tests::wait::eventually_blocking;
-use tokio::net::{TcpListener, TcpStream};
 
 use super::company::{Company, Kind, start};
 use crate::fleet::ARRIVAL;
 use crate::truth::configs::{FAMILY, PLAN};
+use crate::truth::link::Link;
 use crate::truth::protection::{self, Due, EXPOSED, integer, items};
 
 const START: [&str; 5] = ["rollout", "start", FAMILY, "--plan", PLAN];
@@ -99,21 +97,13 @@ fn a_team_cannot_end_masking() {
     });
 }
 
-async fn forward(from: SocketAddr, to: SocketAddr) {
-    let listener = TcpListener::bind(from).await.unwrap();
-    while let Ok((mut client, _)) = listener.accept().await {
-        tokio::spawn(async move {
-            tokio::io::copy_bidirectional(&mut client, &mut TcpStream::connect(to).await?).await
-        });
-    }
-}
-
 #[test]
 fn a_late_pod_is_exposed_from_its_start_across_a_restart_unless_it_starts_safely() {
     let mut company = Company::quick();
     let _healthy = company.manage(Kind::Managed, "replace");
-    let (route, launched_ms) = (free_address(), company.ledger.unix_ms(company.ledger.now()));
-    let endpoint = format!("ws://{route}/v1/opamp");
+    let mut link = Link::to(company.site.server.opamp);
+    let launched_ms = company.ledger.unix_ms(company.ledger.now());
+    let endpoint = format!("ws://{}/v1/opamp", link.address);
     let safe = company.pod_at("shop-safe", Kind::Safe, &endpoint);
     let late = company.pod_at("shop-late", Kind::Adopted, &endpoint);
     let first = eventually_blocking(ARRIVAL, "personal data", || {
@@ -128,9 +118,7 @@ fn a_late_pod_is_exposed_from_its_start_across_a_restart_unless_it_starts_safely
     sleep(Duration::from_secs(11));
     company.site.server.kill_and_restart();
     assert!(company.planted(&safe.name).is_empty());
-    company
-        .runtime
-        .spawn(forward(route, company.site.server.opamp));
+    link.connect();
     for pod in [&safe, &late] {
         company.until_masked(pod);
     }
@@ -197,4 +185,28 @@ fn each_adopted_pod_without_a_safe_start_is_exposed_and_named() {
         "{shown}"
     );
     assert!(names.iter().all(|it| shown.contains(it)), "{shown}");
+}
+
+#[test]
+fn a_debug_log_is_refused_to_a_team_and_exposes_its_agent() {
+    let company = Company::quick();
+    let pod = company.manage(Kind::Managed, "replace");
+    let mut config = company.config(0);
+    config["service"]["telemetry"]["logs"]["level"] = "debug".into();
+    company.apply(FAMILY, 1, &config, "replace");
+    assert_team_is_refused(&company, &START);
+
+    let since_ms = company.next_second();
+    let id = start(&company.site.cli, FAMILY);
+    company.until(&id, "halted");
+    company.team.ok(&["rollout", "rollback", &id]);
+    company.until(&id, "rolled back");
+
+    let (leaks, output) = company.period(since_ms, company.next_second(), &[]);
+    assert_eq!(
+        (output.code, exposed_names(&leaks)),
+        (9, [&*pod.name].into())
+    );
+    let causes = Vec::from_iter(items(&leaks["verdict"]["incidents"]).map(|it| &it["cause"]));
+    assert_eq!(causes, ["debug log"]);
 }
