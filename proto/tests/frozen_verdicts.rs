@@ -10,6 +10,7 @@ fn first_configs_and_tolerances_are_frozen() {
         masked: vec!["b".into()],
         started_ms: 1,
         offered_ms: 2,
+        counters: vec![],
     };
     let agent = store::Agent {
         first_config: Some(first),

@@ -148,8 +148,8 @@ async fn plant(company: &mut Company, cause: &str, snapshot: &host::Storage) {
             company.pass(MINUTE_MS).await;
         }
         "restored host" => {
+            // A longer absence would also be listed, as unknown.
             company.stop(1).await;
-            company.pass(10 * MINUTE_MS).await;
             company.hosts[1].storage = snapshot.clone();
             company.hosts[1].boot();
             company.settle(&[1]).await;

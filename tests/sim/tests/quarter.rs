@@ -133,7 +133,7 @@ fn a_host_that_was_lost_before_masking_is_unknown_until_it_is_replaced() {
         let leaks = company.leaks(since_ms);
         assert_eq!(
             leaks.verdict.headline,
-            "Unknown: 1 collector went silent without masking"
+            "Unknown: 1 lost collector may still run without this masking"
         );
         assert_eq!(incidents(&leaks), ["Unknown silent: host-20 …"]);
 
@@ -224,5 +224,62 @@ fn a_source_that_the_engine_cannot_read_is_named_beside_the_verdict() {
             notes.contains("on 1 collector") && notes.contains("convert_message_bytes: true"),
             "{notes}"
         );
+    });
+}
+
+#[test]
+fn a_host_that_is_restored_to_weaker_rules_is_unknown_since_it_was_last_heard() {
+    for departure in ["goodbye", "lost", "not yet lost"] {
+        run(7, 0, async |company| {
+            company
+                .apply(&MANIFESTS.replace("[email]", "[email], allow: {keys: [sender]}"))
+                .await;
+            company.mask().await;
+            let snapshot = company.hosts[4].storage.clone();
+            company.apply(MANIFESTS).await;
+            let since_ms = masked(company).await;
+
+            match departure {
+                "goodbye" => company.stop(4).await,
+                "lost" => company.lose(4).await,
+                _ => company.hosts[4].is_reachable = false,
+            }
+            company.pass(MINUTE_MS).await;
+            company.hosts[4].storage = snapshot;
+            company.hosts[4].boot();
+            company.settle(&[4]).await;
+            company.pass(MINUTE_MS).await;
+
+            let expected = [
+                "Unknown returned unmasked: host-4",
+                "Exposed restored host: host-4",
+            ];
+            assert_eq!(incidents(&company.leaks(since_ms)), expected, "{departure}");
+        });
+    }
+}
+
+#[test]
+fn time_that_turns_out_exposed_leaves_the_protected_share() {
+    run(8, 0, async |company| {
+        let since_ms = masked(company).await + 1_000;
+        company.hosts[5].is_reachable = false;
+        company.hosts[5].edit_local_file(LOCAL_PIPELINE);
+        company.pass(MINUTE_MS).await;
+        company.lose(5).await;
+        company.pass(MINUTE_MS).await;
+        company.hosts[5].is_reachable = true;
+        company.settle(&[5]).await;
+
+        let request = Request {
+            since_ms,
+            family: "app-5".into(),
+            ..Request::default()
+        };
+        let documents = company.cx.control.read().clone();
+        let verdict = control::leaks::of(&company.cx, &documents, "pii", &request)
+            .unwrap()
+            .verdict;
+        assert!(verdict.protected_share.unwrap() < 0.02, "{verdict:?}");
     });
 }

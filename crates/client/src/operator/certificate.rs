@@ -59,7 +59,7 @@ pub struct VerifyArgs {
     /// Write the verified certificate to this file as a page
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
-    /// Show when a period's certificate covers this host, node, workload or pod. Exits with 3 if it does not
+    /// Show when a period's certificate covers this host, node, workload or pod. Exits with 3 if it does not, and with 10 if it cannot tell
     #[arg(long, value_name = "NAME")]
     host: Option<String>,
 }
@@ -254,14 +254,19 @@ fn show_covered(statement: &period::Statement, name: &str, out: Output) -> Resul
 
     let found = audit.find(name);
     if found.is_empty() {
-        let what = format!(
-            "the certificate is intact, and does not cover {}",
-            clean(name)
-        );
-        let failure = Failure::new(Code::NotFound, what);
+        let name = clean(name);
         return Err(match audit.covered_incomplete.as_str() {
-            "" => failure,
-            why => failure.hint(format!("its list is incomplete: {}", clean(why))),
+            "" => Failure::new(
+                Code::NotFound,
+                format!("the certificate is intact, and does not cover {name}"),
+            ),
+            why => Failure::new(
+                Code::Partial,
+                format!(
+                    "the certificate is intact, but cannot tell whether it covers {name}: {}",
+                    clean(why)
+                ),
+            ),
         });
     }
     out.show(&found, |it, style| render::covered(statement, it, style))

@@ -176,7 +176,7 @@ pub fn period(statement: &period::Statement, style: &Style) -> String {
     )
 }
 
-/// The entries of one host or workload, under the verdict of the whole period.
+/// The entries of one host or workload, and then the verdict of the whole period.
 pub fn covered(
     statement: &period::Statement,
     found: &[&period::audit::Covered],
@@ -191,9 +191,9 @@ pub fn covered(
         ]
     });
     format!(
-        "{}\n\n{}",
+        "{}\nFor the whole period and scope:\n{}\n",
+        table(&["NAME", "FAMILY", "COVERED", "RESULT"], rows),
         headline(statement.shown_as(), &statement.headline, style),
-        table(&["NAME", "FAMILY", "COVERED", "RESULT"], rows)
     )
 }
 

@@ -45,6 +45,9 @@ pub struct Counts {
     /// Agent time under a config that masks, without counts.
     #[serde(default)]
     pub(super) uncounted_ms: u64,
+    /// The part of that, or of `masked_ms`, which turned out not to be protected.
+    #[serde(default)]
+    pub(super) retracted_ms: u64,
     /// By the number of their cause.
     #[serde(default)]
     pub(super) gaps: BTreeMap<u32, Extent>,
@@ -158,6 +161,7 @@ impl Counts {
         self.watched_ms += other.watched_ms;
         self.masked_ms += other.masked_ms;
         self.uncounted_ms += other.uncounted_ms;
+        self.retracted_ms += other.retracted_ms;
         self.unreadable += other.unreadable;
         self.widen(other.period, other.sample_percent);
         self.last_from_s = self.last_from_s.max(other.last_from_s);

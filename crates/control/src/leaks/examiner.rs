@@ -3,7 +3,7 @@
 use fleet::protection::{
     AgentVerdict, Agreement, Compliance, Counter, Masking, Protection, has_counter,
 };
-use otelconfig::gaps::{Demand, Verdict};
+use otelconfig::gaps::{Cause, Demand, Verdict};
 use otelconfig::overlay::Overlay;
 use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::exits::Exits;
@@ -20,7 +20,8 @@ const OVERLAY: usize = 0;
 const PATTERNS: usize = 1;
 pub(super) const OWN_METRICS: usize = 2;
 const SUFFICIENT: usize = 3;
-const COUNTERS: usize = 4;
+const WEAKER: usize = 4;
+const COUNTERS: usize = 5;
 
 #[derive(Clone, Copy)]
 pub(super) struct Examiner<'a> {
@@ -30,6 +31,8 @@ pub(super) struct Examiner<'a> {
     pub forms: &'a [Overlay],
     /// The counters of those versions, the newest last.
     pub expected: &'a [u32],
+    /// Every counter that the overlay has had.
+    pub history: &'a Counters,
 }
 
 pub(super) struct Examined<'a> {
@@ -63,25 +66,26 @@ impl<'a> Examiner<'a> {
         self.counters().take(1).flat_map(Sensitive::names)
     }
 
-    /// `all` has every counter of the overlay's history.
-    pub fn demands(self, all: &Counters) -> Vec<Demand> {
-        let is_sufficient = |it: &&Sensitive| {
-            it.masks
+    /// The counters of the versions that mask all that the stable one does, and those of the others.
+    fn sufficient_and_weaker(self) -> (Vec<u32>, Vec<u32>) {
+        self.history.keys().partition(|counter| {
+            let version = &self.history[counter];
+            version.masks
                 && self
                     .counters()
                     .take(1)
-                    .all(|stable| it.finds_all_of(stable))
-        };
+                    .all(|stable| version.finds_all_of(stable))
+        })
+    }
+
+    pub fn demands(self) -> Vec<Demand> {
+        let (sufficient, weaker) = self.sufficient_and_weaker();
         let general = [
             self.scope.checks[0].demand.clone(),
             Demand::Masks(self.patterns().map(str::to_owned).collect()),
             Demand::OwnMetrics,
-            Demand::AnyCounter(
-                all.values()
-                    .filter(is_sufficient)
-                    .map(|it| it.counter)
-                    .collect(),
-            ),
+            Demand::AnyCounter(sufficient),
+            Demand::AnyCounter(weaker),
         ];
         general
             .into_iter()
@@ -115,12 +119,12 @@ impl<'a> Examiner<'a> {
                 masks: it.masks,
                 is_older: self.is_older(it),
             }),
-            has_patterns: verdicts[PATTERNS].is_met(),
+            has_patterns: verdicts[PATTERNS].is_met() && !verdicts[WEAKER].is_met(),
             is_sufficient: verdicts[SUFFICIENT].is_met() && !has_drifted(row),
         };
         let gap = match verdicts[OVERLAY] {
             Verdict::DebugLog => Gap::DebugLog,
-            _ if is_joining(agent, row) => Gap::Starting,
+            _ if is_joining(agent, row, &compliance) => Gap::Starting,
             _ => Gap::NoOverlay,
         };
 
@@ -177,7 +181,15 @@ impl<'a> Examiner<'a> {
             pipelines: it.pipelines.clone(),
             masked: it.masked.clone(),
         });
-        let config = exits.map_or_else(Verdict::unreported, |it| it.verdict(self.patterns()));
+        let mut config = exits.map_or_else(Verdict::unreported, |it| it.verdict(self.patterns()));
+
+        let (_, weaker) = self.sufficient_and_weaker();
+        let is_outdated =
+            |counter: &u32| weaker.contains(counter) && !self.expected.contains(counter);
+        if config.is_met() && ran.is_some_and(|it| it.counters.iter().any(is_outdated)) {
+            config = Verdict::Broken(vec!["it has a version that finds less".to_owned()]);
+        }
+
         let masking = Masking {
             is_due: agent.is_masking_due(0),
             has_patterns: config.is_met(),
@@ -201,8 +213,9 @@ pub(super) fn uncounted(verdicts: &[Verdict]) -> &str {
 }
 
 /// Whether it is about to get its family's stable revision as its first config.
-fn is_joining(agent: &Agent<'_>, row: &Row) -> bool {
-    !agent.owner.family.is_empty()
+fn is_joining(agent: &Agent<'_>, row: &Row, compliance: &Compliance) -> bool {
+    !matches!(compliance, Compliance::Lacks(Cause::Pinned, _))
+        && !agent.owner.family.is_empty()
         && agent.owner.lacks.is_none()
         && row
             .delivery

@@ -172,7 +172,9 @@ fn add_gap(report: &mut Report, families: &mut Families, row: &LeakRow, extent: 
     let protection = Protection::of_stored(row.gap, row.counter);
     let times = [extent.from_s, extent.to_s];
 
-    if row.family == rows::ANY && protection == Protection::OutOfScope {
+    if row.gap == Gap::Retracted as u32 {
+        families.get(&row.family).retracted_ms += extent.agent_ms;
+    } else if row.family == rows::ANY && protection == Protection::OutOfScope {
         report.add_outage(times);
     } else if row.family == rows::ANY || row.gap == Gap::NotSelected as u32 {
         report.add_gap(row.gap, protection, extent);

@@ -162,7 +162,10 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
         tolerance_ppm: leaks.overlay.tolerance_ppm,
         is_recent: request.is_recent(),
         ends_uncovered: false,
-        collectors: collectors.all.max(total.agents(|_| true)),
+        collectors: collectors
+            .all
+            .max(collectors.exposed)
+            .max(total.agents(|_| true)),
         examined: if leaks.masks() {
             examined.saturating_sub(matched)
         } else {
@@ -186,7 +189,7 @@ fn summary(leaks: &Leaks, total: &Counts, request: &Request) -> Summary {
         uncounted_now: total.agents(|it| matches!(it, Status::Uncounted | Status::Blind)),
         counting_now: collectors.counting_now,
         has_exceptions: total.agents(|it| it == Status::Excepted) > 0,
-        protected_ms: total.masked_ms + total.uncounted_ms,
+        protected_ms: (total.masked_ms + total.uncounted_ms).saturating_sub(total.retracted_ms),
         patterns: leaks.patterns(),
         pending_from_s: match request.until_ms != 0
             && !request.ends_now

@@ -284,7 +284,7 @@ fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
         warning(
             FindingKind::Overlay,
             "",
-            format!("it stops masking {}", lost.join(", ")),
+            format!("it stops masking {}; agents that lose a pattern count as exposed until the rollout completes", lost.join(", ")),
         )
     })
 }
@@ -401,7 +401,7 @@ fn lost_agents(
     let example = lost.iter().map(|it| it.name()).min()?;
 
     let message = format!(
-        "it cannot reach {}, such as {}, so the verdict would be unknown: reconnect them, or first declare them gone with `muster agents forget`",
+        "it cannot reach {}, such as {}, so the verdict would be unknown: first run `muster agents forget` for any that is gone",
         plural(lost.len() as u64, "lost agent"),
         crate::survey::short(&example)
     );

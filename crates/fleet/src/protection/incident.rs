@@ -22,8 +22,8 @@ const OF_KIND_MAX: usize = 50;
 const CAUSES: [(Cause, &str, &str); 11] = [
     (Cause::Leaking, "matches left despite masking", "fix the source that sends them, or use the native engine"),
     (Cause::Unassigned, "agents ran a config that no family manages", "add them to a family, or accept an exception"),
-    (Cause::Pinned, "agents were pinned to a revision without the overlay", "remove the pin"),
-    (Cause::Skipped, "a family's config lacked the stable overlay", "roll the stable overlay out to the family"),
+    (Cause::Pinned, "agents were pinned to a revision without the stable overlay", "remove the pin"),
+    (Cause::Skipped, "a family's config lacked the stable overlay", "finish or roll back the overlay's open rollout, or else start its stable revision again"),
     (Cause::FamilyConfig, "a family's own config let records past the overlay", "roll the family back"),
     (Cause::MissingComponent, "collectors lacked a component that the overlay needs", "upgrade them"),
     (Cause::NotApplied, "agents had not applied their family's config", "see why with `muster compliance`"),

@@ -240,8 +240,8 @@ impl Summary {
 
     fn a_config_is_unknown_now(&self, _: Clock) -> Option<String> {
         if self.silent_now > 0 {
-            let collectors = plural(self.silent_now, "collector");
-            return Some(format!("{collectors} went silent without masking"));
+            let collectors = plural(self.silent_now, "lost collector");
+            return Some(format!("{collectors} may still run without this masking"));
         }
         not_verified(self.unknown_now)
     }

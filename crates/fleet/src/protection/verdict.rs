@@ -26,7 +26,7 @@ pub struct Masking {
     /// The overlay masks, and has reached the agent's family.
     pub is_due: bool,
     pub counter: Option<Counter>,
-    /// Some processor masks patterns with the overlay's names on every path.
+    /// Every path masks patterns with the overlay's names, and no counter shows that their rules are weaker.
     pub has_patterns: bool,
     /// It is from a version that masks all that the stable one does.
     pub is_sufficient: bool,

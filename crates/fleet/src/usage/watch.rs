@@ -18,6 +18,8 @@ const LATE_MS: u64 = 2_000;
 const BRIEF_MS_MAX: u64 = 600_000;
 /// How long a returning agent can take to report its config.
 const REPORT_MS: u64 = 30_000;
+/// A silence that is as short as a restart belongs to the exposure that follows it.
+const RESTART_MS: u64 = 10_000;
 
 /// A part of an agent's time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -190,7 +192,7 @@ impl Watch {
             None if is_worse && self.gone_ms == u64::MAX => None,
             Some(started_ms) if is_worse => {
                 let is_incident = verdict.is_some_and(|it| it.protection.is_incident());
-                self.reopen(started_ms.max(self.heard_ms).min(now_ms), is_incident)
+                self.reopen(started_ms.min(now_ms), is_incident, now_ms)
             }
             Some(started_ms) if self.verdict.is_none() => {
                 self.close_uncounted(started_ms.min(now_ms))
@@ -208,39 +210,46 @@ impl Watch {
     }
 
     /// Takes back the time since a config without masking began. If the agent was silent before, another can have run then.
-    fn reopen(&mut self, started_ms: u64, is_incident: bool) -> Option<Stretch> {
-        if is_incident && self.heard_ms < self.returned_ms {
-            self.until_ms = self.heard_ms;
-            return self.close(
-                started_ms,
-                Protection::Unknown.because(Gap::ReturnedUnmasked),
-            );
+    fn reopen(&mut self, mut started_ms: u64, is_incident: bool, now_ms: u64) -> Option<Stretch> {
+        if !is_incident || self.heard_ms >= self.returned_ms {
+            self.until_ms = self.until_ms.min(started_ms.max(self.heard_ms));
+            return None;
         }
-        self.until_ms = self.until_ms.min(started_ms);
-        None
+
+        // A collector reports its config before its start, so this can be the start of the one before.
+        if started_ms <= self.heard_ms {
+            started_ms = now_ms.saturating_sub(RESTART_MS);
+        }
+        self.until_ms = self.heard_ms;
+        if started_ms <= self.heard_ms + RESTART_MS {
+            return None;
+        }
+        self.close(
+            started_ms,
+            Protection::Unknown.because(Gap::ReturnedUnmasked),
+        )
     }
 
     /// Ends its time. It was last heard from `silent_ms` before.
     pub fn disconnect(&mut self, at_ms: u64, silent_ms: u64) {
         if self.gone_ms == u64::MAX {
             self.gone_ms = at_ms + GOODBYE_MS;
-            self.heard_ms = self.heard_ms.min(at_ms.saturating_sub(silent_ms));
+            self.heard_ms = at_ms.saturating_sub(silent_ms);
             self.changed_ms = self.changed_ms.max(self.gone_ms);
         }
     }
 
-    /// Continues its time. Its collector may have run all the while, unless it is known to have been off until `off_until_ms`.
+    /// Continues its time. Its collector may have run all the while, unless it is taken to have been off until `off_until_ms`.
     pub fn connect(&mut self, off_until_ms: Option<u64>, now_ms: u64) {
-        if std::mem::replace(&mut self.gone_ms, u64::MAX) == u64::MAX {
-            return;
+        if std::mem::replace(&mut self.gone_ms, u64::MAX) != u64::MAX {
+            self.until_ms = self.until_ms.max(off_until_ms.unwrap_or(0));
+            self.note_return(now_ms);
         }
+    }
 
+    /// It has been away, even if too briefly to be lost.
+    pub fn note_return(&mut self, now_ms: u64) {
         self.returned_ms = now_ms;
-        if let Some(started_ms) = off_until_ms {
-            self.until_ms = self.until_ms.max(started_ms);
-            self.heard_ms = self.until_ms;
-            self.returned_ms = self.until_ms;
-        }
     }
 
     /// Closes the time that no export will cover.

@@ -67,6 +67,16 @@ impl Exits {
     }
 }
 
+/// The counters that a config defines. Each belongs to one version of one overlay.
+pub fn counters(config: &Value) -> Vec<u32> {
+    let counter = |id: &str| {
+        let counter = u32::from_str_radix(id.rsplit('.').next()?, 16).ok()?;
+        (id == branch::entry(counter)).then_some(counter)
+    };
+    let ids = Config::of(config).defined(Kind::Connector);
+    ids.filter_map(counter).take(NAMES_MAX).collect()
+}
+
 /// At the debug level, processors write each record to the collector's own log before it is masked.
 pub fn has_debug_log(config: &Value) -> bool {
     let level = config.at(&LOG_LEVEL).and_then(Value::as_str);

@@ -21,6 +21,8 @@ pub enum Gap {
     ReturnedUnmasked = 15,
     DebugLog = 16,
     RestoredHost = 17,
+    /// Never shown: time that was stored as protected, and has since been stored again with another verdict.
+    Retracted = 18,
 }
 
 /// Each cause with its name and its meaning. Certificates carry the names, so they must not change.
@@ -39,7 +41,7 @@ const WORDS: [(Gap, &str, &str); 17] = [
     (Gap::Pending, "pending", "the counts had not all arrived yet"),
     (Gap::NotSelected, "not selected", "agents ran in a family or a role that the overlay does not select"),
     (Gap::Restored, "restored", "a restore from a backup lost the evidence"),
-    (Gap::Silent, "silent", "agents were lost, and their last config did not mask"),
+    (Gap::Silent, "silent", "agents were lost, and their last config lacked some or all of the masking"),
     (Gap::ReturnedUnmasked, "returned unmasked", "agents were silent, and returned with a config that does not mask"),
     (Gap::DebugLog, "debug log", "collectors could write unmasked records to their own debug log"),
     (Gap::RestoredHost, "restored host", "agents started with an earlier config, as after the restore of a host"),

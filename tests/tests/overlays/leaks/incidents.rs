@@ -156,3 +156,19 @@ async fn an_agent_without_counts_has_a_condition_and_stays_protected() {
     )
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pin_to_weaker_rules_is_one_exposure() {
+    let scene = scene(&[]).await;
+    for patterns in ["[email], allow: {keys: [sender]}", "[email]"] {
+        scene.apply(&sensitive("mask", "").replace("[email]", patterns));
+        complete(&scene, SENSITIVE).await;
+    }
+    scene.cli.ok(&words(
+        "pin set old --family web --agent agent-000001 --revision 2 --reason test --for 1h",
+    ));
+    until(&scene, "leaks", "exposed-pinned-").await;
+
+    let incidents = report(&scene, "")["verdict"]["incidents"].take();
+    assert_eq!(incidents.as_array().unwrap().len(), 1, "{incidents:#}");
+}

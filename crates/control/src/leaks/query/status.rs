@@ -41,9 +41,10 @@ impl Reader<'_> {
         let examiner = Examiner {
             scope,
             forms: versions,
+            history: &self.counters,
             expected,
         };
-        let (snapshot, demands) = (self.partition.snapshot(), examiner.demands(&self.counters));
+        let (snapshot, demands) = (self.partition.snapshot(), examiner.demands());
         let is_wanted =
             |row: &Row| !row.alias && request.selector.as_ref().is_none_or(|it| it.matches(row));
         Judge::new(demands.iter().collect()).scan(

@@ -129,7 +129,7 @@ impl Rules {
     /// What effective configs are judged by, with its digest.
     pub fn demands(&self) -> &(Arc<[Demand]>, Digest) {
         self.demands.get_or_init(|| {
-            let demands = self.examiner().demands(&self.counters);
+            let demands = self.examiner().demands();
             let digest = Judge::new(demands.iter().collect()).digest();
             (demands.into(), digest)
         })
@@ -140,6 +140,7 @@ impl Rules {
             scope: &self.scope,
             forms: &self.forms,
             expected: &self.expected,
+            history: &self.counters,
         }
     }
 

@@ -71,6 +71,8 @@ struct Tracked {
     /// See [`state::inventory::Row::lost_config_ms`]. An earlier loss is recorded.
     lost_config_ms: u64,
     listed: Box<[Arc<Listing>]>,
+    /// The end of the last protected time that this leader has recorded.
+    protected_until_ms: u64,
     /// Of its collector, as it has reported.
     started_ms: u64,
     /// Its watch begins with its first collector.
@@ -210,7 +212,13 @@ impl Tracker {
     }
 
     /// Adds a row for a part of an agent's time, and names the agent if that was exposed or unknown.
-    fn add(&mut self, uid: Uid, agent: &Tracked, stretch: Stretch, counter: u32) {
+    fn add(&mut self, uid: Uid, agent: &mut Tracked, stretch: Stretch, counter: u32) {
+        if stretch.verdict.protection == Protection::Protected
+            && stretch.verdict.gap != Some(Gap::Retracted)
+        {
+            agent.protected_until_ms = stretch.to_ms;
+        }
+
         let group = &agent.group;
         let mut verdict = stretch.verdict;
         let needs_exception = verdict.gap.is_some() && verdict.protection < Protection::OutOfScope;

@@ -123,6 +123,13 @@ fn a_return_without_masking_makes_the_silence_unknown() {
 }
 
 #[test]
+fn the_start_of_the_previous_collector_does_not_backdate_an_exposure() {
+    let mut agent = returned();
+    agent.set(UNMASKED, 100, 1_002);
+    assert_eq!(agent.1, ["160-992 returned unmasked Unknown"]);
+}
+
+#[test]
 fn silence_becomes_a_gap_once_an_export_is_overdue() {
     let mut agent = Agent::new();
     agent.export([100, 160], true, Queued::Nothing);

@@ -129,7 +129,7 @@ impl Statement {
         );
         answers.extend(self.verdict.iter().flat_map(|it| self.terms(it)));
         let watched = format!(
-            "{} of agent time since {}; {} with masking",
+            "{} of agent time since {}; {} was both counted and masked",
             self.watched, self.from, self.masked
         );
         answers.extend([

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
 use otelconfig::host::{Overlap, Removal};
-use otelconfig::sensitive::exits::Exits;
+use otelconfig::sensitive::exits::{Exits, counters};
 use otelconfig::value::Value;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
@@ -85,14 +85,15 @@ impl Evaluator<'_> {
     }
 
     pub(super) fn running_config(&self, has_config: bool) -> Option<store::FirstConfig> {
-        static FOUND: Memo<Exits> = Memo::new(CACHED_MAX);
-        let Exits { pipelines, masked } = match has_config {
-            true => self.shared(&FOUND, &[], Exits::of)?,
-            false => Exits::default(),
+        static FOUND: Memo<(Exits, Vec<u32>)> = Memo::new(CACHED_MAX);
+        let (Exits { pipelines, masked }, counters) = match has_config {
+            true => self.shared(&FOUND, &[], |it| Some((Exits::of(it)?, counters(it))))?,
+            false => Default::default(),
         };
         Some(store::FirstConfig {
             pipelines,
             masked,
+            counters,
             started_ms: self.agent.started_ms,
             offered_ms: self.ctx.now_ms,
         })

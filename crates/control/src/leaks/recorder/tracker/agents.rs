@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use fleet::desired_state::Snapshot;
 use fleet::protection::{AgentVerdict, Compliance, Protection};
-use fleet::usage::watch::{GOODBYE_MS, Position, Watch};
+use fleet::usage::watch::{GOODBYE_MS, Position, Stretch, Watch};
 use otelconfig::gaps::Verdict;
 use otelconfig::sensitive::gap::Gap;
 use partition::Partition;
@@ -154,7 +154,7 @@ impl Tracker {
         if agent.watch.verdict() != before
             && let Some(begun) = agent.advance(partition, self.now_ms)
         {
-            self.add(row.uid, &agent, begun, 0);
+            self.add(row.uid, &mut agent, begun, 0);
         }
         self.agents.insert(row.uid, agent);
     }
@@ -175,6 +175,7 @@ impl Tracker {
             (Some(first), Gap::Starting)
         } else if row.lost_config_ms() > agent.lost_config_ms {
             agent.lost_config_ms = row.lost_config_ms();
+            agent.watch.note_return(self.now_ms);
             let lost = record(partition, row)?.lost_config?;
             (
                 lost.ran,
@@ -240,7 +241,26 @@ impl Tracker {
         started_ms: Option<u64>,
     ) {
         let has_changed = agent.watch.is_decided() && agent.watch.verdict() != verdict;
-        if let Some(ended) = agent.watch.set(verdict, started_ms, self.now_ms) {
+        let ended = agent.watch.set(verdict, started_ms, self.now_ms);
+
+        // Stored rows are never changed, so time that loses its verdict is subtracted by another row.
+        let reopened_ms = ended.map(|it| it.from_ms).or(agent.watch.open_since_ms());
+        if let Some(from_ms) = reopened_ms.filter(|it| *it < agent.protected_until_ms) {
+            let to_ms = std::mem::replace(&mut agent.protected_until_ms, from_ms);
+            let verdict = Protection::Protected.because(Gap::Retracted);
+            self.add(
+                uid,
+                agent,
+                Stretch {
+                    from_ms,
+                    to_ms,
+                    verdict,
+                },
+                0,
+            );
+        }
+
+        if let Some(ended) = ended {
             self.add(uid, agent, ended, 0);
         }
         if has_changed {
@@ -280,9 +300,12 @@ impl Tracker {
             .update(&mut agent.listed, wanted, since_ms.unwrap_or(self.now_ms));
 
         if !goes_on {
-            agent
-                .watch
-                .disconnect(row.link_since_ms, partition.lost_after_ms());
+            let silent_ms = if row.link == Link::Left {
+                0
+            } else {
+                partition.lost_after_ms()
+            };
+            agent.watch.disconnect(row.link_since_ms, silent_ms);
             self.roster
                 .update(&mut agent.listed, vec![], row.link_since_ms);
         }
@@ -313,6 +336,7 @@ impl Tracker {
             detail: open.map_or("", |it| &it.detail).into(),
             effective: Arc::default(),
             counter: 0,
+            protected_until_ms: 0,
             lost_config_ms: self.stored_ms.max(self.first_ms),
             listed: Box::default(),
             started_ms: row.started_ms,

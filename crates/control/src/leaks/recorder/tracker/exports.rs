@@ -85,7 +85,7 @@ impl Tracker {
             let (stretches, counter) =
                 agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
             for stretch in stretches.into_iter().flatten() {
-                self.add(uid, &agent, stretch, counter);
+                self.add(uid, &mut agent, stretch, counter);
             }
         }
         self.agents.insert(uid, agent);
