@@ -177,18 +177,18 @@ impl<'a> Examiner<'a> {
         ran: Option<&store::FirstConfig>,
         gap: Gap,
     ) -> Option<AgentVerdict> {
-        let exits = ran.map(|it| Exits {
-            pipelines: it.pipelines.clone(),
-            masked: it.masked.clone(),
-        });
-        let mut config = exits.map_or_else(Verdict::unreported, |it| it.verdict(self.patterns()));
-
         let (_, weaker) = self.sufficient_and_weaker();
         let is_outdated =
             |counter: &u32| weaker.contains(counter) && !self.expected.contains(counter);
-        if config.is_met() && ran.is_some_and(|it| it.counters.iter().any(is_outdated)) {
-            config = Verdict::Broken(vec!["it has a version that finds less".to_owned()]);
-        }
+        let exits = ran.map(|it| Exits {
+            pipelines: it.pipelines.clone(),
+            // A weaker version can have patterns with the same names.
+            masked: match it.counters.iter().any(is_outdated) {
+                true => Vec::new(),
+                false => it.masked.clone(),
+            },
+        });
+        let config = exits.map_or_else(Verdict::unreported, |it| it.verdict(self.patterns()));
 
         let masking = Masking {
             is_due: agent.is_masking_due(0),
