@@ -1,8 +1,9 @@
 # The collector that `make collector` builds: Muster's processor, and the usual components for Kubernetes and hosts.
 # After a change, run `scripts/collector deploy/images/otelcol.yaml --lock`.
 dist:
-  # Prometheus's other kinds of service discovery would link the SDKs of a dozen clouds.
-  build_tags: remove_all_sd,enable_kubernetes_sd,enable_dns_sd
+  # Prometheus's other kinds of service discovery, and the resource detectors other than `env` and `system`, would link the
+  # SDKs of a dozen clouds.
+  build_tags: remove_all_sd,enable_kubernetes_sd,enable_dns_sd,omit_detector_akamai,omit_detector_alibaba_ecs,omit_detector_aws_ec2,omit_detector_aws_ecs,omit_detector_aws_eks,omit_detector_aws_elastic_beanstalk,omit_detector_aws_lambda,omit_detector_azure,omit_detector_azure_aks,omit_detector_azure_appservice,omit_detector_azure_containerapps,omit_detector_azure_functions,omit_detector_consul,omit_detector_digitalocean,omit_detector_docker,omit_detector_dynatrace,omit_detector_gcp,omit_detector_heroku,omit_detector_hetzner,omit_detector_ibmcloud_classic,omit_detector_ibmcloud_vpc,omit_detector_k8s_api,omit_detector_kubeadm,omit_detector_openshift,omit_detector_openstack_nova,omit_detector_oraclecloud,omit_detector_scaleway,omit_detector_tencent_cvm,omit_detector_upcloud,omit_detector_vultr
   name: otelcol-muster
   description: OpenTelemetry Collector with Muster's sensitive data processor
   module: muster.example/otelcol-muster
@@ -38,6 +39,7 @@ processors:
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/filterprocessor v0.165.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/k8sattributesprocessor v1.4.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/redactionprocessor v0.165.0
+  - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/resourcedetectionprocessor v0.164.1
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/resourceprocessor v0.165.0
   - gomod: github.com/open-telemetry/opentelemetry-collector-contrib/processor/transformprocessor v0.165.0
 

@@ -1,6 +1,7 @@
 id: drop-text
 title: Drop logs by text
-description: Drops a role's logs that contain a text. Errors and records without a severity stay.
+description: Drops a role's logs that contain a text. Errors stay.
+category: filter
 name: noise
 questions:
   - {key: text, label: Text, help: "Matched as it is written, such as GET /healthz"}
@@ -16,4 +17,7 @@ config: |
     filter/{{name}}:
       error_mode: ignore
       log_conditions:
-        - 'log.severity_number > SEVERITY_NUMBER_UNSPECIFIED and log.severity_number < SEVERITY_NUMBER_ERROR and IsMatch(log.body, {{text|ottl_regex}})'
+        - 'log.severity_number < SEVERITY_NUMBER_ERROR and IsMatch(log.body, {{text|ottl_regex}})'
+        # The body of a JSON line has the message with its quotes and slashes escaped.
+        - 'log.severity_number < SEVERITY_NUMBER_ERROR and IsMatch(log.attributes["message"], {{text|ottl_regex}})'
+        - 'log.severity_number < SEVERITY_NUMBER_ERROR and IsMatch(log.attributes["msg"], {{text|ottl_regex}})'

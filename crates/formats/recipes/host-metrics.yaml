@@ -1,7 +1,9 @@
 id: host-metrics
 title: Host metrics
 description: Measures CPU, load, memory, disks, file systems and the network.
+category: metrics
 name: host
+optional: [resource_detection]
 questions:
   - key: interval
     label: Interval
@@ -15,7 +17,10 @@ config: |
       collection_interval: "{{interval}}"
       root_path: "{{root}}"
       scrapers: {cpu: {}, load: {}, memory: {}, disk: {}, filesystem: {}, network: {}}
+  processors:
+    resource_detection/{{name}}: {$include: host-name}
   service:
     pipelines:
       metrics/{{name}}:
         receivers: ["host_metrics/{{name}}"]
+        processors: ["resource_detection/{{name}}"]

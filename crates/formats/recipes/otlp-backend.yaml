@@ -1,6 +1,7 @@
 id: otlp-backend
 title: Second OTLP backend
 description: Also sends a role's data to another backend, over OTLP/HTTP.
+category: backend
 name: second
 questions:
   - key: endpoint

@@ -1,7 +1,9 @@
 id: prometheus-scrape
 title: Prometheus scrape
 description: Scrapes one Prometheus endpoint from each agent.
+category: metrics
 name: scrape
+optional: [resource_detection]
 questions:
   - key: target
     label: Target
@@ -26,7 +28,10 @@ config: |
             scrape_interval: "{{interval}}"
             static_configs:
               - targets: ["{{target}}"]
+  processors:
+    resource_detection/{{name}}: {$include: host-name}
   service:
     pipelines:
       metrics/{{name}}:
         receivers: ["prometheus/{{name}}"]
+        processors: ["resource_detection/{{name}}"]

@@ -1,4 +1,4 @@
-//! Puts answers in place of `{{key}}` in the keys and strings of a parsed config.
+//! Puts answers in place of `{{key}}` in the keys and strings of a parsed config, and resolves `$when` and `$include`.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -8,6 +8,17 @@ use regex::{Captures, Regex};
 
 /// With the limit of one answer, this bounds the size of the result.
 const PLACEHOLDERS_MAX: usize = 256;
+
+/// With the size of the largest part, this bounds what parts add to the result.
+const INCLUDES_MAX: usize = 64;
+
+/// The name and text of each file in `recipes/parts`.
+const PARTS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/parts.rs"));
+
+const INCLUDE: &str = "$include";
+const WHEN: &str = "$when";
+const THEN: &str = "$then";
+const ELSE: &str = "$else";
 
 static PLACEHOLDER: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\{\{ *([\w-]+) *(?:\| *(\w+) *)?\}\}").expect("it is a constant")
@@ -25,6 +36,7 @@ pub(super) struct Answer {
 pub(super) struct Answers {
     by_key: BTreeMap<String, Answer>,
     filled: usize,
+    included: usize,
 }
 
 impl Answers {
@@ -39,7 +51,10 @@ impl Answers {
             Value::List(items) => {
                 let mut filled = Vec::new();
                 for item in items {
-                    filled.extend(self.fill_unless_empty(item)?);
+                    match self.fill_unless_empty(item)? {
+                        Some(Value::List(several)) if is_directive(item) => filled.extend(several),
+                        one => filled.extend(one),
+                    }
                 }
                 Value::List(filled)
             }
@@ -69,10 +84,7 @@ impl Answers {
                     "the recipe has more than {PLACEHOLDERS_MAX} placeholders"
                 ));
             }
-            let answer = self.by_key.get(&parts[1]);
-            let answer = answer.ok_or_else(|| {
-                format!("the recipe uses `{}`, but has no such question", &parts[1])
-            })?;
+            let answer = self.answer(&parts[1])?;
             filled.push_str(&text[end..whole.start()]);
             filled.push_str(&answer.written(parts.get(2).map(|it| it.as_str()))?);
             end = whole.end();
@@ -81,10 +93,63 @@ impl Answers {
     }
 
     fn fill_unless_empty(&mut self, template: &Value) -> Result<Option<Value>, String> {
+        match template {
+            Value::Map(entries) if entries.contains_key(WHEN) => return self.choose(entries),
+            Value::Map(entries) if entries.contains_key(INCLUDE) => return self.include(entries),
+            _ => {}
+        }
+
         let filled = self.fill(template)?;
         let is_empty =
             filled.as_str() == Some("") || filled.as_list().is_some_and(<[Value]>::is_empty);
         Ok((!is_empty || filled == *template).then_some(filled))
+    }
+
+    /// `$when: KEY` holds if the answer is not empty, and `$when: KEY=ANSWER` if it is that text.
+    fn choose(&mut self, entries: &Map) -> Result<Option<Value>, String> {
+        let is_known = |key: &String| [WHEN, THEN, ELSE].contains(&key.as_str());
+        let is_complete = entries.contains_key(THEN) && entries.keys().all(is_known);
+        let Some(condition) = entries[WHEN].as_str().filter(|_| is_complete) else {
+            return Err(format!(
+                "the recipe has a `{WHEN}` of the wrong form: write `{{{WHEN}: KEY=ANSWER, {THEN}: VALUE, {ELSE}: VALUE}}`"
+            ));
+        };
+
+        let holds = match condition.split_once('=') {
+            Some((key, expected)) => self.answer(key)?.text == expected,
+            None => !self.answer(condition)?.text.is_empty(),
+        };
+        match entries.get(if holds { THEN } else { ELSE }) {
+            Some(chosen) => self.fill_unless_empty(chosen),
+            None => Ok(None),
+        }
+    }
+
+    /// The entries beside `$include` replace those of the part.
+    fn include(&mut self, entries: &Map) -> Result<Option<Value>, String> {
+        self.included += 1;
+        if self.included > INCLUDES_MAX {
+            return Err(format!(
+                "the recipe includes more than {INCLUDES_MAX} parts"
+            ));
+        }
+
+        let name = entries[INCLUDE].as_str().unwrap_or_default();
+        let mut part = part(name)?;
+        for (key, value) in entries.iter().filter(|(key, _)| *key != INCLUDE) {
+            let Value::Map(settings) = &mut part else {
+                return Err(format!(
+                    "the recipe sets `{key}` in the part `{name}`, which is not a map"
+                ));
+            };
+            settings.insert(key.clone(), value.clone());
+        }
+        self.fill_unless_empty(&part)
+    }
+
+    fn answer(&self, key: &str) -> Result<&Answer, String> {
+        let answer = self.by_key.get(key);
+        answer.ok_or_else(|| format!("the recipe uses `{key}`, but has no such question"))
     }
 
     fn fill_key(&mut self, key: &str) -> Result<String, String> {
@@ -111,6 +176,19 @@ impl Answer {
     }
 }
 
+fn is_directive(template: &Value) -> bool {
+    let entries = template.as_map();
+    entries.is_some_and(|it| it.contains_key(WHEN) || it.contains_key(INCLUDE))
+}
+
+fn part(name: &str) -> Result<Value, String> {
+    let Some((_, text)) = PARTS.iter().find(|(it, _)| *it == name) else {
+        let names = Vec::from_iter(PARTS.iter().map(|(name, _)| *name)).join(", ");
+        return Err(format!("there is no part `{name}`: use one of {names}"));
+    };
+    proto::yaml::parse(text).map_err(|why| format!("the part `{name}` is not valid: {why}"))
+}
+
 fn escape_dollars(text: &str, keeps_references: bool) -> String {
     let escape = |found: &Captures<'_>| match keeps_references && found.get(1).is_some() {
         true => found[0].to_owned(),
@@ -126,4 +204,81 @@ fn ottl_string(text: &str) -> String {
         .replace('"', "\\\"")
         .replace('$', r"\x24");
     format!("\"{escaped}\"")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn fill(template: &str, mode: &str) -> Result<String, String> {
+        let mut answers = Answers::default();
+        for (key, text) in [("mode", mode), ("path", "/a.log")] {
+            let answer = Answer {
+                text: text.to_owned(),
+                keeps_references: false,
+            };
+            answers.insert(key, answer);
+        }
+
+        let filled = answers.fill(&proto::yaml::parse(template).unwrap())?;
+        Ok(filled.to_string())
+    }
+
+    #[test]
+    fn a_condition_keeps_replaces_or_removes_a_setting() {
+        let template = "{any: {$when: mode, $then: 1}, none: {$when: mode=, $then: 2}, \
+                        fast: {$when: mode=fast, $then: 3, $else: 4}}";
+        for (mode, expected) in [
+            ("", "{fast: 4, none: 2}"),
+            ("fast", "{any: 1, fast: 3}"),
+            ("slow", "{any: 1, fast: 4}"),
+        ] {
+            assert_eq!(fill(template, mode).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn only_the_list_of_a_directive_joins_the_list_around_it() {
+        let template = "[a, {$when: mode, $then: [b, {$when: mode, $then: [c]}]}, [d]]";
+        assert_eq!(fill(template, "on").unwrap(), "[a, b, c, [d]]");
+        assert_eq!(fill(template, "").unwrap(), "[a, [d]]");
+    }
+
+    #[test]
+    fn a_part_gets_the_answers_and_the_entries_beside_it() {
+        let files = fill("[{$include: files}]", "").unwrap();
+        assert!(files.contains("/a.log.1"), "{files}");
+
+        let operator = fill("[{$include: strip-colours, field: '{{mode}}'}]", "other").unwrap();
+        assert!(operator.contains("field: other"), "{operator}");
+    }
+
+    #[test]
+    fn an_answer_is_never_a_directive() {
+        let filled = fill("[{'{{mode}}': files}]", INCLUDE).unwrap();
+        assert!(filled.contains("$$include"), "{filled}");
+    }
+
+    #[test]
+    fn every_part_is_yaml() {
+        for (name, _) in PARTS {
+            assert!(!part(name).unwrap().is_null(), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_wrong_directive_says_what_to_write() {
+        let many = "{$include: archives}, ".repeat(INCLUDES_MAX + 1);
+        for (item, expected) in [
+            ("{$when: mood, $then: 1}", "no such question"),
+            ("{$when: mode}", "$then: VALUE"),
+            ("{$when: mode, $then: 1, else: 2}", "$else: VALUE"),
+            ("{$include: file}", "use one of archives, files"),
+            ("{$include: files, id: a}", "not a map"),
+            (&many, "more than 64 parts"),
+        ] {
+            let error = fill(&format!("[{item}]"), "").unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
 }
