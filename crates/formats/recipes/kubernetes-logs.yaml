@@ -69,7 +69,7 @@ config: |
               field: attributes._line.kind
               value: |-
                 EXPR(let start = split(split(upper(body[:160]), 'INFO')[0], 'DEBUG')[0];
-                body matches `\n\s` ? (body matches `^(?:Traceback \(|(?:[\w$]+\.)+[\w$]+(?::.*)?\n\s+at )` ? 'trace' : 'other') :
+                body matches `\n\s` ? (body matches `^(?:Traceback \(|  \+ Exception Group |(?:[\w$]+\.)+[\w$]+(?::.*)?\n\s+at )` ? 'trace' : 'other') :
                 body not startsWith '{' && (body matches `^(?:[WEF]\d{4} |Exception in thread )` ||
                   any(['WARN', 'ERROR', 'SEVERE', 'FATAL', 'CRITICAL'], start contains #)) ? 'error' : 'other')
               output: [other_lines, traces]

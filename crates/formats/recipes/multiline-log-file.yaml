@@ -50,7 +50,7 @@ config: |
             # In a log file, an exception belongs to the line before it.
             - type: recombine
               combine_field: body
-              is_first_entry: body not matches `^(?:Traceback \(|(?:[\w$]+\.)+[A-Z][\w$]*(?::|\n|$)|\w*(?:Error|Exception)(?::|\n|$))`
+              is_first_entry: body not matches `^(?:Traceback \(|  \+ Exception Group |(?:[\w$]+\.)+[\w$]+(?::.*)?\n\s+at )`
               force_flush_period: 3s
         - $include: line-head
         - $include: time

@@ -24,7 +24,7 @@
     EXPR(let it = attributes._line;
     let level = it.klog_level + it.field +
       (it.mark != '' || it.word == upper(it.word) || it.word == lower(it.word) && it.header matches `:\d\d\S* +$` ? it.word : '');
-    level == 'null' ? '' : level == '' && body contains '\n' && body matches `\n(\s+at |  File "|goroutine \d)` ? 'error' : level)
+    level == 'null' ? '' : level == '' && body contains '\n' && body matches `\n(\s+at |[ |]+File "|goroutine \d)` ? 'error' : level)
 - type: severity_parser
   if: (attributes._line?.level ?? '') != ''
   parse_from: attributes._line.level
