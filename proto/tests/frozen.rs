@@ -548,6 +548,7 @@ fn settings() -> store::FamilySettings {
         identity: vec![],
         telemetry: None,
         durability_directory: String::new(),
+        may_drop: [].into(),
     }
 }
 
@@ -884,6 +885,7 @@ fn telemetry_settings_and_wave_samples_are_frozen() {
         may_drop: [(text("r"), 2)].into(),
         errors: false,
         bytes: false,
+        no_bytes: false,
     };
     let settings = store::FamilySettings {
         telemetry: Some(telemetry),

@@ -1,4 +1,4 @@
-//! The bytes of the fields about add-ons that 0.5.0 added. As in `frozen.rs`, a line is never edited.
+//! The bytes of the fields about add-ons and recipes. As in `frozen.rs`, a line is never edited.
 
 use prost::Message;
 use proto::store;
@@ -9,6 +9,7 @@ fn addons_and_old_facts_are_frozen() {
         addons: vec![store::Addon {
             name: "a".into(),
             selector: "b".into(),
+            ..store::Addon::default()
         }],
         ..store::Role::default()
     };
@@ -24,6 +25,29 @@ fn addons_and_old_facts_are_frozen() {
     assert_eq!(
         hex::encode(delivery.encode_to_vec()),
         "a202070a016112001801"
+    );
+}
+
+#[test]
+fn followed_pipelines_and_a_familys_shares_are_frozen() {
+    let addon = store::Addon {
+        follows: [("a".into(), "b".into())].into(),
+        exporter: "c".into(),
+        ..store::Addon::default()
+    };
+    assert_eq!(hex::encode(addon.encode_to_vec()), "1a060a0161120162220163");
+
+    let settings = store::FamilySettings {
+        telemetry: Some(store::Telemetry {
+            no_bytes: true,
+            ..store::Telemetry::default()
+        }),
+        may_drop: [("a".into(), 1)].into(),
+        ..store::FamilySettings::default()
+    };
+    assert_eq!(
+        hex::encode(settings.encode_to_vec()),
+        "3202500142050a01611001"
     );
 }
 

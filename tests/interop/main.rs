@@ -36,6 +36,7 @@ mod redaction;
 mod rendered;
 mod restarts;
 mod s3;
+mod sample_lines;
 mod samples;
 mod secure;
 mod sensitive;

@@ -248,6 +248,7 @@ async fn a_server_ignores_case_files_and_runs_a_sample() {
             role: "agent".into(),
             row: row.into(),
             input,
+            ..RunSampleRequest::default()
         };
         AuthoringServiceClient::new(channel.clone())
             .run_sample(request)

@@ -261,11 +261,14 @@ async fn a_watch_shows_a_failure_edit_warns_of_it_and_back_finds_the_previous_re
     scene.state(&id, "rolled back").await;
     assert!(ok(cli, "rollout list -o name").starts_with(&format!("{id}\n")));
     let shown = ok(&cli.with_env("VISUAL", "cat"), "edit edge");
-    let is_stable = shown.contains("the stable revision, r1") && !shown.contains(BROKEN);
+    let is_stable = shown.contains("r1, which the agents run") && !shown.contains(BROKEN);
     assert!(is_stable && shown.contains("--revision 2"), "{shown}");
     let shown = ok(&cli.with_env("VISUAL", "cat"), "edit edge --revision 2");
-    let has_warning = shown.contains("r2, whose rollout was rolled back");
-    assert!(has_warning && shown.contains("--revision 1"), "{shown}");
+    let has_warning = shown.contains("r2, which was rolled back");
+    assert!(
+        has_warning && shown.contains("The agents run r1"),
+        "{shown}"
+    );
 
     scene.stable("three").await;
     let back = cli.json(&words("rollout back edge --plan quick --yes"));

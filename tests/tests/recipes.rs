@@ -1,9 +1,10 @@
-//! `muster add` and `muster rollout result` together with overlays and changed labels.
+//! `muster add`, `muster remove` and `muster rollout result`, together with overlays, changed labels and other edits.
+
+mod edits;
 
 use serde_json::json;
-use system_tests::manifest::plan;
+use system_tests::cli::Cli;
 use system_tests::scene::{Scene, plans};
-use system_tests::wait::{SOON, eventually, holds};
 
 const CONFIG: &str = "
 receivers: {otlp: {protocols: {http: {endpoint: '127.0.0.1:4318'}}}}
@@ -82,36 +83,88 @@ async fn a_relabelled_agent_is_named_with_the_command_that_accepts_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_filter_is_declared_once_an_overlay_has_turned_metrics_on() {
-    const COUNTING: &str = "{apiVersion: muster/v1, kind: Overlay, metadata: {name: pii}, \
-        spec: {sensitive: {action: count, patterns: [email]}}}";
+async fn a_filter_is_declared_in_a_family_without_telemetry() {
     let scene = scene().await;
-    let with_filter = || {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), scene.cli.ok(&["families", "export", "edge"])).unwrap();
-        let path = file.path().to_str().unwrap();
+    scene
+        .cli
+        .ok(&["add", "drop-logs", "--family=edge", "--plan=quick", "--yes"]);
+
+    let edited = proto::yaml::parse(&scene.cli.ok(&["families", "export", "edge"])).unwrap();
+    let declared = proto::yaml::parse("{agent: {filter/low-severity: 90%}}").unwrap();
+    assert_eq!(edited.at(&["spec", "mayDrop"]), Some(&declared));
+    assert_eq!(edited.at(&["spec", "telemetry"]), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_earlier_piece_is_removed_and_later_ones_stay() {
+    let scene = scene().await;
+    let run = |args: &[&str]| {
         scene
             .cli
-            .ok(&["add", "drop-logs", "--family=edge", "-f", path]);
-
-        let edited = proto::yaml::parse(&std::fs::read_to_string(path).unwrap()).unwrap();
-        edited.at(&["spec", "telemetry"]).cloned()
+            .ok(&[args, &["--family=edge", "--plan=quick", "--yes"]].concat())
     };
-    assert_eq!(with_filter(), None);
+    let hash = |agent: usize| {
+        let uid = scene.fleet.agent(agent).uid().to_string();
+        scene.cli.json(&["agents", "get", &uid])["agent"]["reported_hash"].take()
+    };
+    let keys = || {
+        let listed = scene.cli.json(&["remove", "--family=edge"])["pieces"].take();
+        Vec::from_iter(
+            listed
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(|it| it["key"].as_str().unwrap().to_owned()),
+        )
+    };
+    let plain = hash(1);
 
-    // An enforced flow check would wait a minute for the first export, and so would `--wait`.
-    let gate = "gate: {checks: [{check: flow, observe: true}]}";
-    let [canary, all] = ["1", "100%"].map(|size| format!("size: {size}, {gate}"));
-    scene.apply(&plan("observing", &[&canary, &all], ""));
-    scene.apply(COUNTING);
-    let start = ["rollout", "start", "overlay/pii", "--plan=observing"];
-    scene.cli.ok(&[&start[..], &["--yes"]].concat());
-    eventually(SOON, "the overlay's revision", async || {
-        let family = scene.cli.json(&["families", "get", "edge"])["family"].take();
-        holds(family["stable"] == 3, &family)
-    })
-    .await;
+    run(&["add", "drop-logs"]);
+    run(&["remove", "web"]);
+    assert_eq!(
+        keys(),
+        [
+            "receiver:otlp",
+            "processor:filter/low-severity",
+            "exporter:otlp"
+        ]
+    );
 
-    let declared = "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%}}}";
-    assert_eq!(with_filter(), proto::yaml::parse(declared).ok());
+    run(&["remove", "low-severity"]);
+    assert_eq!([hash(0), hash(1)], [plain.clone(), plain]);
+    assert_eq!(run(&["remove", "web"]), "", "a retry starts nothing");
+
+    let typo = scene.cli.run(&["remove", "wbe", "--family=edge", "--yes"]);
+    assert!(
+        typo.code == 3 && typo.stderr.contains("it has otlp"),
+        "{typo:#?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_loses_a_piece_without_a_server() {
+    let scene = scene().await;
+    let exported = scene.cli.ok(&["families", "export", "edge"]);
+    let file = scene.server.write("edge.yaml", &exported);
+    let (path, read) = (file.to_str().unwrap(), || {
+        std::fs::read_to_string(&file).unwrap()
+    });
+    let offline = Cli::new("http://127.0.0.1:1");
+
+    let patch = offline.ok(&["remove", "web", "-f", path, "--dry-run"]);
+    assert!(
+        patch
+            .lines()
+            .any(|it| it.starts_with('-') && it.contains("follows: logs")),
+        "{patch}"
+    );
+    assert_eq!(read(), exported);
+
+    offline.ok(&["remove", "web", "-f", path]);
+    assert_eq!(
+        read(),
+        scene
+            .cli
+            .ok(&["families", "export", "edge", "--revision=1"])
+    );
 }

@@ -84,6 +84,22 @@ impl AuthoringService for Api {
         heavy::run(|| self.write_recipe(request.get_ref(), &operator.0)).map(Response::new)
     }
 
+    async fn list_pieces(
+        &self,
+        request: Request<api::ListPiecesRequest>,
+    ) -> Reply<api::ListPiecesResponse> {
+        self.scan_fleet(&request, Api::pieces).await
+    }
+
+    async fn render_removal(
+        &self,
+        request: Request<api::RenderRemovalRequest>,
+    ) -> Reply<api::RenderRecipeResponse> {
+        let operator = self.operator(&request, Act::Edit)?;
+        let _permit = heavy::APPLIES.acquire(&operator.0).await;
+        heavy::run(|| self.write_removal(request.get_ref(), &operator.0)).map(Response::new)
+    }
+
     async fn get_rollout_result(
         &self,
         request: Request<api::GetRolloutResultRequest>,
@@ -176,7 +192,18 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
         outcome: mut result,
         mut preview,
         mut refusals,
+        start_errors,
     } = object;
+    let mut start_errors =
+        Vec::from_iter(
+            start_errors
+                .into_iter()
+                .map(status)
+                .map(|it| api::StartError {
+                    code: it.code().into(),
+                    message: it.message().to_owned(),
+                }),
+        );
     let (is_family, change) = (result.kind == "Family", result.change.as_str());
     let has_revision = preview.is_some() || matches!(change, "created" | "new revision");
     let revisions = (is_family && has_revision).then(|| {
@@ -197,6 +224,7 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
     let messages = findings.chain(&mut result.findings);
     let messages = messages.map(|it| &mut it.message);
     let messages = messages.chain(&mut refusals);
+    let messages = messages.chain(start_errors.iter_mut().map(|it| &mut it.message));
     let mask =
         partition::control::masks::of_family(&rehearsal.documents, &result.name, result.revision);
     for message in messages.chain([&mut result.not_started]) {
@@ -209,6 +237,7 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
         revisions: revisions.transpose().map_err(status)?,
         preview,
         refusals,
+        start_errors,
     })
 }
 

@@ -232,6 +232,7 @@ partial!(
     ListOutliersResponse,
     ListBacklogsResponse,
     GetRolloutResultResponse,
+    ListPiecesResponse,
     FlowMap,
     BatchGetAgentUsageResponse,
     ServerInfoResponse

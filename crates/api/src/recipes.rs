@@ -1,20 +1,22 @@
-//! Writes a recipe into the manifest of the role that a selector finds. Storing it is an ordinary apply.
+//! Writes a recipe into the manifest of the role that a selector finds, or takes a piece out again. Storing it is an ordinary apply.
 
+mod base;
 mod held;
+mod pieces;
 mod result;
 mod targets;
 
-use control::ops::lookup;
-use formats::recipe::{self, Piece, Placement, Recipe};
+use control::overlays::revisions::compose_spec;
+use fleet::governance::actor::Act;
+use formats::recipe::{self, Piece, Placement, Recipe, RemovalError};
 use partition::control::Documents;
 use primitives::wording::plural;
 use proto::api;
-use proto::api::get_manifest_request::Object;
-use state::control::role_metrics_interval_ms;
 use tonic::Status;
 
-use crate::operations::status;
-use crate::{Actor, Api, families, teams, usage};
+use crate::{Actor, Api, secrets, usage};
+use base::Base;
+pub(crate) use pieces::listed_revision;
 
 pub(crate) fn list() -> api::ListRecipesResponse {
     let question = |it: &recipe::Question| api::RecipeQuestion {
@@ -32,6 +34,7 @@ pub(crate) fn list() -> api::ListRecipesResponse {
         name: it.name.clone(),
         questions: it.questions.iter().map(question).collect(),
         edits_role: it.insert.is_some(),
+        category: it.category.clone(),
     });
     api::ListRecipesResponse {
         recipes: recipes.collect(),
@@ -71,11 +74,17 @@ impl Api {
                 .warnings
                 .push(format!("{agents} without a family will not get it"));
         }
+        response.warnings.extend(target.left_out);
+
         let documents = self.node.control.read().clone();
-        let before = match &request.manifest {
-            Some(sent) => sent.clone(),
-            None => running(&documents, caller, &mut response)?,
+        let (before, base) = match &request.manifest {
+            Some(sent) => (sent.clone(), None),
+            None => {
+                let base = Base::of(&documents, caller, &response.family, request.revision)?;
+                (base.manifest.clone(), Some(base))
+            }
         };
+
         let selector = scope
             .selector
             .map_or_else(|| "*".to_owned(), |it| it.to_string());
@@ -85,105 +94,101 @@ impl Api {
             selector: &selector,
             backend: &request.backend,
             replace: request.replace,
-            measured_by_overlay: &measured_by_overlay(&documents, &response.family),
         };
-        let after = recipe::add(&before, &piece, placement).map_err(Status::failed_precondition)?;
+        let after = if !request.replace && recipe::has_earlier_form(&before, &piece, placement) {
+            let name = &piece.name;
+            let warning =
+                format!("an earlier release wrote {name}: pass `--replace` to bring it up to date");
+            response.warnings.push(warning);
+            before.clone()
+        } else {
+            recipe::add(&before, &piece, placement).map_err(Status::failed_precondition)?
+        };
+
+        if request.with_config {
+            response.config = composed(&documents, caller, &after, &response)?;
+        }
         response.changed = after != before;
         response.manifest = Some(after);
-        refuse_open_rollout(response)
+        match base {
+            Some(base) => base.complete(response),
+            None => Ok(response),
+        }
     }
+
+    pub(crate) fn write_removal(
+        &self,
+        request: &api::RenderRemovalRequest,
+        caller: &Actor,
+    ) -> Result<api::RenderRecipeResponse, Status> {
+        let documents = self.node.control.read().clone();
+        let family = family_of(&request.family);
+        let base = Base::of(&documents, caller, family, request.revision)?;
+
+        let mut response = api::RenderRecipeResponse {
+            family: family.to_owned(),
+            name: request.name.clone(),
+            manifest: Some(base.manifest.clone()),
+            ..Default::default()
+        };
+        match recipe::remove(&base.manifest, &request.family, &request.name) {
+            Ok(removal) => {
+                response.changed = true;
+                response.manifest = Some(removal.manifest);
+                (response.role, response.name) = (removal.role, removal.name);
+                response.warnings = removal.warnings;
+            }
+            Err(RemovalError::NotFound(_)) if base.had_piece(&request.family, &request.name) => {}
+            Err(RemovalError::NotFound(why)) => return Err(Status::not_found(why)),
+            Err(RemovalError::Refused(why)) => return Err(Status::failed_precondition(why)),
+        }
+        base.complete(response)
+    }
+}
+
+/// The family in `FAMILY` or `FAMILY/ROLE`.
+pub(crate) fn family_of(owner: &str) -> &str {
+    owner.split_once('/').map_or(owner, |(family, _)| family)
+}
+
+/// The files of the response's role with the family's overlays, for the first row of its variables.
+fn composed(
+    documents: &Documents,
+    caller: &Actor,
+    manifest: &api::Manifest,
+    response: &api::RenderRecipeResponse,
+) -> Result<Vec<api::ConfigFile>, Status> {
+    let invalid = |error: &dyn std::fmt::Display| Status::failed_precondition(error.to_string());
+    let spec = recipe::family_in(manifest, &response.family).map_err(|it| invalid(&it))?;
+    let (spec, _) = compose_spec(documents, &spec).map_err(|it| invalid(&it))?;
+    let role = recipe::roles_of(&spec, &response.role).map_err(|it| invalid(&it))?[0];
+    let config = state::control::variables::render(&role.config, spec.variables.as_ref(), "");
+
+    let reads_overlays = caller.grants.fleet_role(Act::ReadSecrets).is_some();
+    let mut files = Vec::new();
+    for (name, file) in config.map_err(|it| invalid(&it))? {
+        let mut file = api::ConfigFile {
+            name,
+            body: file.body,
+            content_type: file.content_type,
+            ..Default::default()
+        };
+        if !reads_overlays && otelconfig::overlay::is_file(&file.name) {
+            secrets::hide_in_file(&mut file);
+        }
+        files.push(file);
+    }
+    Ok(files)
 }
 
 fn piece(request: &api::RenderRecipeRequest) -> Result<Piece, String> {
-    let recipe = match (request.recipe.as_str(), request.recipe_yaml.as_str()) {
-        (id, "") => Recipe::named(id)?,
-        ("", yaml) => Recipe::parse(yaml)?,
-        _ => return Err("the request has both `recipe` and `recipe_yaml`: use one".to_owned()),
-    };
     if request.selector.trim().is_empty() && request.family.is_empty() {
         return Err("no agents are selected: pass a selector or a family".to_owned());
     }
-    recipe.fill(&request.name, &request.answers)
-}
 
-/// The roles that send their own metrics in the stable revision, although it has no `telemetry`.
-fn measured_by_overlay(documents: &Documents, family: &str) -> Vec<String> {
-    let Some(stable) = documents.stable_revision(family) else {
-        return vec![];
-    };
-    if stable
-        .settings
-        .as_ref()
-        .is_some_and(|it| it.telemetry.is_some())
-    {
-        return vec![];
+    match (request.recipe.as_str(), request.recipe_yaml.as_str()) {
+        (id, "") => Recipe::fill_named(id, &request.name, &request.answers),
+        ("", yaml) => Recipe::parse(yaml)?.fill(&request.name, &request.answers),
+        _ => Err("the request has both `recipe` and `recipe_yaml`: use one".to_owned()),
     }
-
-    let roles = stable.roles.iter().map(|it| it.name.clone());
-    roles
-        .filter(|it| role_metrics_interval_ms(stable, it).is_some())
-        .collect()
-}
-
-/// The manifest that the agents run or are getting. The latest one may be undone, or someone's unfinished work.
-fn running(
-    documents: &Documents,
-    caller: &Actor,
-    response: &mut api::RenderRecipeResponse,
-) -> Result<api::Manifest, Status> {
-    let name = response.family.clone();
-    let family = lookup::family(documents, &name).map_err(status)?;
-    let open = lookup::open_rollouts(documents, &name).next();
-    let revision = open.map_or(family.stable, |it| it.to);
-    // The manifest is not redacted, because it is meant to be applied.
-    if !teams::reads_secrets_of(documents, caller, &name, revision) {
-        return Err(Status::permission_denied(format!(
-            "these agents run the family {name}, which your role may not edit: ask its owner"
-        )));
-    }
-    if !family.source.is_empty() {
-        return Err(Status::failed_precondition(format!(
-            "the source {} owns the family {name}: run `muster add -f FILE` in its repository",
-            family.source
-        )));
-    }
-    if revision == 0 {
-        return Err(Status::failed_precondition(format!(
-            "the family {name} has no stable revision: roll one out first"
-        )));
-    }
-    if revision != family.latest {
-        response.warnings.push(format!(
-            "this builds on r{revision}, which the agents run, and not on r{}",
-            family.latest
-        ));
-    }
-    response.latest_revision = family.latest;
-    response.rollout = open.map(|it| it.id.clone()).unwrap_or_default();
-    stored(documents, &name, revision)
-}
-
-/// A retried job finds its own rollout open, and changes nothing.
-fn refuse_open_rollout(
-    response: api::RenderRecipeResponse,
-) -> Result<api::RenderRecipeResponse, Status> {
-    match response.changed && !response.rollout.is_empty() {
-        true => Err(Status::failed_precondition(format!(
-            "the family {} has the open rollout {}: wait for it, or undo it",
-            response.family, response.rollout
-        ))),
-        false => Ok(response),
-    }
-}
-
-fn stored(documents: &Documents, family: &str, revision: u64) -> Result<api::Manifest, Status> {
-    let request = api::GetManifestRequest {
-        object: Some(Object::Family(family.to_owned())),
-        revision,
-    };
-    Ok(api::Manifest {
-        path: format!("{family}.yaml"),
-        yaml: families::export(documents, &request, false)?.yaml,
-        ..Default::default()
-    })
 }

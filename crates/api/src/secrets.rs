@@ -233,7 +233,7 @@ pub(super) fn hide_in_list(response: &mut api::ListAgentsResponse) {
     }
 }
 
-fn hide_in_file(file: &mut api::ConfigFile) {
+pub(super) fn hide_in_file(file: &mut api::ConfigFile) {
     if has_secrets(&file.body) {
         file.body = without_secrets(&file.body);
     }

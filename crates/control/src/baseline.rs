@@ -55,6 +55,7 @@ fn revision(
     }
     (spec.variables, spec.settings.telemetry) = (None, None);
     spec.settings.durability = None;
+    spec.settings.may_drop.0.clear();
     let (composed, composition) = compose_spec(documents, &spec)?;
     let newest = lookup::revisions(documents, &source.family).next_back();
     let baseline_of = original_number(source);

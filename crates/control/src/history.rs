@@ -29,7 +29,7 @@ fn delivers(documents: &Documents, rollout: &store::Rollout, number: u64) -> boo
             && documents.original_number(&rollout.family, rollout.to) == number
 }
 
-fn failure_of(rollout: &store::Rollout) -> Option<RevisionFailure> {
+pub(crate) fn failure_of(rollout: &store::Rollout) -> Option<RevisionFailure> {
     let rolled_back = match rollout.state() {
         RolloutState::RollingBack | RolloutState::RolledBack => true,
         RolloutState::Halted => false,
@@ -73,7 +73,7 @@ pub(crate) fn warning(documents: &Documents, revision: &store::Revision) -> Opti
 }
 
 /// Such as `was rolled back in rollout ro-1: unknown type "bacth"`.
-fn ending(failure: &RevisionFailure) -> String {
+pub(crate) fn ending(failure: &RevisionFailure) -> String {
     let RevisionFailure { rollout, error, .. } = failure;
     let verb = if failure.rolled_back {
         "rolled back"

@@ -38,6 +38,7 @@ pub mod certificate;
 pub mod checks;
 pub mod controller;
 pub mod drift;
+pub mod edits;
 pub mod failures;
 pub mod folding;
 pub mod history;

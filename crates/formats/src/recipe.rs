@@ -2,12 +2,13 @@
 //!
 //! Answers are put into the parsed template, never into its text, so they cannot change its structure.
 
-mod additions;
 mod edit;
 mod family_file;
 mod insert;
+mod inventory;
 mod may_drop;
 mod question;
+mod remove;
 mod route;
 mod template;
 #[cfg(test)]
@@ -18,16 +19,20 @@ use std::sync::LazyLock;
 
 use otelconfig::drops::SIGNALS;
 use otelconfig::model::{Config, Kind, is_same_type, type_of};
-use otelconfig::value::Value;
+use otelconfig::value::{Path, Value};
 
-pub use additions::{Addition, additions};
-pub use edit::{Placement, add};
+pub use edit::{Placement, add, has_earlier_form};
+pub use family_file::family_in;
+pub use inventory::{Listed, additions, inventory};
 pub use question::Question;
+pub use remove::{Removal, RemovalError, has_piece, remove, roles_of};
 use template::{Answer, Answers};
 
 use crate::yaml_file::write::to_json;
 
 const BUILT_IN: &[&str] = include!(concat!(env!("OUT_DIR"), "/recipes.rs"));
+
+const EARLIER: &str = include_str!("../recipes/earlier/0.5.0.yaml");
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
 const QUESTIONS_MAX: usize = 16;
@@ -47,6 +52,12 @@ pub struct Recipe {
     pub name: String,
     #[serde(default)]
     pub questions: Vec<Question>,
+    /// Groups the recipes in lists.
+    #[serde(default)]
+    pub category: String,
+    /// Types of processors that are left out where a collector lacks them.
+    #[serde(default)]
+    optional: Vec<String>,
     /// The signal whose existing pipelines get its processors and exporters, or `all`. Without it, it is an add-on.
     pub insert: Option<String>,
     may_drop: Option<String>,
@@ -61,6 +72,9 @@ pub struct Piece {
     /// Those whose pipelines it changes. Empty for an add-on.
     signals: Vec<&'static str>,
     may_drop: Option<String>,
+    optional: Vec<String>,
+    /// What the same answers gave with release 0.5.0, if that recipe has changed.
+    earlier: Option<Box<Piece>>,
 }
 
 /// Ordered by ID.
@@ -110,6 +124,24 @@ impl Recipe {
         Ok(recipe)
     }
 
+    /// Fills a built-in recipe.
+    pub fn fill_named(
+        id: &str,
+        name: &str,
+        given: &BTreeMap<String, String>,
+    ) -> Result<Piece, String> {
+        let mut piece = Recipe::named(id)?.fill(name, given)?;
+
+        let mut recipes = EARLIER
+            .split("\n---\n")
+            .filter_map(|it| Recipe::parse(it).ok());
+        let earlier = recipes.find(|it| it.id == id);
+        piece.earlier = earlier
+            .and_then(|it| it.fill(name, given).ok())
+            .map(Box::new);
+        Ok(piece)
+    }
+
     /// An empty `name` stands for the recipe's own.
     pub fn fill(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Piece, String> {
         let name = if name.is_empty() {
@@ -134,6 +166,8 @@ impl Recipe {
             config: answers.fill(&template)?,
             signals: SIGNALS.into_iter().filter(is_named).collect(),
             may_drop,
+            optional: self.optional.clone(),
+            earlier: None,
         };
         if insert.is_some() && !piece.edits_role() {
             return Err("the recipe's `insert` must be logs, metrics, traces or all".to_owned());
@@ -190,8 +224,44 @@ impl Piece {
             .collect()
     }
 
+    /// The types of processors that it can do without.
+    pub fn optional_types(&self) -> &[String] {
+        &self.optional
+    }
+
+    /// Takes the processors of one type out.
+    pub fn leave_out(&mut self, processor: &str) {
+        let is_kept = |id: &str| !is_same_type(Kind::Processor, type_of(id), processor);
+        let section = Kind::Processor.section();
+        let pipelines = Config::of(&self.config).pipelines().map(|it| it.path());
+
+        for path in Vec::from_iter(pipelines.chain([Path::root()])) {
+            let Some(Value::Map(parent)) = self.config.get_mut(&path) else {
+                continue;
+            };
+            let is_empty = match parent.get_mut(section) {
+                Some(Value::List(ids)) => {
+                    ids.retain(|it| it.as_str().is_none_or(is_kept));
+                    ids.is_empty()
+                }
+                Some(Value::Map(defined)) => {
+                    defined.retain(|id, _| is_kept(id));
+                    defined.is_empty()
+                }
+                _ => false,
+            };
+            if is_empty {
+                parent.remove(section);
+            }
+        }
+    }
+
     /// Calls a type by the name that older builds know, which newer builds still accept.
     pub fn use_older_name(&mut self, kind: Kind, older: &str) {
+        if let Some(earlier) = &mut self.earlier {
+            earlier.use_older_name(kind, older);
+        }
+
         let rename = |id: &str| match is_same_type(kind, type_of(id), older) {
             true => id.replacen(type_of(id), older, 1),
             false => id.to_owned(),

@@ -8,6 +8,7 @@ pub mod write;
 
 use annotations::{Annotations, Comment};
 use editor::Editor;
+use flow::Style;
 use otelconfig::value::{Path, Segment, Value};
 use outline::Entry;
 
@@ -129,7 +130,7 @@ impl YamlFile {
 
     /// The file with another value at `path`. The result is read again, so an edit cannot change anything else.
     pub fn with(&self, document: usize, path: &Path, value: Value) -> Result<YamlFile, String> {
-        self.edited(document, path, value, &[])
+        self.edited(document, path, value, Style::Block, &[])
     }
 
     /// As [`Self::with`], but it keeps every comment and alias, or fails.
@@ -139,8 +140,33 @@ impl YamlFile {
         path: &Path,
         value: Value,
     ) -> Result<YamlFile, String> {
+        self.annotated(document, path, value, Style::Block)
+    }
+
+    /// As [`Self::with_lossless`] for a file of one document. It also keeps flow style, so that the opposite edit restores
+    /// the text, and with it the text's hash.
+    pub fn with_reversible(&self, root: Value) -> Result<YamlFile, String> {
+        let style = if self.is_json() {
+            Style::Json
+        } else {
+            Style::Flow
+        };
+        self.annotated(0, &Path::root(), root, style)
+    }
+
+    fn is_json(&self) -> bool {
+        serde_json::from_str::<serde::de::IgnoredAny>(&self.text).is_ok()
+    }
+
+    fn annotated(
+        &self,
+        document: usize,
+        path: &Path,
+        value: Value,
+        style: Style,
+    ) -> Result<YamlFile, String> {
         let before = Annotations::of(&self.text);
-        let edited = self.edited(document, path, value, &before.comments)?;
+        let edited = self.edited(document, path, value, style, &before.comments)?;
         before.check_kept(&edited.text)?;
         Ok(edited)
     }
@@ -150,6 +176,7 @@ impl YamlFile {
         document: usize,
         path: &Path,
         value: Value,
+        style: Style,
         comments: &[Comment],
     ) -> Result<YamlFile, String> {
         let mut wanted = self.documents.clone();
@@ -160,14 +187,13 @@ impl YamlFile {
         let edit = |in_place: bool| {
             // Rewriting whole lists would move comments far from their subjects.
             let kept = if in_place { comments } else { &[] };
-            let mut editor = Editor::new(&self.text, in_place, kept);
+            let mut editor = Editor::new(&self.text, in_place, style, kept);
             match (&self.documents[document], &wanted[document]) {
                 (Value::Map(old), Value::Map(new)) if !root.children.is_empty() => {
                     editor.map(root, old, new)
                 }
-                (_, new) if serde_json::from_str::<serde::de::IgnoredAny>(&self.text).is_ok() => {
-                    editor.replace(root, &write::json(new))
-                }
+                (old, new) if editor.flow_document(root, old, new) => {}
+                (_, new) if self.is_json() => editor.replace(root, &write::json(new)),
                 (_, new) => editor.replace(root, &write::document(new)),
             }
             Self::checked(&editor.finish(), &wanted)
@@ -193,6 +219,30 @@ impl YamlFile {
         let indent = dash.map_or(list.column, |it| outline::indentation(it));
         lines.insert(list.lines.end, write::item(&item, indent));
         Self::checked(&lines.concat(), &wanted)
+    }
+
+    /// The file without one item of the list at `path`, and without the comments inside that item.
+    pub fn without_item(
+        &self,
+        document: usize,
+        path: &Path,
+        at: usize,
+    ) -> Result<YamlFile, String> {
+        let mut wanted = self.documents.clone();
+        let Some(Value::List(items)) = wanted[document].get_mut(path) else {
+            return Err(format!("{path} is not a list"));
+        };
+        items.remove(at);
+        let rest = Value::List(items.clone());
+        let is_last = items.is_empty();
+
+        let Some(item) = self.entry(document, &path.index(at)).filter(|_| !is_last) else {
+            return self.with_lossless(document, path, rest);
+        };
+        let mut lines = Vec::from_iter(self.text.lines().map(|it| format!("{it}\n")));
+        lines.drain(item.lines.clone());
+        Self::checked(&lines.concat(), &wanted)
+            .or_else(|_| self.with_lossless(document, path, rest))
     }
 
     fn checked(text: &str, wanted: &[Value]) -> Result<YamlFile, String> {

@@ -4,12 +4,14 @@
 //! request per field. Whatever the exporters receive before the response came from that field, wherever processors have
 //! moved it, so a test needs neither markers in the data nor a wait for late arrivals.
 //!
-//! A [`Case`] sends the user's own [`Input`] through the same rig, and checks what each exporter receives.
+//! A [`Case`] sends the user's own [`Input`] through the same rig, and checks what each exporter receives. A [`Trial`]
+//! first makes that input from the lines of a log.
 
 mod case;
 mod changes;
 mod collector;
 mod finder;
+mod lines;
 mod loopback;
 mod otlp;
 mod readiness;
@@ -24,6 +26,7 @@ mod validate;
 
 pub use case::{Case, Problem, is_case_file, parse_cases};
 pub use collector::{Collector, limit_memory};
+pub use lines::Trial;
 pub use otlp::{Input, is_otlp_json};
 pub use readiness::{Candidate, Outcome};
 pub use report::inconclusive;

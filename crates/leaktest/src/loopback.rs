@@ -1,6 +1,6 @@
 //! OTLP over HTTP on the loopback interface: the client that feeds the collector, and the sink that it exports to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -96,6 +96,15 @@ impl Sink {
             .capture
             .as_ref()
             .is_some_and(|it| it.is_full)
+    }
+
+    /// How many pipelines have exported this text.
+    pub fn pipelines_with(&self, text: &str) -> usize {
+        let state = lock(&self.state);
+        let exports = state.capture.iter().flat_map(|it| &it.exports);
+        let with_text =
+            exports.filter(|(_, body)| str::from_utf8(body).is_ok_and(|it| it.contains(text)));
+        BTreeSet::from_iter(with_text.map(|(pipeline, _)| *pipeline)).len()
     }
 
     /// The bodies of the exports, each with its pipeline.

@@ -15,7 +15,7 @@ use otelconfig::leak_test::Signal;
 use serde::de::{self, DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value, json};
 
-pub(crate) use record::{Record, count, items, keys, records};
+pub(crate) use record::{Record, any, attributes, count, items, keys, records};
 pub(crate) use schema::METRIC_TYPES;
 use schema::{Fields, Type};
 

@@ -3,7 +3,7 @@
 mod allowed;
 mod filters;
 mod keys;
-mod render;
+pub(crate) mod render;
 mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -282,7 +282,7 @@ impl Pipeline {
     }
 }
 
-fn merged(config: &ConfigMap) -> Result<Value, String> {
+pub(crate) fn merged(config: &ConfigMap) -> Result<Value, String> {
     let mut bodies = BTreeMap::new();
     for (name, file) in config {
         let body = proto::yaml::parse(&file.body).map_err(|error| error.to_string())?;

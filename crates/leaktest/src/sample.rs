@@ -118,7 +118,7 @@ async fn send(
     Ok(session.sink.take_captured())
 }
 
-fn read(pipelines: usize, captured: &[(u8, Bytes)]) -> io::Result<Vec<Vec<Value>>> {
+pub(crate) fn read(pipelines: usize, captured: &[(u8, Bytes)]) -> io::Result<Vec<Vec<Value>>> {
     let mut exports = vec![vec![]; pipelines];
     for (pipeline, body) in captured {
         let export: Value = serde_json::from_slice(body)?;
@@ -194,6 +194,7 @@ impl Sample {
                 exporter: exporter.to_owned(),
                 json: text(&requests)?,
                 records: requests.iter().map(|it| otlp::count(it) as u64).sum(),
+                logs: vec![],
             });
         }
         Ok(RunSampleResponse {
@@ -201,6 +202,7 @@ impl Sample {
             bypassed: self.rig.not_run(),
             binary: Some(self.binary.clone()),
             input,
+            ..RunSampleResponse::default()
         })
     }
 }

@@ -1,5 +1,10 @@
 //! `addons` of a role. Their configs become files of the role's config map.
 
+mod copies;
+pub(super) mod follows;
+
+pub(super) use copies::left_behind;
+
 use std::collections::BTreeMap;
 
 use otelconfig::addon::{self, ADDONS_MAX, Addon, File, PREFIX};
@@ -57,7 +62,16 @@ fn one(
     reader: &mut Reader,
 ) -> Option<(Addon, ConfigFile)> {
     let fields = reader.map(value, at)?;
-    reader.known(fields, at, &["name", "selector", "config", "configFile"]);
+    let keys = [
+        "name",
+        "selector",
+        "follows",
+        "exporter",
+        "config",
+        "configFile",
+    ];
+    reader.known(fields, at, &keys);
+    let follows = follows::read(fields, at, reader);
     let name = reader.text(fields, at, "name");
     let selector = selector(fields, at, "selector", reader);
     if !fields.contains_key("configFile") && fields.get("config").and_then(Value::as_str).is_none()
@@ -74,7 +88,14 @@ fn one(
         reader.mistake_in(&join(at, "name"), error.to_string());
         return None;
     }
-    Some((Addon { name, selector }, file))
+    Some((
+        Addon {
+            name,
+            selector,
+            follows,
+        },
+        file,
+    ))
 }
 
 /// It parses the role's config, so call it once that is known to be small enough.

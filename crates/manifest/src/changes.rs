@@ -83,7 +83,7 @@ pub fn change_text(change: &Change) -> String {
     }
 }
 
-fn settings(manifest: &Manifest) -> Value {
+pub(super) fn settings(manifest: &Manifest) -> Value {
     let (_, document) = document(manifest, None);
     let spec = document.at(&["spec"]).and_then(Value::as_map);
     let mut spec = spec.cloned().unwrap_or_default();
@@ -170,13 +170,20 @@ fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
 /// Their configs appear as hashes, since they may hold secrets.
 fn addons_by_name(role: &otelconfig::family::Role) -> Map {
     let entry = |it: &addon::Addon| {
-        let hash = delivery_hash(&addon::only(&role.config, &it.name));
+        let mut files = addon::only(&role.config, &it.name);
+        // An edit of the followed pipeline is no edit of the add-on.
+        files.remove(&addon::File::Connection.of(&it.name));
+        let hash = delivery_hash(&files);
         let fields = [
             ("selector", it.selector.to_string()),
             ("config", format!("hash {hash}")),
         ];
         let fields = fields.map(|(key, text)| (key.to_owned(), Value::from(text)));
-        (it.name.clone(), Value::Map(fields.into()))
+        let follows = super::addons::follows::write(&it.follows);
+        (
+            it.name.clone(),
+            Value::Map(follows.into_iter().chain(fields).collect()),
+        )
     };
     role.addons.iter().map(entry).collect()
 }
@@ -209,7 +216,12 @@ fn role_order(before: &FamilySpec, after: &FamilySpec) -> Option<Change> {
 }
 
 /// Unlike [`otelconfig::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
-fn compare(before: Option<&Value>, after: Option<&Value>, path: Path, changes: &mut Vec<Change>) {
+pub(super) fn compare(
+    before: Option<&Value>,
+    after: Option<&Value>,
+    path: Path,
+    changes: &mut Vec<Change>,
+) {
     match (before, after) {
         _ if before == after => {}
         (Some(Value::Map(old)), Some(Value::Map(new))) => {

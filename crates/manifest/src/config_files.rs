@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::family::{ConfigFile, ConfigMap};
+use otelconfig::addon::{self, File};
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::value::{Map, Value};
 
 use super::reader::{Reader, join};
@@ -87,4 +88,24 @@ pub(super) fn body(
             None
         }
     }
+}
+
+/// The config of a role or of one of its add-ons, without the files that Muster generates. Null if it does not parse.
+pub fn written_config(role: &Role, addon: Option<&str>) -> Value {
+    let mut files = role.config.clone();
+    files.retain(|key, _| match addon {
+        Some(name) => *key == File::Config.of(name),
+        None => {
+            addon::owner(key).is_none()
+                && key != otelconfig::telemetry::FILE
+                && !otelconfig::durability::is_file(key)
+                && !otelconfig::overlay::is_file(key)
+        }
+    });
+    state::partition::merged_config(&files).unwrap_or_default()
+}
+
+/// The config of a role with all its add-ons and generated files. Null if it does not parse.
+pub fn delivered_config(role: &Role) -> Value {
+    state::partition::merged_config(&role.config).unwrap_or_default()
 }

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use fleet::waves::Size;
-use otelconfig::drops::SIGNALS;
+use otelconfig::drops::{self, SIGNALS};
 use otelconfig::family::Role;
 use otelconfig::model::{Config, Kind};
-use otelconfig::telemetry::Telemetry;
 use otelconfig::value::{Map, Value};
 use primitives::share::WHOLE;
+use state::control::Settings;
 use state::partition::merged_config;
 
 use super::reader::{Reader, join};
@@ -16,24 +16,30 @@ use super::size_text;
 
 const KEY: &str = "mayDrop";
 
-/// A family's field.
-const AT: &str = "spec.telemetry.mayDrop";
+const IN_SPEC: &str = "spec.mayDrop";
+const IN_TELEMETRY: &str = "spec.telemetry.mayDrop";
 
 type Shares = BTreeMap<String, u32>;
 
 pub(super) fn of_overlay(spec: &Map, reader: &mut Reader) -> Shares {
-    let shares = spec
-        .get(KEY)
-        .map(|it| by_signal(it, "spec.mayDrop", reader));
+    let shares = spec.get(KEY).map(|it| by_signal(it, IN_SPEC, reader));
     shares.unwrap_or_default()
 }
 
+pub(super) fn of_family(spec: &Map, reader: &mut Reader) -> drops::Shares {
+    drops::Shares(by_role(spec.get(KEY), IN_SPEC, spec, reader))
+}
+
+pub(super) fn of_telemetry(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Shares {
+    by_role(telemetry.get(KEY), IN_TELEMETRY, spec, reader)
+}
+
 /// A key that is both a role and a signal means the role, as it did before signals could be named.
-pub(super) fn of_family(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Shares {
-    let given = match telemetry.get(KEY) {
+fn by_role(value: Option<&Value>, at: &str, spec: &Map, reader: &mut Reader) -> Shares {
+    let given = match value {
         None => return Shares::new(),
         Some(Value::Map(given)) => given,
-        Some(all) => return by_signal(all, AT, reader),
+        Some(all) => return by_signal(all, at, reader),
     };
     let roles = spec
         .get("roles")
@@ -46,23 +52,23 @@ pub(super) fn of_family(telemetry: &Map, spec: &Map, reader: &mut Reader) -> Sha
             .iter()
             .any(|it| it.as_str() == Some(name) || it.to_string() == *name)
         {
-            shares.extend(of_role(name, value, reader));
+            shares.extend(of_role(name, value, at, reader));
         } else if name.is_empty() || SIGNALS.contains(&name.as_str()) {
             let key = match name.as_str() {
                 "" => String::new(),
                 signal => format!("/{signal}"),
             };
-            shares.insert(key, share(value, AT, reader));
+            shares.insert(key, share(value, at, reader));
         } else {
-            reader.mistake(AT, format!("names `{name}`, which is not a role of this family: use a role, `logs`, `metrics` or `traces`"));
+            reader.mistake(at, format!("names `{name}`, which is not a role of this family: use a role, `logs`, `metrics` or `traces`"));
         }
     }
     shares
 }
 
 /// A key that is no signal is a component's ID, which [`check_components`] looks for once the roles are read.
-fn of_role(role: &str, value: &Value, reader: &mut Reader) -> Shares {
-    let at = join(AT, role);
+fn of_role(role: &str, value: &Value, at: &str, reader: &mut Reader) -> Shares {
+    let at = join(at, role);
     let Value::Map(given) = value else {
         return Shares::from([(role.to_owned(), share(value, &at, reader))]);
     };
@@ -77,8 +83,8 @@ fn of_role(role: &str, value: &Value, reader: &mut Reader) -> Shares {
 }
 
 /// Refuses a share for a component that its role lacks. It is a typo, or would excuse whatever gets that ID later.
-pub(super) fn check_components(telemetry: &Telemetry, role: &Role, reader: &mut Reader) {
-    let declared = telemetry.component_drops(&role.name);
+pub(super) fn check_components(settings: &Settings, role: &Role, reader: &mut Reader) {
+    let declared = settings.shares().of_components(&role.name);
     if declared.is_empty() {
         return;
     }
@@ -99,8 +105,10 @@ pub(super) fn check_components(telemetry: &Telemetry, role: &Role, reader: &mut 
     for id in declared.keys() {
         if !has(Kind::Processor, id) && !has(Kind::Receiver, id) {
             let signals = SIGNALS.join(", ");
+            let is_in_spec = settings.may_drop.of_components(&role.name).contains_key(id);
+            let at = if is_in_spec { IN_SPEC } else { IN_TELEMETRY };
             reader.mistake(
-                join(AT, &role.name),
+                join(at, &role.name),
                 format!("has an unknown key `{id}`: valid keys are {signals}, and the IDs of the role's processors and receivers"),
             );
         }

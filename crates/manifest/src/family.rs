@@ -22,7 +22,7 @@ use state::control::Settings;
 /// Most approvals that a family may ask for: more people than that do not look.
 const APPROVALS_MAX: u32 = 10;
 
-const SPEC_KEYS: [&str; 13] = [
+const SPEC_KEYS: [&str; 14] = [
     "precedence",
     "roles",
     "policies",
@@ -34,6 +34,7 @@ const SPEC_KEYS: [&str; 13] = [
     "identity",
     "telemetry",
     "durability",
+    "mayDrop",
     "tests",
     "variables",
 ];
@@ -61,7 +62,7 @@ pub(super) fn family(
         .enumerate()
         .map(|(i, value)| role(value, &format!("spec.roles[{i}]"), files, reader))
         .collect();
-    admit(&name, spec, &mut roles, reader)?;
+    admit(&name, spec, &settings, &mut roles, reader)?;
     let policies: Vec<Policy> = reader
         .list(spec, "spec", "policies")
         .iter()
@@ -88,11 +89,13 @@ pub(super) fn family(
             error.to_string(),
         );
     }
-    if let Some(settings) = &settings.telemetry {
-        for role in &roles {
-            drops::check_components(settings, role, reader);
-        }
-        addons::apart(&mut roles, |own| telemetry::inject(settings, own, reader));
+    for role in &roles {
+        drops::check_components(&settings, role, reader);
+    }
+    if let Some(own_metrics) = &settings.telemetry {
+        addons::apart(&mut roles, |own| {
+            telemetry::inject(own_metrics, &settings.may_drop, own, reader)
+        });
     }
     // A mistake in the variables would be reported again for every reference.
     if variables.is_some() || !spec.contains_key("variables") {
@@ -113,8 +116,14 @@ pub(super) fn family(
     })
 }
 
-/// Checks the size of the configs, and only then adds the files of `localConfig` and `collector`, which parses them.
-fn admit(name: &str, spec: &Map, roles: &mut [Option<Role>], reader: &mut Reader) -> Option<()> {
+/// Checks the size of the configs, and only then adds the files of `localConfig`, `collector` and `follows`, which parses them.
+fn admit(
+    name: &str,
+    spec: &Map,
+    settings: &Settings,
+    roles: &mut [Option<Role>],
+    reader: &mut Reader,
+) -> Option<()> {
     let configs = roles.iter().flatten().flat_map(crate::allowance::configs);
     reader.allowance.admit_configs(name, configs)?;
     let written = spec
@@ -127,6 +136,7 @@ fn admit(name: &str, spec: &Map, roles: &mut [Option<Role>], reader: &mut Reader
             local_config::read(fields, at, role, reader);
             collector::add_marker(role, at, reader);
             addons::refuse_bridge(role, at, reader);
+            addons::follows::connect(role, fields, at, settings.durability.is_some(), reader);
         }
     }
     Some(())
@@ -229,6 +239,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         identity: identity(spec, reader),
         telemetry: telemetry::read(spec, reader).map(Box::new),
         durability: durability::read(spec, reader),
+        may_drop: drops::of_family(spec, reader),
     }
 }
 

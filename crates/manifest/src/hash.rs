@@ -5,6 +5,8 @@
 //! and a new key may add bytes only when it differs from its default. Selectors and versions are hashed in their
 //! canonical syntax, which is also how they are stored.
 
+use std::collections::BTreeMap;
+
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
 use otelconfig::components;
@@ -98,6 +100,7 @@ fn settings(settings: &Settings) -> String {
         identity,
         telemetry: own_metrics,
         durability,
+        may_drop,
     } = settings;
     let owner_change = match owner_change {
         OwnerChange::Ask => "owner change ask",
@@ -119,6 +122,7 @@ fn settings(settings: &Settings) -> String {
         durability
             .as_ref()
             .map(|it| format!("durability {}", it.directory)),
+        shares(&may_drop.0).map(|it| format!("may drop {it}")),
     ])
 }
 
@@ -147,19 +151,14 @@ fn telemetry(telemetry: &Telemetry) -> String {
         may_drop,
         errors,
         bytes,
+        // Where it matters, a role has another file.
+        no_bytes: _,
     } = telemetry;
     let interval = match *interval_ms {
         60_000 => None,
         ms if ms % 60_000 == 0 => Some(format!("{}m", ms / 60_000)),
         ms if ms % 1_000 == 0 => Some(format!("{}s", ms / 1_000)),
         ms => Some(format!("{ms}ms")),
-    };
-    let percent = |share: &u32| format!("\"{}%\"", f64::from(*share) / 1000.0);
-    let by_role = |(role, share): (&String, _)| Some(format!("{}: {}", yaml(role), percent(share)));
-    let may_drop = match (may_drop.len(), may_drop.get("")) {
-        (0, _) => None,
-        (1, Some(share)) => Some(percent(share)),
-        _ => Some(format!("{{{}}}", list(may_drop.iter().map(by_role)))),
     };
     let entry = |key, text: &Option<String>| Some(format!("{key}: {}", yaml(text.as_ref()?)));
     let entries = list([
@@ -170,12 +169,22 @@ fn telemetry(telemetry: &Telemetry) -> String {
         errors.then(|| "errors: true".to_owned()),
         entry("interval", &interval),
         entry("keyFile", key_file),
-        may_drop.map(|shares| format!("mayDrop: {shares}")),
+        shares(may_drop).map(|it| format!("mayDrop: {it}")),
         entry("tokenEnv", token_env),
     ]);
     match entries.as_str() {
         "" => "telemetry true".to_owned(),
         entries => format!("telemetry {{{entries}}}"),
+    }
+}
+
+fn shares(may_drop: &BTreeMap<String, u32>) -> Option<String> {
+    let percent = |share: &u32| format!("\"{}%\"", f64::from(*share) / 1000.0);
+    let by_role = |(role, share): (&String, _)| Some(format!("{}: {}", yaml(role), percent(share)));
+    match (may_drop.len(), may_drop.get("")) {
+        (0, _) => None,
+        (1, Some(share)) => Some(percent(share)),
+        _ => Some(format!("{{{}}}", list(may_drop.iter().map(by_role)))),
     }
 }
 

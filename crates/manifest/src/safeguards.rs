@@ -6,12 +6,11 @@ use fleet::desired_state::OwnerChange;
 use fleet::rollout::PlanSpec;
 use fleet::{drift, versions};
 use otelconfig::components;
-use otelconfig::drops::{SIGNALS, is_filter};
+use otelconfig::drops::{SIGNALS, Shares, is_filter};
 use otelconfig::family::Role;
 use otelconfig::host::LocalConfig;
 use otelconfig::model::{Config, Kind};
 use otelconfig::redact::redact_text;
-use otelconfig::telemetry::Telemetry;
 use state::control::Settings;
 use state::partition::merged_config;
 
@@ -40,6 +39,7 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
                 missing,
                 telemetry,
                 durability,
+                may_drop: _,
             },
     } = before;
     let now = &after.settings;
@@ -96,13 +96,20 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
     for new in &after.roles {
         let name = &new.name;
         let old = roles.iter().find(|old| old.name == *name);
-        if let (Some(before), Some(now)) = (telemetry, &now.telemetry) {
-            found.extend(rising_drops(before, now, name, old));
+        // Shares that come with the flow check loosen nothing.
+        if telemetry.is_some() || now.telemetry.is_none() {
+            found.extend(rising_drops(
+                &before.settings.shares(),
+                &now.shares(),
+                name,
+                old,
+            ));
         }
 
         let Some(old) = old else {
             continue;
         };
+        found.extend(super::addons::left_behind(old, new));
         if [old, new].map(|it| LocalConfig::of(&it.config))
             == [LocalConfig::Replace, LocalConfig::Merge]
         {
@@ -123,31 +130,25 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
 }
 
 /// `old` is the role before the change, unless it is new.
-fn rising_drops(
-    before: &Telemetry,
-    now: &Telemetry,
-    role: &str,
-    old: Option<&Role>,
-) -> Vec<String> {
+fn rising_drops(before: &Shares, now: &Shares, role: &str, old: Option<&Role>) -> Vec<String> {
     let mut subjects = Vec::new();
     if SIGNALS
         .iter()
-        .any(|it| now.may_drop(role, it) > before.may_drop(role, it))
+        .any(|it| now.of_signal(role, it) > before.of_signal(role, it))
     {
         subjects.push(format!("role {role}"));
     }
 
     // A share that comes with its filter excuses nothing that the check caught before.
     let is_new_filter = |id: &str| is_filter(id) && !old.is_some_and(|it| runs_processor(it, id));
-    let earlier = before.component_drops(role);
-    for (id, share) in now.component_drops(role) {
+    let earlier = before.of_components(role);
+    for (id, share) in now.of_components(role) {
         if share > earlier.get(&id).copied().unwrap_or(0.0) && !is_new_filter(&id) {
             subjects.push(format!("{id} of role {role}"));
         }
     }
 
-    let sentence =
-        |it| format!("telemetry.mayDrop rises for {it}: the flow check accepts more lost data");
+    let sentence = |it| format!("mayDrop rises for {it}: the flow check accepts more lost data");
     subjects.into_iter().map(sentence).collect()
 }
 

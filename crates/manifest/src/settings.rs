@@ -55,6 +55,8 @@ fn parts(settings: &Settings) -> [(&'static str, String); 7] {
         identity,
         telemetry,
         durability,
+        // A share that rises has its own warning.
+        may_drop: _,
     } = settings;
     let versions = match versions_text(versions) {
         any if any.is_empty() => "any".to_owned(),
@@ -122,6 +124,7 @@ mod tests {
             identity: vec![],
             telemetry: None,
             durability: None,
+            may_drop: Default::default(),
         };
         assert_eq!(
             settings_text(&all),

@@ -1,5 +1,6 @@
 //! `spec.telemetry` of a family, and the config file that it adds to each role.
 
+use otelconfig::drops::Shares;
 use otelconfig::family::{ConfigFile, Role};
 use otelconfig::telemetry::{FILE, INTERVALS_MS, Telemetry};
 use otelconfig::value::{Map, Value};
@@ -59,9 +60,10 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         cert_file: text("certFile", is_path, path),
         key_file: text("keyFile", is_path, path),
         interval_ms: interval(map, reader),
-        may_drop: drops::of_family(map, spec, reader),
+        may_drop: drops::of_telemetry(map, spec, reader),
         errors: flag(map, "errors", reader),
         bytes: flag(map, "bytes", reader),
+        no_bytes: spec.contains_key("mayDrop") && map.get("bytes") == Some(&Value::Bool(false)),
     };
     if telemetry.cert_file.is_some() != telemetry.key_file.is_some() {
         reader.mistake(
@@ -136,9 +138,14 @@ fn flag(map: &Map, key: &str, reader: &mut Reader) -> bool {
 }
 
 /// Adds the reader's file to each role's config.
-pub(super) fn inject(telemetry: &Telemetry, roles: &mut [Role], reader: &mut Reader) {
+pub(super) fn inject(
+    telemetry: &Telemetry,
+    may_drop: &Shares,
+    roles: &mut [Role],
+    reader: &mut Reader,
+) {
     for role in roles {
-        if let Err(why) = add_file(telemetry, role) {
+        if let Err(why) = add_file(&for_role(telemetry, may_drop, role), role) {
             reader.mistake(
                 AT,
                 format!(
@@ -147,6 +154,22 @@ pub(super) fn inject(telemetry: &Telemetry, roles: &mut [Role], reader: &mut Rea
                 ),
             );
         }
+    }
+}
+
+/// A role that declares what a component drops also counts bytes where it can, so that the saving can be stated.
+fn for_role(telemetry: &Telemetry, may_drop: &Shares, role: &Role) -> Telemetry {
+    if telemetry.no_bytes || may_drop.of_components(&role.name).is_empty() {
+        return telemetry.clone();
+    }
+
+    let counting = Telemetry {
+        bytes: true,
+        ..telemetry.clone()
+    };
+    match counting.overlay(&merged_config(&role.config).unwrap_or_default()) {
+        Ok(_) => counting,
+        Err(_) => telemetry.clone(),
     }
 }
 
@@ -200,6 +223,7 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
         may_drop,
         errors,
         bytes,
+        no_bytes,
     } = telemetry;
     let interval =
         (*interval_ms != Telemetry::default().interval_ms).then(|| duration_text(*interval_ms));
@@ -215,7 +239,7 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
         |(key, text): (&str, &Option<String>)| Some((key.to_owned(), Value::from(text.clone()?)));
     let mut fields: Map = texts.into_iter().filter_map(given).collect();
     fields.extend(errors.then(|| ("errors".to_owned(), Value::Bool(true))));
-    fields.extend(bytes.then(|| ("bytes".to_owned(), Value::Bool(true))));
+    fields.extend((*bytes || *no_bytes).then(|| ("bytes".to_owned(), Value::Bool(*bytes))));
     fields.extend(drops::write(may_drop));
     match fields.is_empty() {
         true => Value::Bool(true),

@@ -147,8 +147,9 @@ fn settings_fields(settings: &Settings) -> Map {
         identity,
         telemetry,
         durability,
+        may_drop,
     } = settings;
-    let mut fields = Map::new();
+    let mut fields = Map::from_iter(super::drops::write(&may_drop.0));
     if let Some(telemetry) = telemetry {
         fields.insert("telemetry".to_owned(), super::telemetry::write(telemetry));
     }
@@ -239,6 +240,7 @@ fn addon_list(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
             ("name", text(&addon.name)),
             ("selector", text(&addon.selector.to_string())),
         ]);
+        fields.extend(super::addons::follows::write(&addon.follows));
         let file = role.config.get(&File::Config.of(&addon.name));
         let config = ConfigMap::from_iter(file.map(|it| (CONFIG_NAME.to_owned(), it.clone())));
         let folder = format!("{family}/{}/addons/{}", role.name, addon.name);

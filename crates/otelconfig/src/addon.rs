@@ -3,8 +3,10 @@
 //! An add-on's files are entries of its role's config map, under names that say whose they are. Code that reads that map
 //! therefore judges the role with all its add-ons, and an agent gets the map without those that do not select it.
 
+pub mod follow;
 mod hash;
 
+pub use follow::Follows;
 pub use hash::Hashes;
 
 use std::collections::BTreeMap;
@@ -22,6 +24,9 @@ pub struct Addon {
     pub name: String,
     /// Chooses among the role's agents.
     pub selector: Selector,
+    /// Peers need only the files that result from it.
+    #[serde(skip)]
+    pub follows: Follows,
 }
 
 /// The files of one add-on. Their names sort in this order.
@@ -29,6 +34,8 @@ pub struct Addon {
 pub enum File {
     /// As its author wrote it.
     Config,
+    /// The processors and exporters that it gets from the pipelines which it follows.
+    Connection,
     Durability,
     Overlays,
 }
@@ -63,6 +70,7 @@ impl File {
     fn suffix(self) -> &'static str {
         match self {
             File::Config => ".config.yaml",
+            File::Connection => ".connection.yaml",
             File::Durability => ".durability.yaml",
             File::Overlays => ".overlays.yaml",
         }

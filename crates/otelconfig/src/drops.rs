@@ -17,6 +17,35 @@ const FILTERS: [&str; 4] = [
     "tail_sampling",
 ];
 
+/// What a family drops on purpose, in thousandths of a percent.
+///
+/// By `ROLE` or `ROLE/SIGNAL`, it has a share of the accepted items. An empty `ROLE` stands for every role.
+/// `ROLE/COMPONENT` has the share of one processor or receiver.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shares(pub BTreeMap<String, u32>);
+
+impl Shares {
+    /// The share of a signal's input that this role may drop, from 0 to 1. A share for the role wins over one for all roles.
+    pub fn of_signal(&self, role: &str, signal: &str) -> f64 {
+        let (own, of_all) = (format!("{role}/{signal}"), format!("/{signal}"));
+        share(&self.0, &[&own, role, &of_all, ""])
+    }
+
+    /// By component ID, the share from 0 to 1 that this role declares: of what reaches a processor, or of a receiver's
+    /// earlier volume. It excuses no other component.
+    pub fn of_components(&self, role: &str) -> BTreeMap<String, f64> {
+        let declared = self.0.keys().filter_map(|key| {
+            let (_, id) = component(key).filter(|(of, _)| *of == role)?;
+            Some((id.to_owned(), share(&self.0, &[key])))
+        });
+        declared.collect()
+    }
+
+    pub fn names_a_component(&self) -> bool {
+        self.0.keys().any(|it| component(it).is_some())
+    }
+}
+
 /// The share under the first of `keys` that is declared, from 0 to 1.
 pub(crate) fn share(declared: &BTreeMap<String, u32>, keys: &[&str]) -> f64 {
     let share = keys.iter().find_map(|key| declared.get(*key));
@@ -26,7 +55,7 @@ pub(crate) fn share(declared: &BTreeMap<String, u32>, keys: &[&str]) -> f64 {
 }
 
 /// The role and the component's ID, if this key of a family's shares names a component.
-pub(crate) fn component(key: &str) -> Option<(&str, &str)> {
+fn component(key: &str) -> Option<(&str, &str)> {
     key.split_once('/').filter(|(_, id)| !SIGNALS.contains(id))
 }
 

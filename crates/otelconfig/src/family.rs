@@ -304,10 +304,24 @@ pub fn revision_hash(precedence: i64, roles: &[Role], policies: &[String]) -> Di
         parts.push(delivery_hash(&role.baseline).as_bytes().to_vec());
         let selects = |it: &Addon| format!("add-on {} for {}", it.name, it.selector).into_bytes();
         parts.extend(role.addons.iter().map(selects));
+        parts.extend(role.addons.iter().flat_map(followed));
     }
     parts.extend(policies.iter().map(|policy| policy.as_bytes().to_vec()));
     let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();
     Digest::of("muster.revision.v1", &parts)
+}
+
+/// Nothing for an add-on that follows no pipeline, so that it keeps its hash.
+fn followed(addon: &Addon) -> impl Iterator<Item = Vec<u8>> {
+    let exporter = addon.follows.exporter.as_deref().unwrap_or_default();
+    let pipelines = addon.follows.pipelines.iter();
+    pipelines.map(move |(own, of_role)| {
+        format!(
+            "add-on {} follows\n{own}\n{of_role}\n{exporter}",
+            addon.name
+        )
+        .into_bytes()
+    })
 }
 
 /// Sets nothing, so local files stay in effect and no component is needed. An empty map would stop the collector.

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::RangeInclusive;
 
-use crate::drops;
 use crate::value::{Map, Value};
 use primitives::selector::Version;
 
@@ -75,13 +74,14 @@ pub struct Telemetry {
     pub ca_file: Option<String>,
     pub cert_file: Option<String>,
     pub key_file: Option<String>,
-    /// By `ROLE` or `ROLE/SIGNAL`, the share of accepted items that its config drops on purpose, in thousandths of a percent.
-    /// An empty `ROLE` stands for every role. `ROLE/COMPONENT` has the share of one processor or receiver.
+    /// See [`crate::drops::Shares`].
     pub may_drop: BTreeMap<String, u32>,
     /// Collectors also send their own log.
     pub errors: bool,
     /// Exporters also count bytes.
     pub bytes: bool,
+    /// They do not count bytes even in a role that declares a drop.
+    pub no_bytes: bool,
 }
 
 /// Why a reader cannot be added to a config.
@@ -186,34 +186,12 @@ impl Default for Telemetry {
             may_drop: BTreeMap::new(),
             errors: false,
             bytes: false,
+            no_bytes: false,
         }
     }
 }
 
 impl Telemetry {
-    /// The share of a signal's input that this role may drop, from 0 to 1. A share for the role wins over one for all roles.
-    pub fn may_drop(&self, role: &str, signal: &str) -> f64 {
-        let (own, of_all) = (format!("{role}/{signal}"), format!("/{signal}"));
-        drops::share(&self.may_drop, &[&own, role, &of_all, ""])
-    }
-
-    /// By component ID, the share from 0 to 1 that this role declares: of what reaches a processor, or of a receiver's
-    /// earlier volume. It excuses no other component.
-    pub fn component_drops(&self, role: &str) -> BTreeMap<String, f64> {
-        let declared = self.may_drop.keys().filter_map(|key| {
-            let (_, id) = drops::component(key).filter(|(of, _)| *of == role)?;
-            Some((id.to_owned(), drops::share(&self.may_drop, &[key])))
-        });
-        declared.collect()
-    }
-
-    /// Whether `mayDrop` names a component.
-    pub fn drops_by_component(&self) -> bool {
-        self.may_drop
-            .keys()
-            .any(|it| drops::component(it).is_some())
-    }
-
     /// The content of [`FILE`] for a role whose own files merge to `config`.
     ///
     /// Delivery hashes cover the result: changing it turns every unchanged manifest into a new revision.

@@ -1,8 +1,9 @@
 //! Sends an editor's sample data through a config, in one of this server's collectors.
 
-use leaktest::{Input, Rig, SampleError};
+use leaktest::{Collector, Input, Rig, SampleError, Trial};
 use otelconfig::family::ConfigMap;
 use proto::api::RunSampleResponse;
+use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
 use super::{Binary, Otelcol};
@@ -18,11 +19,7 @@ impl Otelcol {
         config: ConfigMap,
         input: String,
     ) -> Result<RunSampleResponse, Status> {
-        let permit = self.samples.clone().try_acquire_owned().map_err(|_| {
-            Status::resource_exhausted(
-                "The server is running other samples; try again in a few seconds",
-            )
-        })?;
+        let permit = self.sample_permit()?;
         // Blocking work goes on when the caller leaves, so it takes the permit along.
         let (permit, rig, input) = blocking(move || {
             let input = Input::parse(&input).map_err(|why| {
@@ -35,10 +32,7 @@ impl Otelcol {
             ))
         })
         .await?;
-        let collector = self.collector(&binary.path).await;
-        let collector = collector.map_err(|error| {
-            Status::failed_precondition(format!("{binary} does not start: {error}"))
-        })?;
+        let collector = self.sampler(binary).await?;
         let sample = leaktest::run_sample(&collector, &rig, None, &input)
             .await
             .map_err(status)?;
@@ -47,6 +41,38 @@ impl Otelcol {
             sample.response().map_err(status)
         })
         .await
+    }
+
+    /// The same for the lines of a log, which the add-on or filter `piece` gets.
+    pub async fn sample_lines(
+        &self,
+        binary: &Binary,
+        config: ConfigMap,
+        piece: String,
+        lines: String,
+    ) -> Result<RunSampleResponse, Status> {
+        let permit = self.sample_permit()?;
+        let prepare = move || Ok((permit, Trial::new(&config, &piece, &lines).map_err(status)?));
+        let (_permit, trial) = blocking(prepare).await?;
+
+        let collector = self.sampler(binary).await?;
+        trial.run(&collector).await.map_err(status)
+    }
+
+    fn sample_permit(&self) -> Result<OwnedSemaphorePermit, Status> {
+        let permit = self.samples.clone().try_acquire_owned();
+        permit.map_err(|_| {
+            Status::resource_exhausted(
+                "The server is running other samples; try again in a few seconds",
+            )
+        })
+    }
+
+    async fn sampler(&self, binary: &Binary) -> Result<Collector, Status> {
+        let collector = self.collector(&binary.path).await;
+        collector.map_err(|error| {
+            Status::failed_precondition(format!("{binary} does not start: {error}"))
+        })
     }
 }
 

@@ -24,7 +24,8 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         ALL,
         Reach::Own,
         "GetAgent AgentHistory GetAgentUsage BatchGetAgentUsage ImportFamily GetFamily GetManifest DiffRevisions Preview \
-         GetPreview GetRollout WatchRollout GetCertificate ExportCertificate DiffManifests ListBacklogs GetRolloutResult",
+         GetPreview GetRollout WatchRollout GetCertificate ExportCertificate DiffManifests ListBacklogs GetRolloutResult \
+         ListPieces",
     ),
     (
         ALL,
@@ -45,7 +46,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         "editor admin",
         Reach::Own,
         "Apply ExplainApply ValidateRevision DeleteFamily DeactivateFamily LabelAgents RestartAgents RetryAgents \
-         ResolveOwner ForgetAgent SetPin RemovePin RunSample",
+         ResolveOwner ForgetAgent SetPin RemovePin RunSample RenderRemoval",
     ),
     ("editor admin", Reach::Filtered, "ForgetAgents"),
     (

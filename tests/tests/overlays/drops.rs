@@ -59,7 +59,7 @@ async fn a_familys_preview_names_the_setting_until_the_filter_or_its_signal_is_d
         scene.apply(&edge(&filtered, declared));
         let found = findings(&scene, "agent");
         assert_eq!(
-            found.contains("`telemetry.mayDrop: {agent: {filter: 70%}}`"),
+            found.contains("`spec.mayDrop: {agent: {filter: 70%}}`"),
             warns,
             "{found}"
         );

@@ -44,6 +44,7 @@ impl Api {
             detail.collectors = super::bridge::collectors(&detail);
         }
         detail.addons = super::addons::of(&self.node.control.read(), &row, &detail.delivered);
+        super::addons::blame(&mut detail);
         detail.drift = self.drift(&row, &desired, &detail.effective);
         let mut shown = api::Agent {
             drift: detail.drift.iter().map(|d| d.kind.clone()).collect(),

@@ -1,11 +1,12 @@
 //! Manifests for editors: exported from a stored object, or imported from an agent.
 
+use control::edits;
 use control::ops::{NotFound, lookup};
 use formats::import;
 use manifest::{Manifest, inline, spec_of};
 use partition::control::{BUDGET_KEY, Documents};
-use proto::api;
 use proto::api::get_manifest_request::Object;
+use proto::{api, store};
 use tonic::Status;
 
 use crate::operations::status;
@@ -14,18 +15,18 @@ use crate::{secrets, selector};
 /// In one response.
 const PROBLEMS_MAX: usize = 1000;
 
-pub(crate) fn export(
+pub(super) fn export(
     documents: &Documents,
     request: &api::GetManifestRequest,
+    editor: &str,
     hides_secrets: bool,
 ) -> Result<api::GetManifestResponse, Status> {
     let mut response = api::GetManifestResponse::default();
     let mut manifest = match request.object.clone() {
         Some(Object::Family(name)) => {
             let family = lookup::family(documents, &name).map_err(status)?;
-            let revision = lookup::revision(documents, &name, request.revision).map_err(status)?;
-            response.latest_revision = family.latest;
-            response.source.clone_from(&family.source);
+            let revision =
+                choose_revision(documents, family, request.revision, editor, &mut response)?;
             Manifest::Family(Box::new(spec_of(family, revision)))
         }
         Some(Object::Plan(name)) => {
@@ -37,11 +38,12 @@ pub(crate) fn export(
             Manifest::Plan { name, spec }
         }
         Some(Object::Overlay(name)) => {
-            let (manifest, head) =
-                export_overlay(documents, &name, request.revision).map_err(status)?;
-            response.latest_revision = head.latest;
-            response.source.clone_from(&head.source);
-            manifest
+            let name = otelconfig::overlay::qualified(&name);
+            let head = lookup::head(documents, &name).map_err(status)?;
+            let version =
+                choose_revision(documents, head, request.revision, editor, &mut response)?;
+            let manifest = manifest::overlay_manifest(documents, &name, version.number);
+            manifest.ok_or_else(|| status(NotFound::Overlay(name)))?
         }
         Some(Object::Policy(name)) => {
             let stored = documents.policies.get(name.trim_start_matches("policy/"));
@@ -68,17 +70,25 @@ pub(crate) fn export(
     Ok(response)
 }
 
-/// The manifest of a version, and its overlay's head.
-fn export_overlay<'d>(
+/// The revision of a family or overlay that a request means. Describes it in `response`.
+fn choose_revision<'d>(
     documents: &'d Documents,
-    name: &str,
-    version: u64,
-) -> Result<(Manifest, &'d proto::store::Family), NotFound> {
-    let name = otelconfig::overlay::qualified(name);
-    let version = lookup::revision(documents, &name, version)?.number;
-    let manifest = manifest::overlay_manifest(documents, &name, version);
-    let head = lookup::head(documents, &name)?;
-    Ok((manifest.ok_or(NotFound::Overlay(name))?, head))
+    head: &store::Family,
+    named: u64,
+    editor: &str,
+    response: &mut api::GetManifestResponse,
+) -> Result<&'d store::Revision, Status> {
+    let number = match named {
+        0 => edits::base(documents, head),
+        named => named,
+    };
+    let revision = lookup::revision(documents, &head.name, number).map_err(status)?;
+
+    response.revision = revision.number;
+    response.latest_revision = head.latest;
+    response.source.clone_from(&head.source);
+    response.note = edits::note(documents, head, revision, editor).unwrap_or_default();
+    Ok(revision)
 }
 
 pub(super) fn import(

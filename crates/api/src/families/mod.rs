@@ -22,7 +22,7 @@ use crate::cursor::Cursor;
 use crate::operations::{Operator, status};
 use crate::{Api, heavy, long_errors, secrets, teams};
 pub(super) use diff::{DIFF_TIME, revision_diff};
-pub(super) use manifests::{export, problems};
+pub(super) use manifests::problems;
 pub(super) use show::{approval, on_stop_name, summaries, summary, with_caveats};
 
 type Reply<T> = Result<Response<T>, Status>;
@@ -140,11 +140,18 @@ impl FamilyService for Api {
         &self,
         request: Request<api::GetManifestRequest>,
     ) -> Reply<api::GetManifestResponse> {
-        self.require(&request, Act::Read)?;
+        let operator = self.operator(&request, Act::Read)?;
         let documents = self.node.control.read().clone();
         let hides_secrets = Api::hides_secrets(&request);
-        heavy::run(|| manifests::export(&documents, request.get_ref(), hides_secrets))
-            .map(Response::new)
+        heavy::run(|| {
+            manifests::export(
+                &documents,
+                request.get_ref(),
+                &operator.0.name,
+                hides_secrets,
+            )
+        })
+        .map(Response::new)
     }
 
     async fn import_family(

@@ -390,5 +390,6 @@ fn addon_view(stored: &store::Addon) -> api::Addon {
     api::Addon {
         name: stored.name.clone(),
         selector: stored.selector.clone(),
+        follows: Vec::from_iter(BTreeSet::from_iter(stored.follows.values().cloned())),
     }
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use control::ops::{last_own_change, lookup};
-use formats::recipe::{Addition, additions};
+use formats::recipe::{Listed, additions};
+use manifest::spec_of;
 use node::usage::errors::Logged;
 use node::usage::queries::Scope;
 use node::usage::throughput::{Measure, Throughput};
@@ -14,7 +15,7 @@ use state::control::role_metrics_interval_ms;
 use tonic::Status;
 
 use super::held::Held;
-use super::{stored, targets};
+use super::targets;
 use crate::operations::status;
 use crate::{Api, usage};
 
@@ -43,8 +44,9 @@ impl Api {
         if !is_in_force || rollout.from == 0 || rollout.back {
             return Ok(response);
         }
-        let [before, after] = [rollout.from, rollout.to].map(|it| stored(&documents, name, it));
-        let added = additions(name, &before?, &after?).map_err(Status::failed_precondition)?;
+        let [before, after] = [rollout.from, rollout.to]
+            .map(|it| lookup::revision(&documents, name, it).map_err(status));
+        let added = additions(&spec_of(family, before?), &spec_of(family, after?));
         let revision = lookup::revision(&documents, name, running).map_err(status)?;
         for addition in added.iter().take(ADDITIONS_MAX) {
             let has_metrics = role_metrics_interval_ms(revision, &addition.role).is_some();
@@ -62,33 +64,23 @@ impl Api {
         &self,
         rollout: &store::Rollout,
         running: u64,
-        addition: &Addition,
+        addition: &Listed,
         has_metrics: bool,
     ) -> Result<api::AdditionResult, Status> {
-        let scope = usage::scope(
-            &addition.selector,
-            &format!("{}/{}", rollout.family, addition.role),
-        )?;
-        let seen = self.node.throughput(&Measure {
-            scope: scope.clone(),
-            revision: running,
-            kind: addition.kind,
-            ids: addition.ids.clone(),
-            exporters: addition.exporters.clone(),
-        });
+        let (scope, seen) = self.measure(&rollout.family, running, addition)?;
+        let kind = addition.kind.unwrap_or(Kind::Receiver);
         let held = match scope.selector.is_some() && seen.active < seen.agents {
             true => targets::held(&self.node, &scope),
             false => Held::default(),
         };
-        let mut sentences = vec![headline(addition.kind, &seen, has_metrics)];
+        let mut sentences = vec![headline(kind, &seen, has_metrics)];
         if seen.blocked > 0 {
             sentences.push(format!(
                 "{} cannot send to the backend",
                 plural(seen.blocked, "agent")
             ));
         }
-        if seen.blocked > 0
-            || seen.active + held.agents < seen.measured && addition.kind != Kind::Processor
+        if seen.blocked > 0 || seen.active + held.agents < seen.measured && kind != Kind::Processor
         {
             sentences.push(self.logged_reason(rollout, addition, scope, seen.blocked > 0));
         }
@@ -100,22 +92,42 @@ impl Api {
             measured: seen.measured,
             active: seen.active,
             records_per_second: seen.records,
-            bytes_per_second: saved_bytes(&seen).filter(|_| addition.kind == Kind::Processor),
+            bytes_per_second: saved_bytes(&seen).filter(|_| kind == Kind::Processor),
             blocked: seen.blocked,
             summary: format!("{}: {}", addition.name, sentences.join(". ")),
         })
     }
 
+    /// The agents that should have a piece, and what it does on those that run this revision.
+    pub(super) fn measure(
+        &self,
+        family: &str,
+        revision: u64,
+        piece: &Listed,
+    ) -> Result<(Scope, Throughput), Status> {
+        let selector = piece.selector.as_deref().unwrap_or_default();
+        let scope = usage::scope(selector, &format!("{family}/{}", piece.role))?;
+
+        let seen = self.node.throughput(&Measure {
+            scope: scope.clone(),
+            revision,
+            kind: piece.kind.unwrap_or(Kind::Receiver),
+            ids: piece.ids.clone(),
+            exporters: piece.exporters.clone(),
+        });
+        Ok((scope, seen))
+    }
+
     fn logged_reason(
         &self,
         rollout: &store::Rollout,
-        addition: &Addition,
+        addition: &Listed,
         scope: Scope,
         is_blocked: bool,
     ) -> String {
         let (kind, ids) = match is_blocked {
             true => (Kind::Exporter, &addition.exporters),
-            false => (addition.kind, &addition.ids),
+            false => (addition.kind.unwrap_or(Kind::Receiver), &addition.ids),
         };
         let logged = self.node.logged(&Logged {
             scope,

@@ -24,6 +24,8 @@ pub(super) struct Target {
     /// Matching agents without a family.
     pub unassigned: u64,
     pub held: Held,
+    /// A warning for each optional processor that the piece goes without.
+    pub left_out: Vec<String>,
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -138,7 +140,8 @@ pub(super) fn held(node: &Node, scope: &Scope) -> Held {
 
 /// Also gives the piece's components the names that all of those agents know.
 pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Target, String> {
-    let found = Found::of(node, scope.clone(), piece.types());
+    let mut found = Found::of(node, scope.clone(), piece.types());
+    let left_out = leave_out_optional(&mut found, piece);
     let (owner, agents) = found.only_role()?;
     if let Some((component, lacking)) = found.lacking.first_key_value() {
         return Err(format!(
@@ -169,5 +172,24 @@ pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Targ
         agents,
         unassigned: found.unassigned,
         held: found.held,
+        left_out,
     })
+}
+
+/// Takes the optional processors that some builds lack out of the piece, and returns a warning for each.
+fn leave_out_optional(found: &mut Found, piece: &mut Piece) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for processor in piece.optional_types().to_vec() {
+        if let Some(agents) = found
+            .lacking
+            .remove(&format!("{} {processor}", Kind::Processor))
+        {
+            piece.leave_out(&processor);
+            warnings.push(format!(
+                "the processor {processor} is missing on {}, so the records go without what it adds: install a collector that has it, then add the recipe again with `--replace`",
+                plural(agents, "agent")
+            ));
+        }
+    }
+    warnings
 }

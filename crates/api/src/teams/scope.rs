@@ -277,6 +277,35 @@ impl<'a> Scope<'a> {
         })
     }
 
+    /// As [`Self::revision`], where 0 means the base of an edit.
+    pub fn edited_revision(&self, name: &str, number: u64) -> Checked {
+        self.family(name)?;
+        self.require("this revision of family", name, |documents| {
+            let base = documents
+                .head(name)
+                .map_or(0, |it| control::edits::base(documents, &it.value));
+            owns_revision(
+                documents,
+                self.teams,
+                name,
+                if number == 0 { base } else { number },
+            )
+        })
+    }
+
+    pub fn pieces(&self, request: &api::ListPiecesRequest) -> Checked {
+        let name = crate::recipes::family_of(&request.family);
+        self.family(name)?;
+        self.require("this revision of family", name, |documents| {
+            owns_revision(
+                documents,
+                self.teams,
+                name,
+                crate::recipes::listed_revision(documents, request),
+            )
+        })
+    }
+
     pub fn preview(&self, id: &str) -> Checked {
         self.require("preview", id, |documents| {
             documents.previews.get(id).is_some_and(|preview| {

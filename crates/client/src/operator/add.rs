@@ -1,28 +1,30 @@
 //! `muster add`: gives some agents a recipe, through a rollout or by editing a manifest file.
 
+mod sample;
+
 use std::path::{Path, PathBuf};
 
 use proto::api;
 
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Authoring, Client, Families, Rollouts, idempotency_key};
-use crate::operator::files::Replacement;
-use crate::operator::rollout::{self, Until};
-use crate::operator::{manifests, result, start, watch};
-use crate::output::{Output, can_ask, notice};
-use crate::render::text::{clean, plural, shell_quote};
-use crate::render::{frame, recipes};
+use crate::operator::change::{self, ChangeArgs};
+use crate::operator::client::{Authoring, Client};
+use crate::operator::{manifests, result};
+use crate::output::{Output, notice};
+use crate::render::recipes;
+use crate::render::text::{clean, plural};
 
 const EXAMPLES: &str = "\
 The command finds the agents' family and its backend, prints the preview and prompts for confirmation.
-It then follows the rollout and says whether records arrive. It exits with 7 unless the rollout
-completes. Repeating it changes nothing.
+It stores nothing before that. It then follows the rollout and says whether records arrive. It exits
+with 7 unless the rollout completes. Repeating it changes nothing.
 
 Examples:
   muster add                                             # list the recipes
   muster add nginx-logs --questions
   muster add nginx-logs -l 'app = web'
   muster add log-file -l 'app = shop' --name shop --set 'path=/var/log/shop/*.log'
+  muster add nginx-logs -l 'app = web' --sample access.log   # see what these lines would become
   muster add drop-logs --family hosts/agent --set below=warn
   muster add nginx-logs -l 'app = web' -f hosts.yaml     # edit the file, and store nothing
   muster add ./recipes/haproxy.yaml -l 'app = proxy'     # your own recipe";
@@ -54,22 +56,16 @@ pub struct AddArgs {
     #[arg(long)]
     replace: bool,
     /// Edit this manifest and the configs that it references, instead of the stored family
-    #[arg(short, long, requires = "recipe", conflicts_with_all = ["plan", "reach", "no_wait"])]
+    #[arg(short, long, requires = "recipe", conflicts_with_all = change::ROLLOUT_OPTIONS)]
     file: Option<PathBuf>,
-    /// Rollout plan [default: waves of 1, 1%, 10%, 50%, rest]
-    #[arg(long)]
-    plan: Option<String>,
-    /// Confirm the preview's agent count (required above the reach limit)
-    #[arg(long, value_name = "N")]
-    reach: Option<u64>,
-    /// Skip the confirmation prompt
-    #[arg(short, long)]
-    yes: bool,
-    /// Return as soon as the rollout has started
-    #[arg(long)]
-    no_wait: bool,
+    /// Print the records that the lines of this file, or of stdin for -, would become, and change nothing
+    #[arg(long, value_name = "FILE", requires = "recipe")]
+    sample: Option<PathBuf>,
+    /// Run the sample on this collector, so that the lines stay on this host [default: the server's collector]
+    #[arg(long, value_name = "BINARY", requires = "sample")]
+    otelcol: Option<PathBuf>,
     #[command(flatten)]
-    until: Until,
+    change: ChangeArgs,
 }
 
 pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Failure> {
@@ -80,6 +76,11 @@ pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Fail
     let rendered = client
         .call(&format!("add {recipe}"), Authoring::render_recipe, &request)
         .await?;
+    if let Some(file) = &args.sample {
+        change::warn(&rendered.warnings);
+        return sample::run(file, args.otelcol.as_deref(), rendered, client, out).await;
+    }
+
     let (name, role) = (
         clean(&rendered.name),
         clean(&format!("{}/{}", rendered.family, rendered.role)),
@@ -91,20 +92,36 @@ pub async fn run(args: AddArgs, client: &Client, out: Output) -> Result<(), Fail
         ),
         false => format!("{role} already has {name}"),
     });
-    for warning in &rendered.warnings {
-        notice(format_args!("warning: {}", clean(warning)));
-    }
+    change::warn(&rendered.warnings);
+
     if let (Some(path), Some(before), Some(after)) =
         (&args.file, &request.manifest, &rendered.manifest)
     {
-        return save(path, before, after);
+        return change::write_files(path, before, after, args.change.dry_run, out);
     }
-    let started = match (rendered.changed, rendered.rollout.as_str()) {
-        (true, _) => Box::pin(roll_out(&args, &rendered, client, out)).await?,
-        (false, "") => return Ok(()),
-        (false, open) => rollout::read(client, open).await?,
+    let note = format!("Add {}", rendered.name);
+    let Some(rollout) =
+        Box::pin(change::roll_out(&rendered, note, &args.change, client, out)).await?
+    else {
+        return Ok(());
     };
-    Box::pin(follow(started, &args, client, out)).await
+
+    if args.change.no_wait {
+        notice(format_args!(
+            "check it: muster rollout result {}",
+            clean(&rendered.family)
+        ));
+    } else {
+        let result = result::read(&rollout, client).await?;
+        match out.is_machine_readable() {
+            true => out.item(&result)?,
+            false => out.show(&result, recipes::result)?,
+        }
+    }
+    notice(format_args!(
+        "remove it: muster remove {name} --family {role}"
+    ));
+    Ok(())
 }
 
 async fn describe(recipe: Option<&str>, client: &Client, out: Output) -> Result<(), Failure> {
@@ -146,123 +163,16 @@ fn request(recipe: &str, args: &AddArgs) -> Result<api::RenderRecipeRequest, Fai
         name: args.name.clone().unwrap_or_default(),
         backend: args.backend.clone().unwrap_or_default(),
         replace: args.replace,
+        revision: args.change.revision,
+        with_config: args.otelcol.is_some(),
         ..Default::default()
     };
     match recipe.contains(['/', '\\', '.']) {
         true => request.recipe_yaml = manifests::read_file(Path::new(recipe))?,
         false => request.recipe = recipe.to_owned(),
     }
-    if let Some(path) = &args.file {
-        if !path.is_file() {
-            return Err(Failure::usage(format!("{} is not a file", path.display()))
-                .hint("pass the family's manifest to -f"));
-        }
-        request.manifest = manifests::read_all(std::slice::from_ref(path))?.pop();
-    }
+    request.manifest = args.file.as_deref().map(change::read_file).transpose()?;
     Ok(request)
-}
-
-/// Writes only files that were read, and replaces none until all are written.
-fn save(path: &Path, before: &api::Manifest, after: &api::Manifest) -> Result<(), Failure> {
-    let mut edits = Vec::new();
-    if after.yaml != before.yaml {
-        edits.push((path.canonicalize()?, &after.yaml));
-    }
-    for (name, old) in &before.files {
-        if let Some(new) = after.files.get(name).filter(|it| *it != old) {
-            let config = path.with_file_name(name).canonicalize()?;
-            if let Some(other) = manifests::sharing::other_manifest(&config, &path.canonicalize()?)
-            {
-                let why = format!(
-                    "{} also uses `{name}`, so an edit would change other agents",
-                    other.display()
-                );
-                return Err(
-                    Failure::new(Code::Failed, clean(&why)).hint("give this role its own copy")
-                );
-            }
-            edits.push((config, new));
-        }
-    }
-    let mut written = Vec::new();
-    for (target, text) in &edits {
-        let mut file = Replacement::new(target)?;
-        file.write(text.as_bytes())?;
-        file.keep_access()?;
-        written.push((target, file));
-    }
-    for (target, file) in written {
-        file.finish()?;
-        notice(format_args!("edited {}", target.display()));
-    }
-    notice(format_args!(
-        "review it: muster diff -f {}",
-        shell_quote(&before.path)
-    ));
-    Ok(())
-}
-
-async fn roll_out(
-    args: &AddArgs,
-    rendered: &api::RenderRecipeResponse,
-    client: &Client,
-    out: Output,
-) -> Result<api::Rollout, Failure> {
-    if !args.yes && !can_ask() {
-        return Err(Failure::usage(
-            "starting a rollout needs confirmation, but there is no terminal",
-        )
-        .hint("pass --yes, or -f FILE to edit a manifest"));
-    }
-    let family = &rendered.family;
-    let apply = api::ApplyRequest {
-        manifests: Vec::from_iter(rendered.manifest.clone()),
-        note: format!("Add {}", rendered.name),
-        expected_revisions: [(family.clone(), rendered.latest_revision)].into(),
-        idempotency_key: idempotency_key(),
-        ..Default::default()
-    };
-    let applied = client
-        .call(&format!("store family {family}"), Families::apply, &apply)
-        .await?;
-    let mut request = api::StartRolloutRequest {
-        family: family.clone(),
-        revision: applied.results.first().map_or(0, |it| it.revision),
-        plan: args.plan.clone().unwrap_or_default(),
-        reach: args.reach.unwrap_or_default(),
-        idempotency_key: idempotency_key(),
-        ..Default::default()
-    };
-    start::confirm_preview(&mut request, args.yes, client, out).await?;
-    client
-        .call(
-            &format!("start a rollout of {family}"),
-            Rollouts::start_rollout,
-            &request,
-        )
-        .await
-}
-
-async fn follow(
-    started: api::Rollout,
-    args: &AddArgs,
-    client: &Client,
-    out: Output,
-) -> Result<(), Failure> {
-    let (id, family) = (clean(&started.id), clean(&started.family));
-    if args.no_wait {
-        out.show(&started, frame::detail)?;
-        notice(format_args!("check it: muster rollout result {family}"));
-    } else {
-        watch::run(started, args.until, client, out).await?;
-        let result = result::read(&id, client).await?;
-        match out.is_machine_readable() {
-            true => out.item(&result)?,
-            false => out.show(&result, recipes::result)?,
-        }
-    }
-    notice(format_args!("undo it: muster rollout undo {family}"));
-    Ok(())
 }
 
 fn answer(text: &str) -> Result<(String, String), String> {

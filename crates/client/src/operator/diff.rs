@@ -50,6 +50,7 @@ pub async fn run(
         source: args.source.unwrap_or_default(),
         keep_gone: args.keep_gone,
         plan: args.plan,
+        ..Default::default()
     };
     let spinner = spinner("comparing the manifests");
     let response = client

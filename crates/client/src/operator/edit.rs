@@ -8,7 +8,7 @@ use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Families, idempotency_key};
 use crate::operator::moment::revision;
 use crate::operator::object::{Kind, Object};
-use crate::operator::{apply, manifests, previous};
+use crate::operator::{apply, manifests};
 use crate::output::{Output, ask, notice};
 use crate::render::applied;
 use crate::render::text::{clean, shell_quote};
@@ -47,12 +47,13 @@ pub async fn run(args: EditArgs, client: &Client, out: Output) -> Result<(), Fai
         )));
     }
     let editor = draft::editor()?;
-    let mut stored = object.read("edit", args.revision, client).await?;
+    let stored = object.read("edit", args.revision, client).await?;
     check_editable(object, &stored)?;
     let mut header = format!(
         "# Editing {object}. Save and quit to store it; an unchanged or empty file cancels.\n"
     );
-    if let Some(note) = choose_start(&args, &mut stored, client).await? {
+    if !stored.note.is_empty() {
+        let note = note_on_base(&stored);
         notice(&note);
         // A full-screen editor hides stderr.
         header += &format!("# {note}\n");
@@ -123,49 +124,13 @@ fn check_editable(object: &Object, stored: &api::GetManifestResponse) -> Result<
     Ok(())
 }
 
-/// Puts the stable revision's text into `stored` if the latest was abandoned. Returns what to say about the choice.
-async fn choose_start(
-    args: &EditArgs,
-    stored: &mut api::GetManifestResponse,
-    client: &Client,
-) -> Result<Option<String>, Failure> {
-    if !args.object.kind.has_revisions() {
-        return Ok(None);
+/// The server's note, with the option that chooses the latest revision instead.
+fn note_on_base(stored: &api::GetManifestResponse) -> String {
+    let (note, latest) = (clean(&stored.note), stored.latest_revision);
+    match stored.revision == latest {
+        true => format!("warning: {note}"),
+        false => format!("note: {note}. To start from r{latest}, add --revision {latest}"),
     }
-    let history = previous::history(&args.object.key(), client).await?;
-    let latest = stored.latest_revision;
-    let number = match args.revision {
-        0 => history.start_of_edit(latest),
-        number => number,
-    };
-    if args.revision != 0 || number == latest {
-        return Ok(failure_warning(&history, number));
-    }
-    let stable = args.object.read("edit", number, client).await?;
-    check_editable(&args.object, &stable)?;
-    stored.yaml = stable.yaml;
-    Ok(Some(format!(
-        "This is the stable revision, r{number}. To start from the abandoned r{latest}, add --revision {latest}"
-    )))
-}
-
-/// Warns if the edit starts from a revision whose rollout failed.
-fn failure_warning(history: &previous::History, number: u64) -> Option<String> {
-    let failure = history.revision(number)?.failure.as_ref()?;
-    let outcome = match failure.rolled_back {
-        true => "was rolled back",
-        false => "was stopped",
-    };
-    let mut warning = format!("warning: this is r{number}, whose rollout {outcome}");
-    let causes = [&failure.error, &failure.cause];
-    if let Some(cause) = causes.into_iter().find(|it| !it.is_empty()) {
-        warning += &format!(" ({})", clean(cause));
-    }
-    if ![0, number].contains(&history.stable) {
-        let stable = history.stable;
-        warning += &format!(". To start from the stable revision, add --revision {stable}");
-    }
-    Some(warning)
 }
 
 async fn store(

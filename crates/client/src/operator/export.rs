@@ -13,8 +13,9 @@ use crate::output::{Output, notice};
 use crate::render::text::{clean, plural};
 
 const EXAMPLES: &str = "\
-Families and overlays are exported at their latest revision, with their secrets. Built-in plans and
-overlays that are being deleted are left out. Exits with 10 if your role may not read everything.
+Families and overlays are exported with their secrets, at their latest revision. If that failed, was
+rejected or was undone, they are exported as the agents run them. Built-in plans and overlays that
+are being deleted are left out. Exits with 10 if your role may not read everything.
 
 Examples:
   muster export > fleet.yaml
@@ -46,7 +47,7 @@ struct Export {
     manifests: Vec<Exported>,
 }
 
-/// Prints one object. `revision` 0 is the latest.
+/// Prints one object. `revision` 0 is the base of an edit.
 pub async fn one(
     object: Object,
     revision: u64,
@@ -54,6 +55,7 @@ pub async fn one(
     out: Output,
 ) -> Result<(), Failure> {
     let response = object.read("export", revision, client).await?;
+    print_note(&object, &response);
     if response.redacted {
         notice(
             "warning: your role may not read secrets, so they are redacted and the manifest cannot be applied",
@@ -80,6 +82,7 @@ pub async fn run(args: ExportArgs, client: &Client, out: Output) -> Result<(), F
             }
             Err(failure) => return Err(failure),
         };
+        print_note(&object, &manifest);
         if manifest.redacted {
             gaps.push(format!("{object} has redacted secrets"));
         }
@@ -105,6 +108,12 @@ pub async fn run(args: ExportArgs, client: &Client, out: Output) -> Result<(), F
             "the export is incomplete, because your role may not read everything",
         )
         .hint(gaps.join("\n"))),
+    }
+}
+
+fn print_note(object: &Object, exported: &api::GetManifestResponse) {
+    if !exported.note.is_empty() {
+        notice(format_args!("{object}: {}", clean(&exported.note)));
     }
 }
 

@@ -60,7 +60,7 @@ pub enum Command {
     Export {
         /// Name of the family
         family: String,
-        /// Revision to print [default: the latest]
+        /// Revision to print [default: the latest, or the stable one if that failed or was undone]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
     },

@@ -7,10 +7,17 @@ use crate::exit::{Code, Failure};
 
 /// Reads a file, or stdin for `-`.
 pub fn read(path: &Path) -> Result<Vec<u8>, Failure> {
-    let mut bytes = Vec::new();
+    read_start(path, usize::MAX)
+}
+
+/// As [`read`], but at most so many bytes.
+pub fn read_start(path: &Path, limit: usize) -> Result<Vec<u8>, Failure> {
+    let (mut bytes, limit) = (Vec::new(), limit as u64);
     let read = match path == Path::new("-") {
-        true => std::io::stdin().read_to_end(&mut bytes),
-        false => std::fs::File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
+        true => std::io::stdin().take(limit).read_to_end(&mut bytes),
+        false => {
+            std::fs::File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes))
+        }
     };
     read.map_err(|error| failed("read", path, &error))?;
     Ok(bytes)

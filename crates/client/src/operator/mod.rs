@@ -14,6 +14,7 @@ pub mod budget;
 pub mod catalog;
 pub mod certificate;
 pub mod certs;
+mod change;
 pub mod client;
 pub mod cluster;
 pub mod compliance;
@@ -44,6 +45,7 @@ pub mod policies;
 pub mod preview;
 pub mod previous;
 mod proxy;
+pub mod remove;
 mod result;
 pub mod rollout;
 pub mod rollouts;
@@ -75,6 +77,8 @@ pub enum Operator {
     Agents(agents::Command),
     /// Add a source, a filter or a backend to some agents, from a recipe
     Add(Box<add::AddArgs>),
+    /// Remove a source, a filter or a backend from a family, or list them
+    Remove(Box<remove::RemoveArgs>),
     /// Store families, overlays, policies, plans and the budget; configs are delivered by a separate rollout
     Apply(apply::ApplyArgs),
     /// Check manifests and report mistakes with file and line (offline)
@@ -258,6 +262,7 @@ async fn dispatch(
             apply::run(args, manifests, &connect().await?, out).await
         }
         Add(args) => add::run(*args, &connect().await?, out).await,
+        Remove(args) => remove::run(*args, connection, out).await,
         Lint(args) => lint::run(&args, out),
         Diff(args) => {
             let manifests = manifests::read_all(&args.file)?;

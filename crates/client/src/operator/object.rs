@@ -66,7 +66,7 @@ impl Object {
         format!("{}-{name}.yaml", self.kind.name())
     }
 
-    /// `revision` 0 is the latest. `verb` completes the error message "cannot …".
+    /// `revision` 0 is the base of an edit. `verb` completes the error message "cannot …".
     pub async fn read(
         &self,
         verb: &str,

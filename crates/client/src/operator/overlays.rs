@@ -53,7 +53,7 @@ pub enum Command {
         /// Name of the overlay
         #[arg(value_parser = name)]
         overlay: String,
-        /// Revision to print [default: the latest]
+        /// Revision to print [default: the latest, or the stable one if that failed or was undone]
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
         /// Print the components and tests that `sensitive` generated, in place of its patterns

@@ -21,22 +21,6 @@ impl History {
     pub fn revision(&self, number: u64) -> Option<&api::RevisionSummary> {
         self.revisions.iter().find(|it| it.number == number)
     }
-
-    /// An edit builds on the `latest` revision, unless that failed, was rejected or was undone.
-    pub fn start_of_edit(&self, latest: u64) -> u64 {
-        use api::RevisionState::{Rejected, Superseded};
-        let is_abandoned = self.revision(latest).is_some_and(|it| {
-            it.failure.is_some() || matches!(it.revision_state(), Rejected | Superseded)
-        });
-        match self.revision(self.stable) {
-            Some(stable)
-                if is_abandoned && stable.baseline_of == 0 && stable.original != latest =>
-            {
-                self.stable
-            }
-            _ => latest,
-        }
-    }
 }
 
 /// `family` may be `overlay/NAME`.

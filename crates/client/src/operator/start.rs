@@ -221,7 +221,7 @@ pub(super) async fn with_members(mut rollout: api::Rollout, client: &Client) -> 
 }
 
 /// Creates and prints a preview, asks for confirmation, and puts the preview's ID in `request`.
-pub(super) async fn confirm_preview(
+async fn confirm_preview(
     request: &mut api::StartRolloutRequest,
     yes: bool,
     client: &Client,
@@ -245,9 +245,7 @@ pub(super) async fn confirm_preview(
     print_preview(&preview, client, out).await;
     check_blocked(&preview, request)?;
     check_reach(&preview, request)?;
-    let first = preview.before_canary.iter();
-    let first: String = first.map(|it| clean(&it.message) + ". ").collect();
-    confirm(yes, &(first + &question(&preview, request.back)))?;
+    confirm(yes, &full_question(&preview, request.back))?;
     request.preview = preview.id;
     request.revision = preview.revision;
     Ok(())
@@ -257,6 +255,13 @@ pub(super) async fn print_preview(preview: &api::PreviewResponse, client: &Clien
     let mut style = out.stderr_style();
     names::lookup_into(&mut style.names, render_preview::examples(preview), client).await;
     notice(render_preview::preview(preview, false, &style));
+}
+
+/// The question, after a warning of the agents that change before the canary.
+pub(super) fn full_question(preview: &api::PreviewResponse, back: bool) -> String {
+    let first = preview.before_canary.iter();
+    let first: String = first.map(|it| clean(&it.message) + ". ").collect();
+    first + &question(preview, back)
 }
 
 pub(super) fn question(preview: &api::PreviewResponse, back: bool) -> String {

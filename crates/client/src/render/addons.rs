@@ -2,7 +2,7 @@
 
 use proto::api;
 
-use crate::render::text::{clean, plural, thousands};
+use crate::render::text::{clean, indent, plural, thousands};
 
 pub fn of_preview(addons: &[api::AddonPreview]) -> String {
     let line = |it: &api::AddonPreview| {
@@ -38,12 +38,22 @@ pub fn of_agent(addons: &[api::AgentAddon]) -> String {
             "not delivered"
         };
         format!("{}: {state}, {}\n", clean(&it.name), clean(&it.why))
+            + &indent(&clean(&it.problem), 2)
     };
     addons.iter().map(line).collect()
 }
 
 pub fn of_role(addons: &[api::Addon]) -> String {
-    let line =
-        |it: &api::Addon| format!("    add-on {}: {}\n", clean(&it.name), clean(&it.selector));
+    let line = |it: &api::Addon| {
+        let follows = match it.follows.is_empty() {
+            true => String::new(),
+            false => format!(" (follows {})", clean(&it.follows.join(", "))),
+        };
+        format!(
+            "    add-on {}: {}{follows}\n",
+            clean(&it.name),
+            clean(&it.selector)
+        )
+    };
     addons.iter().map(line).collect()
 }

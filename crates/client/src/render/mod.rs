@@ -46,6 +46,7 @@ pub mod recipes;
 pub mod restart_risks;
 mod revisions;
 pub mod rollout;
+pub mod samples;
 pub mod sources;
 pub mod table;
 pub mod text;

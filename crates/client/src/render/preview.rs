@@ -145,7 +145,10 @@ fn title(preview: &api::PreviewResponse, style: &Style) -> String {
     let what = format!("{part}{} r{}", clean(&preview.family), preview.revision);
     let what = style.paint(Tone::Title, &what);
     let hash = short(&preview.revision_hash);
-    format!("Preview {} of {what} ({hash})\n", clean(&preview.id))
+    match preview.id.as_str() {
+        "" => format!("Preview of {what} ({hash})\n"),
+        id => format!("Preview {} of {what} ({hash})\n", clean(id)),
+    }
 }
 
 fn before_canary(preview: &api::PreviewResponse, style: &Style) -> String {

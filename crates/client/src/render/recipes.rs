@@ -1,10 +1,11 @@
-//! The list of recipes, their questions, and the result of what a rollout added.
+//! The list of recipes, their questions, a family's pieces, and the result of what a rollout added.
 
+use primitives::wording::rate;
 use proto::api;
 
 use crate::render::Style;
 use crate::render::table::table;
-use crate::render::text::clean;
+use crate::render::text::{clean, or_dash};
 
 pub fn list(response: &api::ListRecipesResponse, _: &Style) -> String {
     let rows = response
@@ -33,6 +34,32 @@ pub fn questions(recipe: &api::Recipe, _: &Style) -> String {
         recipe.questions.iter().map(row),
     );
     format!("{}\n\n{questions}", clean(&recipe.description))
+}
+
+pub fn pieces(response: &api::ListPiecesResponse, _: &Style) -> String {
+    let row = |it: &api::Piece| {
+        let kind = match it.kind() {
+            api::PieceKind::Source => "source",
+            api::PieceKind::Filter => "filter",
+            api::PieceKind::Backend => "backend",
+            api::PieceKind::Unspecified => "add-on",
+        };
+        let rate = it.records_per_second.map(rate).unwrap_or_default();
+        [
+            &it.name,
+            kind,
+            &it.role,
+            &it.selector,
+            &it.follows.join(", "),
+            &rate,
+        ]
+        .map(or_dash)
+        .to_vec()
+    };
+    table(
+        &["NAME", "KIND", "ROLE", "SELECTOR", "FOLLOWS", "RECORDS/S"],
+        response.pieces.iter().map(row),
+    )
 }
 
 pub fn result(response: &api::GetRolloutResultResponse, _: &Style) -> String {

@@ -18,9 +18,9 @@ use super::transaction::{Transaction, commit};
 use super::usage::{self, Usage};
 use super::validation::{self, Findings};
 use super::{Caller, deletion, expected, lookup, overlays, releases, sources};
-use crate::Context;
 use crate::checks::{self, Precedences};
 use crate::overlays::revisions::compose_spec;
+use crate::{Context, edits};
 
 /// Of the list of changes in one audit event.
 const AUDITED_BYTES_MAX: usize = 16 << 10;
@@ -423,6 +423,18 @@ fn stage_family(
     }
     outcome.findings.extend(same.and_then(checks::outdated));
     outcome.findings.extend(weakened);
+
+    // A source's repository decides what its commits build on.
+    if same.is_none() && request.source.is_empty() {
+        let proposal = edits::Proposal {
+            number: outcome.revision,
+            author: tx.actor,
+            spec,
+        };
+        outcome
+            .findings
+            .extend(edits::warnings(documents, &proposal));
+    }
 }
 
 /// Numbers continue after a deletion, because old rollouts and agents still refer to them.

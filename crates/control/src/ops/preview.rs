@@ -64,7 +64,13 @@ pub(super) fn described(
         .before_canary
         .iter()
         .map(|it| checks::warning(FindingKind::BeforeCanary, "", it.message.clone()));
-    shown.findings.splice(0..0, first.chain(failed));
+    let earlier = match request.back {
+        true => vec![],
+        false => crate::edits::warnings_for(&cx.control.read(), &preview.revision),
+    };
+    shown
+        .findings
+        .splice(0..0, first.chain(failed).chain(earlier));
     (shown.findings).extend(preview::canary::second_operator(&preview.rollout.plan));
     shown
 }

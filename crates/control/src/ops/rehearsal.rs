@@ -5,11 +5,11 @@ use fleet::governance::actor::{Act, Role};
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 use prost::Message;
-use proto::api::{ApplyRequest, DiffManifestsRequest, PreviewResponse};
+use proto::api::{ApplyRequest, DiffManifestsRequest, PreviewResponse, StartRolloutRequest};
 use proto::store;
 
 use super::activate::{confirmed_reach, name_of, not_started, order, plan_to_start, source_plan};
-use super::error::{Denied, Result};
+use super::error::{Denied, Error, Result};
 use super::objects::{self, Outcome};
 use super::validation::Findings;
 use super::{Caller, Kind, apply, sources, start};
@@ -31,6 +31,18 @@ pub struct Rehearsed {
     pub preview: Option<PreviewResponse>,
     /// Every reason why its rollout would not start. The real call reports only the first.
     pub refusals: Vec<String>,
+    /// The same for a rehearsed [`Start::Operator`].
+    pub start_errors: Vec<Error>,
+}
+
+/// Who starts the rollouts after the apply.
+#[derive(Clone, Copy)]
+enum Start {
+    /// `apply --activate`, for those that are due.
+    Activation,
+    Operator {
+        reach: u64,
+    },
 }
 
 impl Rehearsal {
@@ -50,7 +62,7 @@ pub async fn dry_run<F: Future<Output = Findings>>(
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Vec<Outcome>> {
     sources::check_applier(&cx.control.read(), &request.source, caller.name())?;
-    let rehearsal = rehearse(cx, request, "", caller, lint).await?;
+    let rehearsal = rehearse(cx, request, "", Start::Activation, caller, lint).await?;
     Ok(rehearsal.objects.into_iter().map(|it| it.outcome).collect())
 }
 
@@ -73,7 +85,13 @@ pub async fn diff<F: Future<Output = Findings>>(
         true => cx.clone(),
         false => cx.clone().with_tester(None),
     };
-    rehearse(&cx, &applied, &request.plan, &AsEditor(caller), lint).await
+    let start = match request.start {
+        true => Start::Operator {
+            reach: request.reach,
+        },
+        false => Start::Activation,
+    };
+    rehearse(&cx, &applied, &request.plan, start, &AsEditor(caller), lint).await
 }
 
 /// `plan` replaces the plan that the rollouts would use, unless it is empty.
@@ -81,6 +99,7 @@ async fn rehearse<F: Future<Output = Findings>>(
     cx: &Context,
     request: &ApplyRequest,
     plan: &str,
+    start: Start,
     caller: &dyn Caller,
     lint: impl FnOnce(Vec<FamilySpec>) -> F,
 ) -> Result<Rehearsal> {
@@ -90,7 +109,12 @@ async fn rehearse<F: Future<Output = Findings>>(
     let cx = cx.assuming(documents.clone());
     let (mut objects, mut preview_bytes) = (Vec::new(), 0);
     for outcome in outcomes {
-        let mut object = Box::pin(activation(&cx, request, plan, caller, outcome)).await;
+        let mut object = match start {
+            Start::Operator { reach } if outcome.revision != 0 => {
+                Box::pin(started(&cx, plan, reach, caller, outcome)).await
+            }
+            _ => Box::pin(activation(&cx, request, plan, caller, outcome)).await,
+        };
         preview_bytes += object.preview.as_ref().map_or(0, Message::encoded_len);
         object
             .preview
@@ -149,6 +173,32 @@ async fn activation(
         outcome,
         preview,
         refusals,
+        start_errors: vec![],
+    }
+}
+
+async fn started(
+    cx: &Context,
+    plan: &str,
+    reach: u64,
+    caller: &dyn Caller,
+    outcome: Outcome,
+) -> Rehearsed {
+    let request = StartRolloutRequest {
+        reach,
+        supersede: String::new(),
+        ..order(&outcome, plan, "")
+    };
+    let (preview, start_errors) = match start::rehearse(cx, &request, caller).await {
+        Ok((shown, errors)) => (Some(shown), errors),
+        Err(error) => (None, vec![error]),
+    };
+
+    Rehearsed {
+        outcome,
+        preview,
+        refusals: vec![],
+        start_errors,
     }
 }
 

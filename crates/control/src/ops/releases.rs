@@ -1,31 +1,39 @@
 //! Refuses a feature while a node runs a release that lacks it. As the leader, that node would ignore the feature's fields,
 //! and drop them from the documents that it rewrites.
 
-use manifest::Manifest;
-use otelconfig::telemetry::Telemetry;
+use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 
 use super::error::{Refused, Result};
+use super::objects;
 
 /// A feature that the previous release lacks.
 struct Feature {
     first_release: &'static str,
     name: &'static str,
-    is_used_by: fn(&Manifest) -> bool,
+    is_used_by: fn(&FamilySpec) -> bool,
 }
 
-const FEATURES: &[Feature] = &[Feature {
-    first_release: "0.6.0",
-    name: "`mayDrop` for one component",
-    is_used_by: |it| telemetry(it).is_some_and(Telemetry::drops_by_component),
-}];
-
-fn telemetry(manifest: &Manifest) -> Option<&Telemetry> {
-    match manifest {
-        Manifest::Family(family) => family.settings.telemetry.as_deref(),
-        _ => None,
-    }
-}
+const FEATURES: &[Feature] = &[
+    Feature {
+        first_release: "0.6.0",
+        name: "`mayDrop` for one component",
+        is_used_by: |it| it.settings.shares().names_a_component(),
+    },
+    Feature {
+        first_release: "0.6.0",
+        name: "a family's `spec.mayDrop`",
+        is_used_by: |it| !it.settings.may_drop.0.is_empty(),
+    },
+    Feature {
+        first_release: "0.6.0",
+        name: "an add-on that follows a pipeline",
+        is_used_by: |it| {
+            let mut addons = it.roles.iter().flat_map(|role| &role.addons);
+            addons.any(|addon| !addon.follows.is_empty())
+        },
+    },
+];
 
 pub(super) fn check_supported(
     documents: &Documents,
@@ -33,7 +41,7 @@ pub(super) fn check_supported(
 ) -> Result<(), Refused> {
     let mut used = FEATURES
         .iter()
-        .filter(|it| manifests.iter().any(it.is_used_by));
+        .filter(|it| objects::families(manifests).any(it.is_used_by));
     used.try_for_each(|it| check_release(documents, it.first_release, it.name))
 }
 

@@ -38,7 +38,7 @@ pub(crate) fn of_family(documents: &Documents, revision: &store::Revision) -> Ve
     let of_role = |role: &store::Role| {
         let mut findings = Vec::new();
         for (signal, id) in undeclared(documents, revision, role) {
-            let setting = format!("telemetry.mayDrop: {{{}: {{{id}: 70%}}}}", role.name);
+            let setting = format!("spec.mayDrop: {{{}: {{{id}: 70%}}}}", role.name);
             findings.push(warning(
                 FindingKind::Safeguard,
                 &role.name,
@@ -100,11 +100,11 @@ fn undeclared(
     if why_silent(&after).is_some() {
         return vec![];
     }
-    let telemetry = settings(to.settings.as_ref()).telemetry.unwrap_or_default();
-    let components = telemetry.component_drops(&role.name);
+    let shares = settings(to.settings.as_ref()).shares();
+    let components = shares.of_components(&role.name);
     let is_declared = |signal: &str, id: &str| {
         components.get(id).is_some_and(|it| *it > 0.0)
-            || telemetry.may_drop(&role.name, signal) > 0.0
+            || shares.of_signal(&role.name, signal) > 0.0
             || newly_declared(documents, from, to, &role.name, signal) > 0.0
     };
     let new = new_filters(&before, &after).into_iter();

@@ -140,6 +140,7 @@ impl Inputs<'_> {
         if let (Some(before), Some(new)) = (&mut before.telemetry, &new.telemetry) {
             before.errors |= new.errors;
             before.bytes |= new.bytes;
+            before.no_bytes = new.no_bytes;
             // A share that rises has its own warning.
             before.may_drop.clone_from(&new.may_drop);
         }

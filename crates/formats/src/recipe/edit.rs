@@ -1,14 +1,20 @@
 //! Writes a filled recipe into a manifest. Doing so twice changes nothing, so a job can be retried.
 
-use manifest::checks;
+use manifest::{checks, follows_fields};
+use otelconfig::addon::Follows;
+use otelconfig::addon::follow::EVERY_PIPELINE;
 use otelconfig::model::{Config, Kind};
 use otelconfig::validate::Rule;
-use otelconfig::value::{Map, Path, Value};
+use otelconfig::value::{Path, Value};
 use proto::api::Manifest;
 
-use super::family_file::{FamilyFile, list, put};
+use super::family_file::{FamilyFile, family_in, list, put};
+use super::route::Route;
 use super::{Piece, insert, may_drop, route};
 use crate::yaml_file::write;
+
+/// What a recipe decides of an add-on, apart from its name and config.
+const ADDON_FIELDS: [&str; 3] = ["selector", "follows", "exporter"];
 
 /// Where a piece goes.
 #[derive(Clone, Copy)]
@@ -21,51 +27,95 @@ pub struct Placement<'a> {
     pub backend: &'a str,
     /// It may overwrite a different piece of the same name.
     pub replace: bool,
-    /// The roles whose collectors send their own metrics because an overlay has turned them on.
-    pub measured_by_overlay: &'a [String],
 }
 
 pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Manifest, String> {
-    // This applies the limits of a manifest before any of its configs is read.
-    let known = errors(manifest, to.family)?;
-    let mut file = FamilyFile::open(manifest, to.family)?;
-    let role = file.roles().remove(to.role);
-    let role = role.ok_or_else(|| format!("{} has no role {}", manifest.path, to.role))?;
-    match piece.edits_role() {
-        true => edit_role(&mut file, &role, piece, to)?,
-        false => write_addon(&mut file, &role, piece, to)?,
+    checked_edit(
+        manifest,
+        to.family,
+        &format!("with {}", piece.name),
+        |file| {
+            let role = file.roles().remove(to.role);
+            let role = role.ok_or_else(|| format!("{} has no role {}", manifest.path, to.role))?;
+            match piece.edits_role() {
+                true => edit_role(file, &role, piece, to),
+                false => write_addon(file, &role, piece, to),
+            }
+        },
+    )
+}
+
+/// Whether the role has the piece as release 0.5.0 wrote it: from the recipe of that time, or with a copy of the pipeline.
+pub fn has_earlier_form(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> bool {
+    let Ok(family) = family_in(manifest, to.family) else {
+        return false;
+    };
+    let Some(role) = family.roles.iter().find(|it| it.name == to.role) else {
+        return false;
+    };
+    let is_in = |piece: &Piece, config: &Value| {
+        let mut keys = piece.components().map(|(kind, id)| [kind.section(), id]);
+        keys.all(|it| config.at(&it) == piece.config.at(&it))
+    };
+
+    if piece.edits_role() {
+        let config = manifest::written_config(role, None);
+        return piece.earlier.as_ref().is_some_and(|it| is_in(it, &config))
+            && !is_in(piece, &config);
     }
-    let edited = file.finish();
-    let found = errors(&edited, to.family).unwrap_or_else(|mistake| vec![mistake]);
+
+    let Some(addon) = role.addons.iter().find(|it| it.name == piece.name) else {
+        return false;
+    };
+    let config = manifest::written_config(role, Some(&addon.name));
+    let has_copy = |id: &str| {
+        let exporters = Config::of(&config)
+            .pipeline(id)
+            .map(|it| it.stage(Kind::Exporter));
+        exporters.is_some_and(|it| it.is_set() && !it.is_hidden())
+    };
+    let mut open = Config::of(&piece.config)
+        .pipelines()
+        .filter(|it| !it.stage(Kind::Exporter).is_set());
+
+    addon.follows.is_empty()
+        && addon.selector.to_string() == to.selector
+        && open.any(|it| has_copy(it.id))
+        && is_in(piece.earlier.as_deref().unwrap_or(piece), &config)
+}
+
+/// The manifest after an edit that gives its family no new error. `what` begins the sentence of such an error.
+pub(super) fn checked_edit(
+    manifest: &Manifest,
+    family: &str,
+    what: &str,
+    edit: impl FnOnce(&mut FamilyFile<'_>) -> Result<(), String>,
+) -> Result<Manifest, String> {
+    // This applies the limits of a manifest before any of its configs is read.
+    let known = errors(manifest, family)?;
+
+    let mut file = FamilyFile::open(manifest, family)?;
+    edit(&mut file)?;
+    let edited = file.manifest();
+
+    let found = errors(&edited, family).unwrap_or_else(|mistake| vec![mistake]);
     match found.iter().find(|it| !known.contains(it)) {
-        Some(error) => Err(format!(
-            "with {}, the manifest would not be valid: {error}",
-            piece.name
-        )),
+        Some(error) => Err(format!("{what}, the manifest would not be valid: {error}")),
         None => Ok(edited),
     }
 }
 
 /// The family's errors that no overlay or local file can resolve. Fails if the manifest cannot be read.
 fn errors(file: &Manifest, family: &str) -> Result<Vec<String>, String> {
-    let documents = manifest::parse(&file.path, &file.yaml, &file.files)
-        .map_err(|all| all.first().map(ToString::to_string).unwrap_or_default())?;
-    let mut findings = Vec::new();
-    for document in documents {
-        if let manifest::Manifest::Family(mut spec) = document
-            && spec.name == family
-        {
-            // An overlay may add a required processor.
-            spec.policies
-                .retain(|it| !matches!(it.rule, Rule::RequireProcessor { .. }));
-            findings.extend(checks::by_itself(&spec));
-        }
-    }
-    Ok(findings
+    let mut spec = family_in(file, family)?;
+    // An overlay may add a required processor.
+    spec.policies
+        .retain(|it| !matches!(it.rule, Rule::RequireProcessor { .. }));
+
+    let errors = checks::by_itself(&spec)
         .into_iter()
-        .filter(checks::is_error)
-        .map(|it| it.message)
-        .collect())
+        .filter(checks::is_error);
+    Ok(errors.map(|it| it.message).collect())
 }
 
 fn edit_role(
@@ -92,9 +142,9 @@ fn edit_role(
         }
         file.set_in_config(role, &keys, &settings)?;
     }
-    insert::into_pipelines(file, role, piece, to.backend, to.replace)?;
+    insert::into_pipelines(file, role, piece, to)?;
     match &piece.may_drop {
-        Some(share) => may_drop::declare(file, piece, to, share),
+        Some(share) => may_drop::declare(file, piece, to.role, share),
         None => Ok(()),
     }
 }
@@ -105,42 +155,57 @@ fn write_addon(
     piece: &Piece,
     to: Placement<'_>,
 ) -> Result<(), String> {
-    let is_durable = file
-        .get(&Path::of(["spec", "durability", "directory"]))
-        .is_some();
-    let config = connected(
-        piece,
-        Config::of(&file.config(role)?),
-        to.backend,
-        is_durable,
-    )?;
+    let (config, follows) = connected(piece, Config::of(&file.config(role)?), to.backend)?;
+    let mut fields = follows_fields(&follows);
+    fields.insert("selector".to_owned(), to.selector.into());
+
     let Some(existing) = file.addons(role).remove(&piece.name) else {
-        let text = write::document(&config);
-        let fields = [
-            ("name", piece.name.as_str()),
-            ("selector", to.selector),
-            ("config", text.as_str()),
-        ];
-        let addon = Map::from(fields.map(|(key, it)| (key.to_owned(), Value::from(it))));
-        return file.push_addon(role, Value::Map(addon));
+        fields.insert("name".to_owned(), piece.name.as_str().into());
+        fields.insert("config".to_owned(), write::document(&config).into());
+        return file.push_addon(role, Value::Map(fields));
     };
+
+    let has_field = |key: &&str| file.get(&existing.key(key)) == fields.get(*key);
     let is_same =
-        file.text(&existing.key("selector")) == to.selector && file.config(&existing)? == config;
-    if !is_same && !to.replace {
+        ADDON_FIELDS.iter().all(has_field) && is_same_source(&file.config(&existing)?, &config);
+    if is_same {
+        return Ok(());
+    }
+    if !to.replace {
         return Err(taken(&format!("add-on {}", piece.name)));
     }
-    file.set(&existing, &["selector"], to.selector.into())?;
+
+    for key in ADDON_FIELDS {
+        match fields.remove(key) {
+            Some(value) => file.set(&existing, &[key], value)?,
+            None => file.unset(&existing, &[key])?,
+        }
+    }
     file.set_in_config(&existing, &[], &config)
 }
 
-/// The piece's config, in which each pipeline without exporters leads to the role's backend.
-fn connected(
-    piece: &Piece,
-    role: Config<'_>,
-    backend: &str,
-    is_durable: bool,
-) -> Result<Value, String> {
-    let mut config = piece.config.clone();
+/// A filter or backend that was added later may stand in the add-on's lists.
+fn is_same_source(existing: &Value, new: &Value) -> bool {
+    let mut earlier = existing.clone();
+    for pipeline in Config::of(new).pipelines() {
+        for stage in [Kind::Processor, Kind::Exporter] {
+            let Some(Value::Map(lists)) = earlier.get_mut(&pipeline.path()) else {
+                return false;
+            };
+            if let Some(Value::List(ids)) = lists.get_mut(stage.section()) {
+                ids.retain(|it| {
+                    it.as_str()
+                        .is_some_and(|id| pipeline.stage(stage).contains(id))
+                });
+            }
+            lists.retain(|_, it| it.as_list().is_none_or(|ids| !ids.is_empty()));
+        }
+    }
+    earlier == *new
+}
+
+/// The piece's config, and the pipelines that those of its own without exporters follow.
+fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<(Value, Follows), String> {
     let clash = |id: &str| format!("the role's config already has `{id}`: pass another `--name`");
     if let Some((_, id)) = piece
         .components()
@@ -148,35 +213,40 @@ fn connected(
     {
         return Err(clash(id));
     }
-    for pipeline in Config::of(&piece.config).pipelines() {
+
+    let (mut config, mut follows) = (piece.config.clone(), Follows::default());
+    let own = Config::of(&piece.config).pipelines();
+    for pipeline in own.clone() {
         if role.pipeline(pipeline.id).is_some() {
             return Err(clash(pipeline.id));
         }
         if pipeline.stage(Kind::Exporter).is_set() {
             continue;
         }
-        let mut route = route::find(role, pipeline.signal(), backend)?;
-        // A buffer would acknowledge a file's lines before the queue on disk has them.
-        if is_durable {
-            route = route.unbuffered();
-        }
-        let processors = Vec::from_iter(
-            pipeline
-                .stage(Kind::Processor)
-                .visible()
-                .chain(route.processors),
-        );
-        for (stage, ids) in [("processors", processors), ("exporters", route.exporters)] {
-            if !ids.is_empty() {
-                put(
-                    &mut config,
-                    &["service", "pipelines", pipeline.id, stage],
-                    list(&ids),
-                );
+
+        match route::find(role, pipeline.signal(), backend)? {
+            Route::Follow {
+                pipeline: followed,
+                exporter,
+            } => {
+                follows
+                    .pipelines
+                    .insert(pipeline.id.to_owned(), followed.to_owned());
+                follows.exporter = follows.exporter.or(exporter.map(str::to_owned));
             }
+            Route::Exporter(id) => put(
+                &mut config,
+                &["service", "pipelines", pipeline.id, "exporters"],
+                list(&[id]),
+            ),
         }
     }
-    Ok(config)
+
+    let followed = Vec::from_iter(follows.followed().into_iter().map(str::to_owned));
+    if let ([only], true) = (&followed[..], follows.pipelines.len() == own.count()) {
+        follows.pipelines = [(EVERY_PIPELINE.to_owned(), only.clone())].into();
+    }
+    Ok((config, follows))
 }
 
 fn taken(what: &str) -> String {

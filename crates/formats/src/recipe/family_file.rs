@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use manifest::FamilySpec;
 use otelconfig::merge;
 use otelconfig::value::{Map, Path, Value};
 use proto::api::Manifest;
@@ -32,9 +33,7 @@ impl<'m> FamilyFile<'m> {
                 && it.at(&["metadata", "name"]).and_then(Value::as_str) == Some(family)
         };
         let document = yaml.documents().iter().position(is_family);
-        let document = document.ok_or_else(|| {
-            format!("{path} does not have the family {family}: pass its manifest to `-f`")
-        })?;
+        let document = document.ok_or_else(|| lacks_family(path, family))?;
         Ok(FamilyFile {
             original,
             yaml,
@@ -44,15 +43,22 @@ impl<'m> FamilyFile<'m> {
         })
     }
 
-    pub fn finish(self) -> Manifest {
+    /// The family as it is now, with its generated files.
+    pub fn spec(&self) -> Result<FamilySpec, String> {
+        let name = self.text(&Path::of(["metadata", "name"]));
+        family_in(&self.manifest(), name)
+    }
+
+    pub fn manifest(&self) -> Manifest {
         let yaml = match self.is_edited {
-            true => with_endings_of(&self.original.yaml, self.yaml.text()),
+            // The last line break may be part of a config's text.
+            true => with_endings_of(&format!("{}\n", self.original.yaml), self.yaml.text()),
             false => self.original.yaml.clone(),
         };
         Manifest {
             path: self.original.path.clone(),
             yaml,
-            files: self.files,
+            files: self.files.clone(),
         }
     }
 
@@ -79,6 +85,26 @@ impl<'m> FamilyFile<'m> {
     pub fn set(&mut self, parent: &Path, keys: &[&str], value: Value) -> Result<(), String> {
         let mut new = self.get(parent).cloned().unwrap_or_default();
         put(&mut new, keys, value);
+        self.replace(parent, new)
+    }
+
+    /// Removes the value under `keys`, and the maps below `parent` that it leaves empty.
+    pub fn unset(&mut self, parent: &Path, keys: &[&str]) -> Result<(), String> {
+        let mut new = self.get(parent).cloned().unwrap_or_default();
+        if new.at(keys).is_none() {
+            return Ok(());
+        }
+
+        delete(&mut new, keys);
+        for end in (1..keys.len()).rev() {
+            if new.at(&keys[..end]).is_some_and(is_empty) {
+                delete(&mut new, &keys[..end]);
+            }
+        }
+        self.replace(parent, new)
+    }
+
+    fn replace(&mut self, parent: &Path, new: Value) -> Result<(), String> {
         if self.get(parent) != Some(&new) {
             self.yaml = self.yaml.with_lossless(self.document, parent, new)?;
             self.is_edited = true;
@@ -95,6 +121,25 @@ impl<'m> FamilyFile<'m> {
             .with_item(self.document, &role.key("addons"), addon)?;
         self.is_edited = true;
         Ok(())
+    }
+
+    pub fn remove_addon(&mut self, role: &Path, name: &str) -> Result<(), String> {
+        let (list, addons) = (role.key("addons"), self.addons(role));
+        let at = (0..addons.len()).find(|at| addons.get(name) == Some(&list.index(*at)));
+        let at = at.ok_or_else(|| format!("{role} has no add-on {name}"))?;
+        if addons.len() == 1 {
+            return self.unset(role, &["addons"]);
+        }
+
+        self.yaml = self.yaml.without_item(self.document, &list, at)?;
+        self.is_edited = true;
+        Ok(())
+    }
+
+    /// The role's path, then those of its add-ons.
+    pub fn owners(&self, role: &Path) -> Vec<Path> {
+        let addons = self.addons(role).into_values();
+        [role.clone()].into_iter().chain(addons).collect()
     }
 
     /// The merged config of a role or an add-on.
@@ -122,6 +167,56 @@ impl<'m> FamilyFile<'m> {
         if self.config(owner)?.at(keys) == Some(value) {
             return Ok(());
         }
+        let depth = |root: &Value| (0..=keys.len()).rfind(|end| root.at(&keys[..*end]).is_some());
+        let chosen = self
+            .parsed(owner)?
+            .into_iter()
+            .max_by_key(|(_, _, root)| depth(root));
+        let (place, file, mut root) = chosen.ok_or_else(|| format!("{owner} has no config"))?;
+        put(&mut root, keys, value.clone());
+        self.write(place, file.with_reversible(root)?.text())?;
+        match self.config(owner)?.at(keys) == Some(value) {
+            true => Ok(()),
+            false => Err(scattered(owner, keys)),
+        }
+    }
+
+    /// Removes an entry of a map from every file of a role's or an add-on's config.
+    pub fn unset_in_config(&mut self, owner: &Path, keys: &[&str]) -> Result<(), String> {
+        let parent = &keys[..keys.len() - 1];
+        for (place, file, mut root) in self.parsed(owner)? {
+            if root.at(keys).is_none() {
+                continue;
+            }
+
+            delete(&mut root, keys);
+            let edited = match root.at(parent).filter(|it| is_empty(it)) {
+                Some(empty) => emptied(&file, parent, empty)?,
+                None => file.with_reversible(root)?,
+            };
+            self.write(place, edited.text())?;
+        }
+
+        match self.config(owner)?.at(keys) {
+            None => Ok(()),
+            Some(_) => Err(scattered(owner, keys)),
+        }
+    }
+
+    /// Sets one list of a pipeline.
+    pub fn set_stage(&mut self, owner: &Path, keys: &[&str], ids: &[&str]) -> Result<(), String> {
+        let mut files = self.parsed(owner)?;
+        files.retain(|(_, _, root)| root.at(keys).is_some());
+
+        // With several files, leaving the key out would uncover another file's list.
+        match files.pop().filter(|_| ids.is_empty() && files.is_empty()) {
+            Some((place, file, _)) => self.write(place, emptied(&file, keys, &list(ids))?.text()),
+            None => self.set_in_config(owner, keys, &list(ids)),
+        }
+    }
+
+    /// The files of a config in merge order, each with its content.
+    fn parsed(&self, owner: &Path) -> Result<Vec<(Place, YamlFile, Value)>, String> {
         let mut files = Vec::new();
         for place in self.places(owner) {
             let file = YamlFile::parse(self.read(&place)?)?;
@@ -129,18 +224,7 @@ impl<'m> FamilyFile<'m> {
                 files.push((place, file, root));
             }
         }
-        let depth = |root: &Value| (0..=keys.len()).rfind(|end| root.at(&keys[..*end]).is_some());
-        let chosen = files.into_iter().max_by_key(|(_, _, root)| depth(root));
-        let (place, file, mut root) = chosen.ok_or_else(|| format!("{owner} has no config"))?;
-        put(&mut root, keys, value.clone());
-        self.write(place, file.with_lossless(0, &Path::root(), root)?.text())?;
-        match self.config(owner)?.at(keys) == Some(value) {
-            true => Ok(()),
-            false => Err(format!(
-                "{owner} sets `{}` in several places: write it once, without `::`",
-                keys.join(".")
-            )),
-        }
+        Ok(files)
     }
 
     fn named(&self, list: &Path) -> BTreeMap<String, Path> {
@@ -196,6 +280,64 @@ impl<'m> FamilyFile<'m> {
     }
 }
 
+/// The only family of this name in a manifest file.
+pub fn family_in(file: &Manifest, name: &str) -> Result<FamilySpec, String> {
+    let documents = manifest::parse(&file.path, &file.yaml, &file.files)
+        .map_err(|all| all.first().map(ToString::to_string).unwrap_or_default())?;
+    let found = documents.into_iter().find_map(|it| match it {
+        manifest::Manifest::Family(spec) if spec.name == name => Some(*spec),
+        _ => None,
+    });
+    found.ok_or_else(|| lacks_family(&file.path, name))
+}
+
+fn lacks_family(path: &str, family: &str) -> String {
+    format!("{path} does not have the family {family}: pass its manifest to `-f`")
+}
+
+fn scattered(owner: &Path, keys: &[&str]) -> String {
+    format!(
+        "{owner} sets `{}` in several places: write it once, without `::`",
+        keys.join(".")
+    )
+}
+
+/// The file without the entries under `keys`.
+///
+/// The key can be left out, or stay as `empty` or null. A delivery hash covers the text, so this takes the spelling from
+/// which adding the entries again gives today's text: that is most likely how the file looked before.
+fn emptied(file: &YamlFile, keys: &[&str], empty: &Value) -> Result<YamlFile, String> {
+    let root = &file.documents()[0];
+    let spelled = |value: Option<Value>| {
+        let mut root = root.clone();
+        match value {
+            Some(value) => put(&mut root, keys, value),
+            None => delete(&mut root, keys),
+        }
+        file.with_reversible(root)
+    };
+    let leads_back = |earlier: &YamlFile| {
+        let again = earlier.with_reversible(root.clone());
+        again.is_ok_and(|it| it.text().trim_end() == file.text().trim_end())
+    };
+
+    let spellings = [None, Some(empty.clone()), Some(Value::Null)].into_iter();
+    let earlier = spellings.filter_map(|it| spelled(it).ok()).find(leads_back);
+    earlier.map_or_else(|| spelled(Some(empty.clone())), Ok)
+}
+
+fn is_empty(value: &Value) -> bool {
+    value.as_map().is_some_and(Map::is_empty)
+}
+
+fn delete(root: &mut Value, keys: &[&str]) {
+    if let Some((last, parent)) = keys.split_last()
+        && let Some(Value::Map(map)) = root.at_mut(parent)
+    {
+        map.remove(*last);
+    }
+}
+
 /// Anything on the way that is not a map becomes one.
 pub(super) fn put(root: &mut Value, keys: &[&str], value: Value) {
     let Some((first, rest)) = keys.split_first() else {
@@ -214,9 +356,20 @@ pub(super) fn list(ids: &[&str]) -> Value {
     Value::List(ids.iter().copied().map(Value::from).collect())
 }
 
+/// The edited text with the original's byte order mark and line endings, also at its end.
 fn with_endings_of(original: &str, text: &str) -> String {
+    let mark = if original.starts_with('\u{feff}') {
+        "\u{feff}"
+    } else {
+        ""
+    };
+    let text = match original.ends_with('\n') {
+        true => text,
+        false => text.strip_suffix('\n').unwrap_or(text),
+    };
+
     match original.contains("\r\n") {
-        true => text.replace('\n', "\r\n"),
-        false => text.to_owned(),
+        true => mark.to_owned() + &text.replace('\n', "\r\n"),
+        false => mark.to_owned() + text,
     }
 }

@@ -5,107 +5,130 @@ use std::collections::BTreeSet;
 use otelconfig::model::{Config, Kind, Pipeline, Trait};
 use otelconfig::value::{Path, Value};
 
-use super::family_file::{FamilyFile, list};
-use super::{Piece, route};
+use super::family_file::FamilyFile;
+use super::{Piece, Placement, route};
 
 /// Each one rewrites the file.
 const PIPELINES_MAX: usize = 128;
 
-/// `backend` is empty, or the ID of a pipeline or an exporter to which the change is limited. With `replace`, the piece
-/// leaves the other pipelines.
+/// With `to.replace`, the piece leaves the pipelines that `to.backend` does not choose.
 pub(super) fn into_pipelines(
     file: &mut FamilyFile<'_>,
     role: &Path,
     piece: &Piece,
-    backend: &str,
-    replace: bool,
+    to: Placement<'_>,
 ) -> Result<(), String> {
-    let base = file.config(role)?;
-    let is_exporter = |id: &str| Config::of(&base).kind_in(Kind::Exporter, id) == Kind::Exporter;
-    let (mut count, mut unchosen) = (0, Vec::<(Path, String)>::new());
-    for owner in [role.clone()]
-        .into_iter()
-        .chain(file.addons(role).into_values())
-    {
-        let config = file.config(&owner)?;
-        let (pipelines, others): (Vec<_>, Vec<_>) =
-            Config::of(&config).pipelines().partition(|it| {
-                piece.signals.iter().any(|signal| *signal == it.signal())
-                    && (!it.is_known() || it.exits().any(is_exporter))
-                    && (backend.is_empty()
-                        || it.id == backend
-                        || it.stage(Kind::Exporter).contains(backend))
-            });
-        let stale = Vec::from_iter(others.into_iter().filter(|it| {
+    let mut as_delivered = delivered(file, to.role)?;
+    let chosen = choose(Config::of(&as_delivered), piece, to.backend)?;
+    let components = Vec::from_iter(piece.components().map(|(kind, id)| (kind, id.to_owned())));
+    let mut unchosen = Vec::new();
+
+    // The role comes first, so that the add-ons that follow it need no edit.
+    for (at, owner) in file.owners(role).into_iter().enumerate() {
+        if at == 1 {
+            as_delivered = delivered(file, to.role)?;
+        }
+        let written = file.config(&owner)?;
+        let own = Vec::from_iter(Config::of(&written).pipelines());
+        let (wanted, others): (Vec<_>, Vec<_>) =
+            own.into_iter().partition(|it| chosen.contains(it.id));
+
+        let wanted_as_delivered = Vec::from_iter(
+            wanted
+                .iter()
+                .filter_map(|it| Config::of(&as_delivered).pipeline(it.id)),
+        );
+        if piece.components().any(|(kind, _)| kind == Kind::Exporter) {
+            refuse_copies(&wanted_as_delivered)?;
+        }
+        for (pipeline, delivered) in wanted.into_iter().zip(wanted_as_delivered) {
+            into_pipeline(file, &owner, pipeline, delivered, piece)?;
+        }
+
+        let has_piece = |it: &Pipeline<'_>| {
             piece
                 .components()
                 .any(|(kind, id)| it.stage(kind).contains(id))
-        }));
-        count += pipelines.len();
-        if count + unchosen.len() + stale.len() > PIPELINES_MAX {
-            return Err(format!(
-                "more than {PIPELINES_MAX} pipelines would change: choose some with `--backend`"
-            ));
+        };
+        for pipeline in others.into_iter().filter(has_piece) {
+            match to.replace {
+                true => out_of_lists(file, &owner, pipeline, &components)?,
+                false => unchosen.push(pipeline.id.to_owned()),
+            }
         }
-        if piece.components().any(|(kind, _)| kind == Kind::Exporter) {
-            refuse_copies(&pipelines)?;
-        }
-        for pipeline in pipelines {
-            into_pipeline(file, &owner, pipeline, piece)?;
-        }
-        unchosen.extend(stale.iter().map(|it| (owner.clone(), it.id.to_owned())));
     }
+
+    match unchosen.first() {
+        None => Ok(()),
+        Some(id) => Err(format!(
+            "{} is also in the pipeline {id}, which is not chosen now: pass another `--name`, or `--replace` to overwrite it",
+            piece.name
+        )),
+    }
+}
+
+/// The role's config with all add-ons, and with the lists that they get by following.
+fn delivered(file: &FamilyFile<'_>, role: &str) -> Result<Value, String> {
+    let roles = file.spec()?.roles;
+    let found = roles.iter().find(|it| it.name == role);
+    Ok(found.map(manifest::delivered_config).unwrap_or_default())
+}
+
+/// The IDs of the pipelines that should have the piece.
+fn choose(config: Config<'_>, piece: &Piece, backend: &str) -> Result<BTreeSet<String>, String> {
+    let is_chosen = |it: &Pipeline<'_>| {
+        piece.signals.iter().any(|signal| *signal == it.signal())
+            && (!it.is_known() || it.exits().next().is_some())
+            && (backend.is_empty()
+                || it.id == backend
+                || it.stage(Kind::Exporter).contains(backend))
+    };
+    let chosen = BTreeSet::from_iter(
+        config
+            .pipelines()
+            .filter(is_chosen)
+            .map(|it| it.id.to_owned()),
+    );
+
     let signals = piece.signals.join(" or ");
-    match (count, backend) {
+    match (chosen.len(), backend) {
         (0, "") => Err(format!(
             "the role's config has no pipeline that exports {signals}"
         )),
         (0, _) => Err(format!(
             "the role exports no {signals} through `{backend}`: pass one of its exporters or pipelines to `--backend`"
         )),
-        _ => unchosen.iter().try_for_each(|(owner, id)| match replace {
-            true => out_of_pipeline(file, owner, id, piece),
-            false => Err(format!(
-                "{} is also in the pipeline {id}, which is not chosen now: pass another `--name`, or `--replace` to overwrite it",
-                piece.name
-            )),
-        }),
+        (1..=PIPELINES_MAX, _) => Ok(chosen),
+        _ => Err(format!(
+            "more than {PIPELINES_MAX} pipelines would change: choose some with `--backend`"
+        )),
     }
 }
 
-fn out_of_pipeline(
+pub(super) fn out_of_lists(
     file: &mut FamilyFile<'_>,
     owner: &Path,
-    id: &str,
-    piece: &Piece,
+    pipeline: Pipeline<'_>,
+    components: &[(Kind, String)],
 ) -> Result<(), String> {
-    let (config, keys) = (file.config(owner)?, ["service", "pipelines", id]);
-    let pipeline = Config::of(&config).pipeline(id).filter(|it| it.is_known());
-    let pipeline = pipeline.ok_or_else(|| hidden(id))?;
-    let mut lists = config
-        .at(&keys)
-        .and_then(Value::as_map)
-        .cloned()
-        .unwrap_or_default();
-    for stage in [Kind::Processor, Kind::Exporter] {
-        let (own, kept): (Vec<&str>, Vec<&str>) = pipeline
-            .stage(stage)
-            .visible()
-            .partition(|it| piece.components().any(|own| own == (stage, *it)));
-        if own.is_empty() {
+    for stage in Kind::STAGES {
+        let is_removed = |id: &str| components.iter().any(|it| it.0 == stage && it.1 == id);
+        if !pipeline.stage(stage).visible().any(is_removed) {
             continue;
         }
-        if !kept.is_empty() {
-            lists.insert(stage.section().to_owned(), list(&kept));
-        } else if stage == Kind::Processor {
-            lists.remove(stage.section());
-        } else {
-            return Err(format!(
-                "the pipeline {id} would have no exporter left: give it another one, or remove it"
-            ));
-        }
+
+        let mut kept = pipeline
+            .stage(stage)
+            .known()
+            .ok_or_else(|| hidden(pipeline.id))?;
+        kept.retain(|id| !is_removed(id));
+        file.set_stage(
+            owner,
+            &["service", "pipelines", pipeline.id, stage.section()],
+            &kept,
+        )?;
     }
-    file.set_in_config(owner, &keys, &Value::Map(lists))
+    Ok(())
 }
 
 fn hidden(pipeline: &str) -> String {
@@ -129,39 +152,36 @@ fn refuse_copies(pipelines: &[Pipeline<'_>]) -> Result<(), String> {
     Ok(())
 }
 
+/// Adds to the lists as they are `written` what the pipeline lacks as it is `delivered`.
 fn into_pipeline(
     file: &mut FamilyFile<'_>,
     owner: &Path,
-    pipeline: Pipeline<'_>,
+    written: Pipeline<'_>,
+    delivered: Pipeline<'_>,
     piece: &Piece,
 ) -> Result<(), String> {
-    if !pipeline.is_known() {
-        return Err(hidden(pipeline.id));
+    if !written.is_known() {
+        return Err(hidden(written.id));
     }
+
     for stage in [Kind::Processor, Kind::Exporter] {
-        let old = pipeline.stage(stage);
-        let new = Vec::from_iter(
-            Config::of(&piece.config)
-                .defined(stage)
-                .filter(|id| !old.contains(id)),
-        );
+        let new = Config::of(&piece.config).defined(stage);
+        let new = Vec::from_iter(new.filter(|id| !delivered.stage(stage).contains(id)));
         if new.is_empty() {
             continue;
         }
-        let ids = Vec::from_iter(old.visible());
+
         // Late, so that a filter sees the severity that other processors set.
+        let ids = Vec::from_iter(written.stage(stage).visible());
         let stays_last =
             |id: &str| stage.has(id, Trait::Buffers) || stage.has(id, Trait::EndsPipeline);
         let at = ids
             .iter()
             .rposition(|id| !stays_last(id))
             .map_or(0, |it| it + 1);
-        let keys = ["service", "pipelines", pipeline.id, stage.section()];
-        file.set_in_config(
-            owner,
-            &keys,
-            &list(&[&ids[..at], &new[..], &ids[at..]].concat()),
-        )?;
+
+        let keys = ["service", "pipelines", written.id, stage.section()];
+        file.set_stage(owner, &keys, &[&ids[..at], &new[..], &ids[at..]].concat())?;
     }
     Ok(())
 }

@@ -1,54 +1,41 @@
-//! Declares the share of a piece's processors in `spec.telemetry`, and leaves every other share as it is.
+//! Declares the share of a piece's processors in `spec.mayDrop`, and takes a component's share out again.
 
 use otelconfig::drops::SIGNALS;
 use otelconfig::model::{Config, Kind};
 use otelconfig::value::{Path, Value};
 
+use super::Piece;
 use super::family_file::{FamilyFile, put};
-use super::{Piece, Placement};
 
+const KEY: &str = "mayDrop";
+
+/// Leaves every other share as it is.
 pub(super) fn declare(
     file: &mut FamilyFile<'_>,
     piece: &Piece,
-    to: Placement<'_>,
+    role: &str,
     share: &str,
 ) -> Result<(), String> {
     percent(share).ok_or("the recipe's `mayDrop` must be a percentage")?;
 
-    // `telemetry` gives every role a reader, whose defaults are those of an overlay's. So it can be added only where
-    // all roles have that one.
-    let (path, roles) = (Path::of(["spec", "telemetry"]), file.roles());
-    let mut telemetry = match file.get(&path).filter(|it| is_on(it)) {
-        Some(own) => own.clone(),
-        None if roles.keys().all(|it| to.measured_by_overlay.contains(it)) => Value::Bool(true),
-        None => return Ok(()),
-    };
+    let spec = Path::of(["spec"]);
+    let mut shares = file.get(&spec.key(KEY)).cloned().unwrap_or_default();
+    spell_out(&mut shares, file.roles().keys().map(String::as_str));
+    if let Some(own) = shares.at_mut(&[role]) {
+        spell_out(own, SIGNALS.into_iter());
+    }
 
     for id in Config::of(&piece.config).defined(Kind::Processor) {
-        let mut shares = telemetry.at(&["mayDrop"]).cloned().unwrap_or_default();
-        spell_out(&mut shares, roles.keys().map(String::as_str));
-        if let Some(own) = shares.at_mut(&[to.role]) {
-            spell_out(own, SIGNALS.into_iter());
-        }
-
-        put(&mut shares, &[to.role, id], share.into());
-        put(&mut telemetry, &["mayDrop"], shares);
+        put(&mut shares, &[role, id], share.into());
     }
-
-    // The saving in bytes needs this, but it would also restart the collectors of other roles.
-    if roles.len() == 1 && telemetry.at(&["bytes"]).is_none() {
-        put(&mut telemetry, &["bytes"], Value::Bool(true));
-    }
-
-    file.set(&Path::of(["spec"]), &["telemetry"], telemetry)
+    file.set(&spec, &[KEY], shares)
 }
 
-fn is_on(telemetry: &Value) -> bool {
-    telemetry.as_map().is_some()
-        || *telemetry == Value::Bool(true)
-        || telemetry
-            .as_str()
-            .is_some_and(|it| it.eq_ignore_ascii_case("true"))
+/// A share that stayed would excuse whatever gets that ID later.
+pub(super) fn withdraw(file: &mut FamilyFile<'_>, role: &str, id: &str) -> Result<(), String> {
+    let spec = Path::of(["spec"]);
+    file.unset(&spec, &[KEY, role, id])?;
+    file.unset(&spec.key("telemetry"), &[KEY, role, id])
 }
 
 /// Turns one share for all into the same share for each key.

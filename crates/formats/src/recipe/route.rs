@@ -1,29 +1,18 @@
-//! How the records of a new source get to a role's backend.
+//! Which of a role's pipelines a new source follows.
 //!
-//! They pass the same processors as the role's own records, so that its attributes, filters and masking hold for them too.
+//! Its records pass the same processors as the role's own, so that the team's attributes, filters and masking hold for them too.
 
-use std::collections::BTreeSet;
+use otelconfig::addon::follow::{pipelines_for, takes_any_signal};
+use otelconfig::model::{Config, Kind, Pipeline, Trait};
 
-use otelconfig::model::{Config, Kind, Pipeline, Trait, is_same_type, type_of};
-
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Route<'a> {
-    pub processors: Vec<&'a str>,
-    /// They can include connectors.
-    pub exporters: Vec<&'a str>,
-}
-
-impl Route<'_> {
-    /// Without processors such as `batch`.
-    pub fn unbuffered(&self) -> Self {
-        let processors = self.processors.iter().copied();
-        Route {
-            processors: processors
-                .filter(|it| !Kind::Processor.has(it, Trait::Buffers))
-                .collect(),
-            exporters: self.exporters.clone(),
-        }
-    }
+pub(super) enum Route<'a> {
+    Follow {
+        pipeline: &'a str,
+        /// Set if the source leaves the pipeline's other exporters out.
+        exporter: Option<&'a str>,
+    },
+    /// An exporter for a signal that the role does not send yet, and that no pipeline can lend.
+    Exporter(&'a str),
 }
 
 /// `backend` is empty, or the ID of a pipeline or an exporter.
@@ -32,10 +21,7 @@ pub(super) fn find<'a>(
     signal: &str,
     backend: &'a str,
 ) -> Result<Route<'a>, String> {
-    let all = role
-        .pipelines()
-        .filter(|it| it.signal() == signal && !it.is_inert(Kind::Exporter));
-    let all = Vec::from_iter(all);
+    let all = pipelines_for(role, signal);
     if role.hides_pipelines() || all.iter().any(|it| !it.is_known()) {
         return Err(format!(
             "the role's pipelines for {signal} come from a reference: write them out"
@@ -44,83 +30,86 @@ pub(super) fn find<'a>(
     if all.is_empty() {
         return without_pipeline(role, signal, backend);
     }
-    let entries = Vec::from_iter(
-        all.iter()
-            .filter(|it| it.ends(Kind::Receiver).next().is_some()),
-    );
-    let mut routes: BTreeSet<Route<'a>> = match all.iter().find(|it| it.id == backend) {
-        Some(named) => BTreeSet::from([of(*named)]),
-        None if backend.is_empty() => entries.iter().map(|it| of(**it)).collect(),
-        None => {
-            let sending = entries
-                .iter()
-                .filter(|it| it.stage(Kind::Exporter).contains(backend));
-            sending
-                .map(|it| Route {
-                    exporters: vec![backend],
-                    ..of(**it)
-                })
-                .collect()
-        }
+    if let Some(named) = all.iter().find(|it| it.id == backend) {
+        return Ok(Route::Follow {
+            pipeline: named.id,
+            exporter: None,
+        });
+    }
+
+    let mut entries = all.clone();
+    entries.retain(|it| it.ends(Kind::Receiver).next().is_some());
+    entries.retain(|it| backend.is_empty() || it.stage(Kind::Exporter).contains(backend));
+    let is_alike = |one: Pipeline<'_>, other: Pipeline<'_>| {
+        effective_processors(one) == effective_processors(other)
+            && (!backend.is_empty() || exporters(one) == exporters(other))
     };
-    let only = routes.pop_last().filter(|it| {
-        routes
-            .iter()
-            .all(|other| other.unbuffered() == it.unbuffered())
-            && !it.exporters.is_empty()
-    });
-    only.ok_or_else(|| unclear(signal, &all))
+
+    let first = entries
+        .first()
+        .copied()
+        .filter(|it| !exporters(*it).is_empty());
+    let only = first.filter(|it| entries.iter().all(|other| is_alike(*it, *other)));
+    let only = only.ok_or_else(|| unclear(signal, &all))?;
+    Ok(Route::Follow {
+        pipeline: only.id,
+        exporter: Some(backend).filter(|it| !it.is_empty() && exporters(only).len() > 1),
+    })
 }
 
 /// Asks for one of these pipelines.
 pub(super) fn unclear(signal: &str, pipelines: &[Pipeline<'_>]) -> String {
-    let choices = pipelines.iter().map(|it| {
-        format!(
-            "`--backend {}` (to {})",
-            it.id,
-            of(*it).exporters.join(", ")
-        )
-    });
+    let choices = pipelines
+        .iter()
+        .map(|it| format!("`--backend {}` (to {})", it.id, exporters(*it).join(", ")));
     format!(
         "the backend for {signal} is unclear: pass {}",
         Vec::from_iter(choices).join(" or ")
     )
 }
 
-fn of(pipeline: Pipeline<'_>) -> Route<'_> {
-    Route {
-        processors: pipeline.stage(Kind::Processor).visible().collect(),
-        exporters: pipeline.stage(Kind::Exporter).visible().collect(),
-    }
+/// Without those that only collect batches.
+fn effective_processors(pipeline: Pipeline<'_>) -> Vec<&str> {
+    let all = pipeline.stage(Kind::Processor).visible();
+    all.filter(|it| !Kind::Processor.has(it, Trait::Buffers))
+        .collect()
 }
 
-/// Only an OTLP exporter with a general endpoint is known to take a signal that it does not carry yet.
+/// They can include connectors.
+fn exporters(pipeline: Pipeline<'_>) -> Vec<&str> {
+    pipeline.stage(Kind::Exporter).visible().collect()
+}
+
 fn without_pipeline<'a>(
     role: Config<'a>,
     signal: &str,
     backend: &str,
 ) -> Result<Route<'a>, String> {
+    let is_used = |id: &str| {
+        role.pipelines()
+            .any(|it| it.stage(Kind::Exporter).contains(id))
+    };
     let is_chosen = |id: &&str| match backend {
-        "" => {
-            ["otlp_grpc", "otlp_http"]
-                .iter()
-                .any(|it| is_same_type(Kind::Exporter, it, type_of(id)))
-                && role
-                    .settings(Kind::Exporter, id)
-                    .is_some_and(|it| it.at(&["endpoint"]).is_some())
-                && role
-                    .pipelines()
-                    .any(|it| it.stage(Kind::Exporter).contains(id))
-        }
+        "" => takes_any_signal(role, id) && is_used(id),
         named => named == *id,
     };
-    let exporters = Vec::from_iter(role.defined(Kind::Exporter).filter(is_chosen));
-    if exporters.len() == 1 {
-        return Ok(Route {
-            processors: Vec::new(),
-            exporters,
+
+    if let [exporter] = Vec::from_iter(role.defined(Kind::Exporter).filter(is_chosen))[..] {
+        let lends = |it: &Pipeline<'_>| {
+            let first = exporters(*it)
+                .into_iter()
+                .find(|id| takes_any_signal(role, id));
+            it.is_known() && first == Some(exporter)
+        };
+        return Ok(match role.pipelines().find(lends) {
+            Some(lender) => Route::Follow {
+                pipeline: lender.id,
+                exporter: None,
+            },
+            None => Route::Exporter(exporter),
         });
     }
+
     let choices = Vec::from_iter(
         role.defined(Kind::Exporter)
             .map(|it| format!("`--backend {it}`")),

@@ -1,3 +1,8 @@
+mod following;
+mod properties;
+mod removal;
+
+use manifest::FamilySpec;
 use otelconfig::value::Path;
 use proto::api::Manifest;
 
@@ -38,7 +43,6 @@ const WEB: Placement<'static> = Placement {
     selector: "app = web",
     backend: "",
     replace: false,
-    measured_by_overlay: &[],
 };
 const BACKEND: [(&str, &str); 2] = [("endpoint", "https://second.example"), ("key_env", "KEY")];
 
@@ -54,40 +58,49 @@ fn fill(id: &str, answers: &[(&str, &str)]) -> Result<Piece, String> {
     let answers = answers
         .iter()
         .map(|(key, it)| (key.to_string(), it.to_string()));
-    Recipe::named(id)?.fill("", &answers.collect())
+    Recipe::fill_named(id, "", &answers.collect())
 }
 
 fn with(manifest: &Manifest, id: &str) -> Manifest {
     add(manifest, &fill(id, &[]).unwrap(), WEB).unwrap()
 }
 
-fn nginx_pipeline(manifest: &Manifest, stage: &str) -> String {
-    let file = FamilyFile::open(manifest, "hosts").unwrap();
-    let config = file
-        .config(&file.addons(&file.roles()["agent"])["nginx"])
-        .unwrap();
-    config
-        .at(&["service", "pipelines", "logs/nginx", stage])
-        .unwrap()
-        .to_string()
+fn spec(manifest: &Manifest) -> FamilySpec {
+    family_in(manifest, "hosts").unwrap()
 }
 
-#[test]
-fn all_recipes_combine_and_a_retry_changes_nothing() {
-    let mut manifest = files(FAMILY, CONFIG);
+/// One list of a pipeline as an agent gets it, without the processor that names the host.
+fn stage(manifest: &Manifest, pipeline: &str, stage: Kind) -> String {
+    let config = manifest::delivered_config(&spec(manifest).roles[0]);
+    let ids = Config::of(&config)
+        .pipeline(pipeline)
+        .unwrap()
+        .stage(stage)
+        .visible();
+    Vec::from_iter(ids.filter(|it| type_of(it) != "resource_detection")).join(", ")
+}
+
+/// The recipe with an answer to each question that needs one.
+fn answered(recipe: &Recipe) -> Piece {
     let mut required = BTreeMap::from(BACKEND);
     required.extend([
         ("path", "/a.log"),
         ("text", "ping"),
         ("target", "localhost:9100"),
     ]);
+    let open = recipe.questions.iter().filter(|it| it.default.is_none());
+    let answers = Vec::from_iter(open.map(|it| (it.key.as_str(), required[it.key.as_str()])));
+    fill(&recipe.id, &answers).unwrap()
+}
+
+#[test]
+fn all_recipes_combine_and_a_retry_changes_nothing() {
+    let mut manifest = files(FAMILY, CONFIG);
     let mut recipes = built_in().to_vec();
     // With a second backend, the one for a new signal would be unclear.
     recipes.sort_by_key(|it| it.insert.is_some());
     for recipe in &recipes {
-        let open = recipe.questions.iter().filter(|it| it.default.is_none());
-        let answers = Vec::from_iter(open.map(|it| (it.key.as_str(), required[it.key.as_str()])));
-        let piece = fill(&recipe.id, &answers).unwrap();
+        let piece = answered(recipe);
         let edited = add(&manifest, &piece, WEB).unwrap();
         assert_ne!(edited, manifest, "{}", recipe.id);
         assert_eq!(add(&edited, &piece, WEB).unwrap(), edited, "{}", recipe.id);
@@ -105,7 +118,7 @@ fn the_image_and_the_guide_have_every_recipe() {
             "{}",
             recipe.id
         );
-        let config = parse_map(&recipe.config).unwrap();
+        let config = answered(recipe).config;
         for kind in Kind::ALL {
             for id in Config::of(&config).defined(kind) {
                 let module = format!("/{}{kind} ", type_of(id).replace('_', ""));
@@ -135,8 +148,8 @@ fn a_source_and_a_filter_meet_in_either_order() {
     for [first, second] in [["nginx-logs", "drop-logs"], ["drop-logs", "nginx-logs"]] {
         let edited = with(&with(&files(FAMILY, CONFIG), first), second);
         assert_eq!(
-            nginx_pipeline(&edited, "processors"),
-            "[redaction, filter/low-severity, batch]"
+            stage(&edited, "logs/nginx", Kind::Processor),
+            "redaction, filter/low-severity, batch"
         );
         let config = &edited.files["agent.yaml"];
         assert!(
@@ -160,7 +173,10 @@ fn an_unclear_backend_names_the_choices() {
     }
     for backend in ["logs/audit", "otlp_http/archive"] {
         let edited = add(&manifest, &nginx, Placement { backend, ..WEB }).unwrap();
-        assert_eq!(nginx_pipeline(&edited, "exporters"), "[otlp_http/archive]");
+        assert_eq!(
+            stage(&edited, "logs/nginx", Kind::Exporter),
+            "otlp_http/archive"
+        );
     }
 }
 
@@ -192,30 +208,26 @@ fn a_file_of_two_roles_is_not_edited() {
     assert!(error.contains("its own copy"), "{error}");
 }
 
-fn telemetry(manifest: &Manifest) -> Option<Value> {
+fn shares(manifest: &Manifest) -> Option<Value> {
     let file = FamilyFile::open(manifest, "hosts").unwrap();
-    file.get(&Path::of(["spec", "telemetry"])).cloned()
+    file.get(&Path::of(["spec", "mayDrop"])).cloned()
 }
 
 #[test]
 fn a_drop_is_declared_only_for_its_filter() {
     for (before, after) in [
+        ("", "{agent: {filter/low-severity: 90%}}"),
         (
-            "true",
-            "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%}}}",
-        ),
-        ("false", "false"),
-        (
-            "{bytes: false, interval: 5s, mayDrop: {logs: 95%}}",
-            "{bytes: false, interval: 5s, mayDrop: {logs: 95%, agent: {filter/low-severity: 90%}}}",
+            "  mayDrop: {logs: 95%}\n",
+            "{logs: 95%, agent: {filter/low-severity: 90%}}",
         ),
         (
-            "{mayDrop: 5%}",
-            "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%, logs: 5%, metrics: 5%, traces: 5%}}}",
+            "  mayDrop: 5%\n",
+            "{agent: {filter/low-severity: 90%, logs: 5%, metrics: 5%, traces: 5%}}",
         ),
     ] {
-        let edited = with(&files(&FAMILY.replace("true", before), CONFIG), "drop-logs");
-        assert_eq!(telemetry(&edited), proto::yaml::parse(after).ok());
+        let edited = with(&files(&format!("{FAMILY}{before}"), CONFIG), "drop-logs");
+        assert_eq!(shares(&edited), proto::yaml::parse(after).ok());
     }
 }
 
@@ -227,36 +239,29 @@ fn each_filter_has_its_own_share_which_can_be_lowered() {
         manifest = add(&manifest, &piece, WEB).unwrap();
     }
 
-    let expected = "{bytes: true, mayDrop: {agent: {filter/low-severity: 90%, filter/noise: 60%}}}";
-    assert_eq!(telemetry(&manifest), proto::yaml::parse(expected).ok());
+    let expected = "{agent: {filter/low-severity: 90%, filter/noise: 60%}}";
+    assert_eq!(shares(&manifest), proto::yaml::parse(expected).ok());
 }
 
 #[test]
-fn a_drop_is_declared_without_telemetry_only_if_every_role_already_sends_metrics() {
-    let one = FAMILY.replace("  telemetry: true\n", "");
+fn a_filter_counts_bytes_in_its_own_role_and_turns_no_metrics_on() {
     let two =
-        format!("{one}    - {{name: edge, selector: role = edge, config: 'service: {{}}'}}\n");
-    let shares = "mayDrop: {agent: {filter/low-severity: 90%}}";
+        format!("{FAMILY}    - {{name: edge, selector: role = edge, config: 'service: {{}}'}}\n");
+    for (telemetry, counts_bytes) in [("true", true), ("{bytes: false}", false), ("false", false)] {
+        let before = files(&two.replace("true", telemetry), CONFIG);
+        let [before, after] = [&before, &with(&before, "drop-logs")].map(spec);
 
-    for (yaml, measured, expected) in [
-        (&one, vec![], None),
-        (
-            &one,
-            vec!["agent"],
-            Some(format!("{{bytes: true, {shares}}}")),
-        ),
-        (&two, vec!["agent"], None),
-        (&two, vec!["agent", "edge"], Some(format!("{{{shares}}}"))),
-    ] {
-        let measured = Vec::from_iter(measured.iter().map(ToString::to_string));
-        let to = Placement {
-            measured_by_overlay: &measured,
-            ..WEB
-        };
+        let config = manifest::delivered_config(&after.roles[0]);
+        let level = config.at(&["service", "telemetry", "metrics", "level"]);
+        assert_eq!(level.is_some(), counts_bytes, "{telemetry}");
+        assert_eq!(after.settings.telemetry.is_some(), telemetry != "false");
+        assert_eq!(before.roles[1], after.roles[1]);
 
-        let edited = add(&files(yaml, CONFIG), &fill("drop-logs", &[]).unwrap(), to).unwrap();
-        let expected = expected.map(|it| proto::yaml::parse(&it).unwrap());
-        assert_eq!(telemetry(&edited), expected, "{measured:?}");
+        let exported = manifest::inline(&manifest::Manifest::Family(Box::new(after.clone())));
+        assert_eq!(
+            spec(&files(&exported, "")).revision_hash(),
+            after.revision_hash()
+        );
     }
 }
 
@@ -312,13 +317,26 @@ fn an_older_build_gets_the_name_that_it_knows() {
 }
 
 #[test]
+fn a_build_without_an_optional_processor_gets_the_rest() {
+    let mut piece = fill("nginx-logs", &[]).unwrap();
+    assert_eq!(piece.optional_types(), ["resource_detection"]);
+    piece.leave_out("resource_detection");
+
+    let edited = add(&files(FAMILY, CONFIG), &piece, WEB).unwrap();
+    assert!(!edited.yaml.contains("resource_detection") && !edited.yaml.contains("processors"));
+    assert_eq!(
+        stage(&edited, "logs/nginx", Kind::Processor),
+        "redaction, batch"
+    );
+}
+
+#[test]
 fn only_what_a_change_adds_is_measured() {
     let plain = files(FAMILY, CONFIG);
     let nginx = with(&plain, "nginx-logs");
     let names = |before: &Manifest, after: &Manifest| {
         Vec::from_iter(
-            additions("hosts", before, after)
-                .unwrap()
+            additions(&spec(before), &spec(after))
                 .into_iter()
                 .map(|it| it.name),
         )
@@ -335,14 +353,14 @@ fn only_what_a_change_adds_is_measured() {
 fn replace_takes_a_piece_out_of_the_pipelines_that_are_no_longer_chosen() {
     let plain = with(&files(FAMILY, CONFIG), "nginx-logs");
     let narrow = Placement {
-        backend: "logs",
+        backend: "logs/nginx",
         ..WEB
     };
     for piece in [fill("drop-logs", &[]), fill("otlp-backend", &BACKEND)].map(Result::unwrap) {
         let wide = add(&plain, &piece, WEB).unwrap();
         let error = add(&wide, &piece, narrow).unwrap_err();
         assert!(
-            error.contains("logs/nginx") && error.contains("--replace"),
+            error.contains("the pipeline logs,") && error.contains("--replace"),
             "{error}"
         );
         let replaced = add(
@@ -360,12 +378,12 @@ fn replace_takes_a_piece_out_of_the_pipelines_that_are_no_longer_chosen() {
 #[test]
 fn a_source_keeps_batch_unless_the_family_is_durable() {
     for (durability, expected) in [
-        ("false", "[redaction, batch]"),
-        ("{directory: /data}", "[redaction]"),
+        ("false", "redaction, batch"),
+        ("{directory: /data}", "redaction"),
     ] {
         let yaml = format!("{FAMILY}  durability: {durability}\n");
         let edited = with(&files(&yaml, CONFIG), "nginx-logs");
-        assert_eq!(nginx_pipeline(&edited, "processors"), expected);
+        assert_eq!(stage(&edited, "logs/nginx", Kind::Processor), expected);
     }
 }
 
@@ -378,5 +396,30 @@ fn an_invalid_result_is_refused() {
     for piece in [same_port, fill("log-file", &[("path", "${var:nope}")])] {
         let error = add(&first, &piece.unwrap(), WEB).unwrap_err();
         assert!(error.contains("would not be valid"), "{error}");
+    }
+}
+
+#[test]
+fn two_sources_on_one_file_get_a_warning_unless_no_agent_has_both() {
+    let first = add(
+        &files(FAMILY, CONFIG),
+        &fill("log-file", &[("path", "/a.log")]).unwrap(),
+        WEB,
+    )
+    .unwrap();
+    for (path, selector, warnings) in [
+        ("/a.log", "site = eu", 1),
+        ("/a.log", "app = db", 0),
+        ("/b.log", "site = eu", 0),
+    ] {
+        let piece = fill("json-log-file", &[("path", path)]).unwrap();
+        let both = add(&first, &piece, Placement { selector, ..WEB }).unwrap();
+
+        let found = manifest::checks::by_itself(&spec(&both)).into_iter();
+        let twice = found.filter(|it| {
+            it.message
+                .starts_with("add-on json-app reads /a.log, as add-on app does")
+        });
+        assert_eq!(twice.count(), warnings, "{path} {selector}");
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use otelconfig::value::{Map, Value};
 
 use super::annotations::Comment;
+use super::flow::Style;
 use super::outline::{Entry, indentation};
 use super::{flow, write};
 
@@ -12,6 +13,7 @@ pub(super) struct Editor<'t> {
     lines: Vec<&'t str>,
     /// Otherwise a changed list, flow map or text is written again as a whole.
     in_place: bool,
+    style: Style,
     /// Those to keep when their entry is rewritten or removed.
     kept: &'t [Comment],
     next: usize,
@@ -19,10 +21,11 @@ pub(super) struct Editor<'t> {
 }
 
 impl<'t> Editor<'t> {
-    pub fn new(text: &'t str, in_place: bool, kept: &'t [Comment]) -> Self {
+    pub fn new(text: &'t str, in_place: bool, style: Style, kept: &'t [Comment]) -> Self {
         Editor {
             lines: text.lines().collect(),
             in_place,
+            style,
             kept,
             next: 0,
             text: String::new(),
@@ -45,6 +48,17 @@ impl<'t> Editor<'t> {
         self.copy_until(entry.lines.start);
         self.text += text;
         self.next = entry.lines.end;
+    }
+
+    /// Edits a document in flow style or JSON. Returns whether that was possible.
+    pub fn flow_document(&mut self, root: &Entry, old: &Value, new: &Value) -> bool {
+        if !self.in_place || self.style == Style::Block {
+            return false;
+        }
+
+        let text = self.lines[root.lines.clone()].join("\n") + "\n";
+        let edited = flow::edit(&text, old, new, self.style);
+        edited.inspect(|it| self.replace(root, it)).is_some()
     }
 
     /// `parent` is a block map.
@@ -100,7 +114,9 @@ impl<'t> Editor<'t> {
             }
             _ => {
                 let lines = self.lines.get(entry.lines.clone()).unwrap_or_default();
-                let edited = self.in_place.then(|| edit(entry, lines, old, new));
+                let edited = self
+                    .in_place
+                    .then(|| edit(entry, lines, old, new, self.style));
                 let text = edited.flatten().unwrap_or_else(|| {
                     let written = write::entry(&entry.key, new, entry.column);
                     match self.kept.is_empty() {
@@ -128,9 +144,15 @@ fn has_same_maps(entry: &Entry, old: &[Value], new: &[Value]) -> bool {
 }
 
 /// The entry's lines with the new value in the style of the old one.
-fn edit(entry: &Entry, lines: &[&str], old: &Value, new: &Value) -> Option<String> {
+fn edit(entry: &Entry, lines: &[&str], old: &Value, new: &Value, style: Style) -> Option<String> {
     let text = lines.join("\n") + "\n";
     let (head, value) = flow::after_key(&text)?;
+    if style != Style::Block
+        && let Some(edited) = flow::edit(value, old, new, style)
+    {
+        return Some(head.to_owned() + &edited);
+    }
+
     match (old, new) {
         (Value::Map(_), _) if is_empty(new) => Some(with_body(entry, lines, new)),
         (_, Value::Map(_)) if is_empty(old) => Some(with_body(entry, lines, new)),
@@ -138,7 +160,7 @@ fn edit(entry: &Entry, lines: &[&str], old: &Value, new: &Value) -> Option<Strin
         (Value::List(old), Value::List(new)) if entry.is_list && !entry.items.is_empty() => {
             block_list(entry, lines, old, new)
         }
-        _ => Some(head.to_owned() + &flow::edit(value, old, new)?),
+        _ => Some(head.to_owned() + &flow::edit(value, old, new, Style::Block)?),
     }
 }
 

@@ -5,13 +5,32 @@ use otelconfig::value::Value;
 /// A longer collection is written again, because finding its entries is quadratic.
 pub(super) const ITEMS_MAX: usize = 256;
 
+/// How a collection in flow style takes a new entry that is a map.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Style {
+    /// It is written again in block style, which is easier to read.
+    Block,
+    /// It stays as it is, so that taking the entry out restores its text.
+    Flow,
+    Json,
+}
+
+impl Style {
+    fn write(self, value: &Value) -> String {
+        match self {
+            Style::Block | Style::Flow => value.to_string(),
+            Style::Json => super::write::to_json(value).to_string(),
+        }
+    }
+}
+
 /// `text` begins with `old` in flow style. `None` if it does not, or if the change is too large for that style.
-pub(super) fn edit(text: &str, old: &Value, new: &Value) -> Option<String> {
+pub(super) fn edit(text: &str, old: &Value, new: &Value, style: Style) -> Option<String> {
     let (pieces, end) = split(text)?;
     let head = pieces.first().map_or("", |it| space_before(it));
     let usual = pieces.get(1).map_or(" ", |it| space_before(it));
     let mut edited = text[..1].to_owned();
-    for (at, (was_at, entry)) in entries(&pieces, old, new)?.into_iter().enumerate() {
+    for (at, (was_at, entry)) in entries(&pieces, old, new, style)?.into_iter().enumerate() {
         edited.extend(match (at, was_at) {
             (0, _) => ["", head, &entry],
             (_, None | Some(0)) => [",", usual, &entry],
@@ -22,7 +41,12 @@ pub(super) fn edit(text: &str, old: &Value, new: &Value) -> Option<String> {
 }
 
 /// The text of each new entry, with its index among the old ones.
-fn entries(pieces: &[&str], old: &Value, new: &Value) -> Option<Vec<(Option<usize>, String)>> {
+fn entries(
+    pieces: &[&str],
+    old: &Value,
+    new: &Value,
+    style: Style,
+) -> Option<Vec<(Option<usize>, String)>> {
     let mut all = vec![];
     match (old, new) {
         (Value::List(old), Value::List(new)) if old.len() == pieces.len() => {
@@ -30,7 +54,7 @@ fn entries(pieces: &[&str], old: &Value, new: &Value) -> Option<Vec<(Option<usiz
                 all.push(match old.iter().position(|it| it == item) {
                     Some(at) => (Some(at), pieces[at].trim_start().to_owned()),
                     None if item.is_container() => return None,
-                    None => (None, item.to_string()),
+                    None => (None, style.write(item)),
                 });
             }
         }
@@ -42,15 +66,16 @@ fn entries(pieces: &[&str], old: &Value, new: &Value) -> Option<Vec<(Option<usiz
                     (_, None) => {}
                     (old, Some(new)) if old == new => all.push((Some(at), piece.to_owned())),
                     (old, Some(new)) => {
-                        all.push((Some(at), head.to_owned() + &edit(value, old, new)?))
+                        all.push((Some(at), head.to_owned() + &edit(value, old, new, style)?))
                     }
                 }
             }
             for (key, value) in new.iter().filter(|(key, _)| !old.contains_key(*key)) {
-                if value.as_list()?.iter().any(Value::is_container) {
+                if style == Style::Block && value.as_list()?.iter().any(Value::is_container) {
                     return None;
                 }
-                all.push((None, format!("{}: {value}", Value::from(&**key))));
+                let [key, value] = [&Value::from(&**key), value].map(|it| style.write(it));
+                all.push((None, format!("{key}: {value}")));
             }
         }
         _ => return None,

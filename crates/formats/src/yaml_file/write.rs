@@ -48,7 +48,13 @@ pub(crate) fn to_json(value: &Value) -> serde_json::Value {
 
 fn entries(map: &Value, indent: usize) -> String {
     let mut all = Vec::from_iter(map.as_map().into_iter().flatten());
-    all.sort_by_key(|(key, it)| (*key != "name", *key != "selector" || it.is_container()));
+    all.sort_by_key(|(key, it)| {
+        (
+            *key != "name",
+            *key != "selector" || it.is_container(),
+            *key != "follows",
+        )
+    });
     all.iter().map(|(key, it)| entry(key, it, indent)).collect()
 }
 

@@ -177,7 +177,7 @@ fn plain(value: &Value) -> Value {
     }
 }
 
-fn attributes(list: &Value) -> Value {
+pub fn attributes(list: &Value) -> Value {
     let entry = |it: &Value| {
         (
             it["key"].as_str().unwrap_or_default().to_owned(),
@@ -187,7 +187,7 @@ fn attributes(list: &Value) -> Value {
     Value::Object(items(list).iter().map(entry).collect())
 }
 
-fn any(tagged: &Value) -> Value {
+pub fn any(tagged: &Value) -> Value {
     match entries(tagged).next() {
         Some(("kvlistValue", map)) => attributes(&map["values"]),
         Some(("arrayValue", array)) => items(&array["values"]).iter().map(any).collect(),

@@ -53,26 +53,27 @@ impl Rig {
             pipelines.insert(format!("{}/{at}", pipeline.signal.name()), stages);
         }
         let connectors = forwards.into_values().map(|id| (id, Value::Null));
-        // By default the collector serves its own metrics on a fixed port.
-        let telemetry = map([("metrics", map([("level", "none".into())]))]);
         proto::yaml::to_yaml(&map([
             ("receivers", Value::Map(receivers.collect())),
             ("processors", Value::Map(self.processors.clone())),
             ("connectors", Value::Map(connectors.collect())),
             ("exporters", Value::Map(exporters)),
-            (
-                "service",
-                map([
-                    ("telemetry", telemetry),
-                    ("pipelines", Value::Map(pipelines)),
-                ]),
-            ),
+            ("service", service(pipelines)),
         ]))
     }
 }
 
+pub(crate) fn service(pipelines: Map) -> Value {
+    // By default the collector serves its own metrics on a fixed port.
+    let telemetry = map([("metrics", map([("level", "none".into())]))]);
+    map([
+        ("telemetry", telemetry),
+        ("pipelines", Value::Map(pipelines)),
+    ])
+}
+
 /// Without a queue, the receiver responds only after the export.
-fn exporter(endpoint: String) -> Value {
+pub(crate) fn exporter(endpoint: String) -> Value {
     let off = || map([("enabled", Value::Bool(false))]);
     map([
         ("endpoint", endpoint.into()),
@@ -83,7 +84,7 @@ fn exporter(endpoint: String) -> Value {
     ])
 }
 
-fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
+pub(crate) fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
     Value::Map(entries.map(|(key, value)| (key.to_owned(), value)).into())
 }
 

@@ -1,12 +1,13 @@
-//! What validating a role with all its add-ons cannot show: that each of them also works without the others.
+//! What validating a role with all its add-ons cannot show: that each of them works with and without the others.
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, File};
+use otelconfig::addon::{self, Addon, File};
 use otelconfig::family::Role;
 use otelconfig::merge::{expand, merge};
+use otelconfig::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::validate::{Finding, Severity, validate};
-use otelconfig::value::Value;
+use otelconfig::value::{Path, Value};
 use otelconfig::variables::{Values, Variables, substitute};
 
 use super::by_row;
@@ -38,7 +39,63 @@ pub(super) fn check(
     }
     // Variables cannot be used in keys, so all rows define the same components.
     let first = variables.and_then(|it| it.all().next());
-    dependencies(role, bodies, first.map(|(_, values)| values))
+    let mut found = dependencies(role, bodies, first.map(|(_, values)| values));
+    found.extend(shared_files(role, &own, bodies));
+    found
+}
+
+/// Warns where an add-on reads files that its role or an earlier add-on reads on the same agents.
+fn shared_files(role: &Role, own: &Value, bodies: &BTreeMap<String, Value>) -> Vec<Finding> {
+    let mut earlier = vec![(None, read_files(own))];
+    let mut found = Vec::new();
+
+    for addon in &role.addons {
+        let files = bodies
+            .get(&File::Config.of(&addon.name))
+            .map(read_files)
+            .unwrap_or_default();
+        for (other, theirs) in &earlier {
+            let whose = match other {
+                None => "its role".to_owned(),
+                Some(Addon { selector, .. }) if selector.excludes(&addon.selector) => continue,
+                Some(Addon { name, .. }) => format!("add-on {name}"),
+            };
+            if let Some((file, receiver)) =
+                files.iter().find(|(file, _)| theirs.contains_key(*file))
+            {
+                let message = format!(
+                    "add-on {} reads {file}, as {whose} does: on an agent that has both, each line arrives twice",
+                    addon.name
+                );
+                found.push(Finding::warning(Path::of(["receivers", receiver]), message));
+            }
+        }
+        earlier.push((Some(addon.clone()), files));
+    }
+    found
+}
+
+/// The paths and globs of a config's `file_log` receivers, each with the ID of one that has it.
+fn read_files(config: &Value) -> BTreeMap<&str, &str> {
+    let used = Config::of(config)
+        .pipelines()
+        .flat_map(|it| it.ends(Kind::Receiver));
+    let readers = used.filter(|id| is_same_type(Kind::Receiver, "file_log", type_of(id)));
+
+    let mut files = BTreeMap::new();
+    for id in readers {
+        let included = config
+            .at(&["receivers", id, "include"])
+            .and_then(Value::as_list);
+        files.extend(
+            included
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str)
+                .map(|it| (it, id)),
+        );
+    }
+    files
 }
 
 /// The errors that appear only when some add-ons are left out.

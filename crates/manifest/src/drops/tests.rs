@@ -47,8 +47,8 @@ fn a_family_declares_by_role_and_signal() {
     ] {
         let [before, after] =
             ["", &format!("mayDrop: {declared}")].map(|it| family(role, it).unwrap());
-        let telemetry = after.settings.telemetry.as_ref().unwrap();
-        assert_eq!(SIGNALS.map(|it| telemetry.may_drop(role, it)), shares);
+        let declared = after.settings.shares();
+        assert_eq!(SIGNALS.map(|it| declared.of_signal(role, it)), shares);
         assert_eq!(
             [
                 weakened(&before, &after).len(),
@@ -80,21 +80,21 @@ const NOISE: &str = "processors: [filter/noise, transform], ";
 fn a_components_share_excuses_no_signal_and_no_other_role() {
     let declared = "mayDrop: {agent: {filter/noise: 90%, otlp: 50%, logs: 10%}}";
     let declaring = filtering("agent", NOISE, declared).unwrap();
-    let telemetry = declaring.settings.telemetry.as_ref().unwrap();
+    let shares = declaring.settings.shares();
 
     let expected = [("filter/noise".to_owned(), 0.9), ("otlp".to_owned(), 0.5)];
-    assert_eq!(telemetry.component_drops("agent"), expected.into());
-    assert_eq!(telemetry.component_drops("gateway"), BTreeMap::new());
+    assert_eq!(shares.of_components("agent"), expected.into());
+    assert_eq!(shares.of_components("gateway"), BTreeMap::new());
     assert_eq!(
-        SIGNALS.map(|it| telemetry.may_drop("agent", it)),
+        SIGNALS.map(|it| shares.of_signal("agent", it)),
         [0.1, 0.0, 0.0]
     );
 
     let by_signal = filtering("agent", NOISE, "mayDrop: {agent: {logs: 10%}}").unwrap();
     assert_ne!(declaring.revision_hash(), by_signal.revision_hash());
     assert_eq!(declaring.roles, by_signal.roles);
-    assert!(telemetry.drops_by_component());
-    assert!(!by_signal.settings.telemetry.unwrap().drops_by_component());
+    assert!(shares.names_a_component());
+    assert!(!by_signal.settings.shares().names_a_component());
 }
 
 #[test]
@@ -139,7 +139,7 @@ fn a_components_share_rises_unless_it_comes_with_its_filter() {
         (NOISE, "filter/noise: 90%", "filter/noise: 60%", None),
     ] {
         let expected = rises.map(|id| {
-            format!("telemetry.mayDrop rises for {id} of role agent: the flow check accepts more lost data")
+            format!("mayDrop rises for {id} of role agent: the flow check accepts more lost data")
         });
         assert_eq!(
             weakened(&declaring(processors, before), &declaring(NOISE, after)),

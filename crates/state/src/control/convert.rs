@@ -11,9 +11,10 @@ use fleet::rollout::{
 };
 use fleet::waves::Size;
 use fleet::{drift, versions};
-use otelconfig::addon::Addon;
+use otelconfig::addon::{Addon, Follows};
 use otelconfig::collector::{Collector, Package};
 use otelconfig::components;
+use otelconfig::drops::Shares;
 use otelconfig::durability::Durability;
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::telemetry::Telemetry;
@@ -41,6 +42,17 @@ pub struct Settings {
     pub telemetry: Option<Box<Telemetry>>,
     /// Where its collectors keep queues and file positions. None if Muster generates no storage.
     pub durability: Option<Durability>,
+    /// `spec.mayDrop`. Decisions use [`Settings::shares`].
+    pub may_drop: Shares,
+}
+
+impl Settings {
+    /// What the family declares in `spec.mayDrop` and in `spec.telemetry.mayDrop`. The first wins.
+    pub fn shares(&self) -> Shares {
+        let older = self.telemetry.iter().flat_map(|it| &it.may_drop);
+        let all = older.chain(&self.may_drop.0);
+        Shares(all.map(|(key, share)| (key.clone(), *share)).collect())
+    }
 }
 
 /// Key of the fleet's budget.
@@ -109,6 +121,8 @@ pub fn role_to_store(role: &Role) -> store::Role {
     let addon = |it: &Addon| store::Addon {
         name: it.name.clone(),
         selector: it.selector.to_string(),
+        follows: it.follows.pipelines.clone(),
+        exporter: it.follows.exporter.clone().unwrap_or_default(),
     };
     store::Role {
         name: name.clone(),
@@ -126,6 +140,10 @@ pub(super) fn addon(stored: &store::Addon) -> Addon {
     Addon {
         name: stored.name.clone(),
         selector: Selector::from_stored(&stored.selector),
+        follows: Follows {
+            pipelines: stored.follows.clone(),
+            exporter: Some(stored.exporter.clone()).filter(|it| !it.is_empty()),
+        },
     }
 }
 
@@ -215,6 +233,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         identity,
         telemetry,
         durability_directory,
+        may_drop,
     }) = stored
     else {
         return Settings::default();
@@ -238,6 +257,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         durability: (!durability_directory.is_empty()).then(|| Durability {
             directory: durability_directory.clone(),
         }),
+        may_drop: Shares(may_drop.clone()),
     }
 }
 
@@ -266,6 +286,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         identity,
         telemetry,
         durability,
+        may_drop,
     } = settings;
     (*settings != Settings::default()).then(|| store::FamilySettings {
         owner_change_auto: *owner_change == OwnerChange::Auto,
@@ -278,6 +299,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
             .as_ref()
             .map(|it| it.directory.clone())
             .unwrap_or_default(),
+        may_drop: may_drop.0.clone(),
     })
 }
 
@@ -292,6 +314,7 @@ fn telemetry_from_store(stored: &store::Telemetry) -> Telemetry {
         may_drop,
         errors,
         bytes,
+        no_bytes,
     } = stored.clone();
     let given = |text: String| (!text.is_empty()).then_some(text);
     Telemetry {
@@ -304,6 +327,7 @@ fn telemetry_from_store(stored: &store::Telemetry) -> Telemetry {
         may_drop,
         errors,
         bytes,
+        no_bytes,
     }
 }
 
@@ -318,6 +342,7 @@ fn telemetry_to_store(telemetry: &Telemetry) -> store::Telemetry {
         may_drop,
         errors,
         bytes,
+        no_bytes,
     } = telemetry.clone();
     store::Telemetry {
         interval_ms,
@@ -329,6 +354,7 @@ fn telemetry_to_store(telemetry: &Telemetry) -> store::Telemetry {
         may_drop,
         errors,
         bytes,
+        no_bytes,
     }
 }
 
@@ -778,8 +804,10 @@ mod tests {
             telemetry: Some(Box::new(Telemetry {
                 ca_file: Some("/etc/ca.pem".to_owned()),
                 may_drop: BTreeMap::from([("agent".to_owned(), 90_000)]),
+                no_bytes: true,
                 ..Telemetry::default()
             })),
+            may_drop: Shares([("agent/filter".to_owned(), 50_000)].into()),
         };
         assert_eq!(settings(settings_to_store(&all).as_ref()), all);
         assert_eq!(settings_to_store(&Settings::default()), None);

@@ -20,10 +20,19 @@ impl Api {
         request: RunSampleRequest,
     ) -> Result<RunSampleResponse, Status> {
         let otelcol = &self.node.otelcol;
-        if otelcol.is_empty() {
-            return Err(Status::failed_precondition(
-                "The server has no collector binary; start it with --otelcol, or run `muster test`",
+        if request.piece.is_empty() != request.lines.is_empty() {
+            return Err(Status::invalid_argument(
+                "A sample of lines needs both `lines` and `piece`",
             ));
+        }
+        if otelcol.is_empty() {
+            let local = match request.piece.is_empty() {
+                true => "muster test",
+                false => "muster add --sample FILE --otelcol BINARY",
+            };
+            return Err(Status::failed_precondition(format!(
+                "The server has no collector binary; start it with --otelcol, or run `{local}`"
+            )));
         }
         let (config, distributions) = heavy::scan(|| {
             let documents = self.node.control.read().clone();
@@ -42,7 +51,14 @@ impl Api {
                     "The server has no binary of the distribution that this role's agents run",
                 )
             })?;
-        otelcol.sample(binary, config, request.input).await
+        match request.piece.is_empty() {
+            true => otelcol.sample(binary, config, request.input).await,
+            false => {
+                otelcol
+                    .sample_lines(binary, config, request.piece, request.lines)
+                    .await
+            }
+        }
     }
 }
 

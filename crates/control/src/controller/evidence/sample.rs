@@ -67,15 +67,13 @@ impl Setup {
     /// What the family has declared in `mayDrop`, and the overlays that this rollout adds or changes.
     pub fn declared(&self, cx: &Context, role: &str) -> Declared {
         let documents = cx.control.read();
-        let telemetry = settings(self.to.settings.as_ref())
-            .telemetry
-            .unwrap_or_default();
+        let shares = settings(self.to.settings.as_ref()).shares();
         let from = self.from.as_deref();
         Declared {
-            signals: Signal::ALL.map(|it| telemetry.may_drop(role, it.name())),
+            signals: Signal::ALL.map(|it| shares.of_signal(role, it.name())),
             overlays: Signal::ALL
                 .map(|it| newly_declared(&documents, from, &self.to, role, it.name())),
-            components: telemetry.component_drops(role),
+            components: shares.of_components(role),
         }
     }
 

@@ -1,0 +1,202 @@
+//! What a source gets when its role's pipelines change.
+
+use manifest::weakened;
+
+use super::*;
+
+/// The add-on that release 0.5.0 wrote for `log-file`.
+const RELEASED: &str = "      addons:
+        - name: app
+          selector: app = web
+          config: |
+            receivers:
+              file_log/app:
+                include: [/a.log]
+                include_file_path: true
+                resource: {service.name: app}
+            service:
+              pipelines:
+                logs/app: {receivers: [file_log/app], processors: [redaction, batch], exporters: [otlp_http]}
+";
+
+/// The team adds a scrubber and changes vendor.
+fn scrubbed(manifest: &Manifest) -> Manifest {
+    let config = CONFIG
+        .replace("  batch: {}", "  batch: {}\n  transform/scrub: {}")
+        .replace("[redaction, batch]", "[redaction, transform/scrub, batch]")
+        .replace("exporters: [otlp_http]", "exporters: [otlp_http/archive]");
+    files(&manifest.yaml, &config)
+}
+
+#[test]
+fn a_source_gets_a_later_scrubber_and_vendor() {
+    let before = with(&with(&files(FAMILY, CONFIG), "nginx-logs"), "host-metrics");
+    let after = scrubbed(&before);
+
+    assert_eq!(
+        stage(&after, "logs/nginx", Kind::Processor),
+        "redaction, transform/scrub, batch"
+    );
+    assert_eq!(
+        stage(&after, "logs/nginx", Kind::Exporter),
+        "otlp_http/archive"
+    );
+    assert_eq!(stage(&after, "metrics/host", Kind::Processor), "");
+    assert_eq!(
+        stage(&after, "metrics/host", Kind::Exporter),
+        "otlp_http/archive"
+    );
+    assert_eq!(weakened(&spec(&before), &spec(&after)), [""; 0]);
+}
+
+#[test]
+fn metrics_move_to_the_roles_first_metrics_pipeline() {
+    let added = with(&files(FAMILY, CONFIG), "host-metrics");
+    let metrics =
+        "    metrics: {receivers: [otlp], processors: [batch], exporters: [otlp_http/archive]}\n";
+    let edited = files(&added.yaml, &format!("{CONFIG}{metrics}"));
+
+    assert_eq!(stage(&edited, "metrics/host", Kind::Processor), "batch");
+    assert_eq!(
+        stage(&edited, "metrics/host", Kind::Exporter),
+        "otlp_http/archive"
+    );
+}
+
+#[test]
+fn a_backend_for_one_signal_gets_no_other() {
+    let added = with(&files(FAMILY, CONFIG), "host-metrics");
+    for (signal, expected) in [
+        ("logs", "otlp_http"),
+        ("metrics", "otlp_http, otlp_http/second"),
+        ("all", "otlp_http, otlp_http/second"),
+    ] {
+        let piece = fill(
+            "otlp-backend",
+            &[&BACKEND[..], &[("signal", signal)]].concat(),
+        )
+        .unwrap();
+        let edited = add(&added, &piece, WEB).unwrap();
+
+        assert_eq!(
+            stage(&edited, "metrics/host", Kind::Exporter),
+            expected,
+            "{signal}"
+        );
+        assert_eq!(
+            add(
+                &edited,
+                &fill("host-metrics", &[]).unwrap(),
+                Placement {
+                    backend: "otlp_http",
+                    ..WEB
+                }
+            )
+            .unwrap(),
+            edited
+        );
+    }
+}
+
+#[test]
+fn a_source_for_one_of_two_exporters_still_follows_the_processors() {
+    let both = CONFIG.replace(
+        "exporters: [otlp_http]",
+        "exporters: [otlp_http, otlp_http/archive]",
+    );
+    let to = Placement {
+        backend: "otlp_http/archive",
+        ..WEB
+    };
+    let added = add(&files(FAMILY, &both), &fill("nginx-logs", &[]).unwrap(), to).unwrap();
+    assert_eq!(
+        stage(&added, "logs/nginx", Kind::Exporter),
+        "otlp_http/archive"
+    );
+    assert_eq!(
+        stage(&scrubbed(&added), "logs/nginx", Kind::Processor),
+        "redaction, transform/scrub, batch"
+    );
+
+    let error = family_in(&files(&added.yaml, CONFIG), "hosts").unwrap_err();
+    assert!(
+        error.contains("sends only to `otlp_http/archive`"),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_limiter_stays_first() {
+    let config = CONFIG
+        .replace("[redaction,", "[memory_limiter, redaction,")
+        .replace("  batch: {}", "  batch: {}\n  memory_limiter: {}");
+    let added = with(&files(FAMILY, &config), "nginx-logs");
+
+    let delivered = manifest::delivered_config(&spec(&added).roles[0]);
+    let processors = delivered
+        .at(&["service", "pipelines", "logs/nginx", "processors"])
+        .unwrap();
+    assert_eq!(
+        processors.to_string(),
+        "[memory_limiter, resource_detection/nginx, redaction, batch]"
+    );
+}
+
+#[test]
+fn a_followed_pipeline_cannot_vanish_unnoticed() {
+    let added = with(&files(FAMILY, CONFIG), "nginx-logs");
+    for (config, expected) in [
+        (
+            CONFIG.replace("logs: {", "logs/new: {"),
+            "add-on nginx of role agent follows the pipeline `logs`",
+        ),
+        (
+            CONFIG.replace("[redaction, batch]", "'${env:PROCESSORS}'"),
+            "is a reference",
+        ),
+    ] {
+        let error = family_in(&files(&added.yaml, &config), "hosts").unwrap_err();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn an_edit_names_the_released_add_on_that_it_leaves_behind() {
+    let before = files(&format!("{FAMILY}{RELEASED}"), CONFIG);
+    let after = scrubbed(&before);
+
+    assert_eq!(
+        weakened(&spec(&before), &spec(&after)),
+        [
+            "add-on app of role agent is left behind by the edit of the pipeline logs: it does not get transform/scrub, \
+          otlp_http/archive and keeps otlp_http. Give it `follows: logs` in place of its own processors and exporters"
+        ]
+    );
+    assert_eq!(
+        weakened(&spec(&before), &spec(&with(&before, "drop-logs"))),
+        [""; 0]
+    );
+}
+
+#[test]
+fn a_released_add_on_stays_until_it_is_replaced() {
+    let released = files(&format!("{FAMILY}{RELEASED}"), CONFIG);
+    let [same, other] = ["/a.log", "/b.log"].map(|it| fill("log-file", &[("path", it)]).unwrap());
+    assert!(has_earlier_form(&released, &same, WEB));
+    assert!(!has_earlier_form(&released, &other, WEB));
+
+    let replaced = add(
+        &released,
+        &same,
+        Placement {
+            replace: true,
+            ..WEB
+        },
+    )
+    .unwrap();
+    assert!(!has_earlier_form(&replaced, &same, WEB));
+    assert_eq!(
+        stage(&scrubbed(&replaced), "logs/app", Kind::Exporter),
+        "otlp_http/archive"
+    );
+}
