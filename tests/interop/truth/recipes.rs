@@ -1,7 +1,15 @@
 //! Each recipe runs in `otelcol-muster`, against the program that it is written for.
 
+mod cost;
+mod every_log;
+mod formats;
 mod hosts;
+mod shares;
 mod sink;
+
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
 
 use serde_json::json;
 use system_tests::server::free_address;
@@ -11,15 +19,31 @@ use super::configs::{OVERLAY, manifest};
 use super::operator;
 use crate::fleet::ARRIVAL;
 use hosts::Hosts;
-use sink::{Sink, attribute};
+use sink::{Sink, attribute, body, is_recent, service};
 
 /// OTLP's severity numbers.
+const INFO: u8 = 9;
 const WARN: u8 = 13;
 const ERROR: u8 = 17;
 
 const APP_LOG: &str = "path=${env:VOLUME}/source/app.log";
 /// The client that the script `source` makes nginx log.
 const CLIENT: &str = "203.0.113.7";
+
+fn host_name() -> String {
+    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap();
+    name.trim().to_owned()
+}
+
+fn append(path: &Path, text: &str) {
+    std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+    let mut file = File::options()
+        .create(true)
+        .append(true)
+        .open(path)
+        .unwrap();
+    file.write_all(text.as_bytes()).unwrap();
+}
 
 fn collect(source: &str, recipe: &str, answer: &str) -> Hosts {
     let mut hosts = Hosts::start(&["web"]);
@@ -58,7 +82,12 @@ fn nginx_logs_arrive_masked_from_two_of_three_hosts_and_one_undo_loses_nothing()
     assert_eq!(attribute(&request, "path"), "/missing");
     assert_eq!(attribute(&request, "remote_addr"), "****");
     assert_eq!(request["severityNumber"], WARN);
-    assert_eq!(hosts.sink.find("[error]")["severityNumber"], ERROR);
+    let error = hosts.sink.find("[error]");
+    assert_eq!(error["severityNumber"], ERROR);
+    assert!(
+        is_recent(&request) && is_recent(&error),
+        "{request} {error}"
+    );
     let after = hosts.hashes();
     assert_eq!(
         [0, 1, 2].map(|at| before[at] == after[at]),
@@ -85,6 +114,85 @@ fn nginx_logs_arrive_masked_from_two_of_three_hosts_and_one_undo_loses_nothing()
 }
 
 #[test]
+fn a_source_follows_an_edit_of_its_pipeline_until_it_is_removed() {
+    let (new, mut hosts) = (Sink::start(), Hosts::start(&["web"]));
+    let nginx = |sink: &Sink| {
+        Vec::from_iter(
+            sink.records()
+                .into_iter()
+                .filter(|it| service(it) == "nginx"),
+        )
+    };
+    hosts.run("nginx", None);
+    hosts.add_to_manifest(
+        "nginx-logs",
+        &["--set=access_log=${env:VOLUME}/source/access.log"],
+    );
+    hosts.roll_out_manifest();
+    assert!(body(&hosts.sink.find("GET /cart")).contains(CLIENT));
+
+    let scrubber = r#"processors: {transform/scrub: {log_statements: ['replace_pattern(log.body, "^[0-9.]+ ", "scrubbed ")']}}"#;
+    let exporter = format!(
+        "otlp_http/new: {{endpoint: 'http://{}', encoding: json, compression: none}}",
+        new.address
+    );
+    let manifest = std::fs::read_to_string(&hosts.manifest).unwrap();
+    let edited = manifest
+        .replacen(
+            "exporters:\n",
+            &format!("{scrubber}\n        exporters:\n          {exporter}\n"),
+            1,
+        )
+        .replacen(
+            "exporters: [otlp_http]}",
+            "processors: [transform/scrub], exporters: [otlp_http/new]}",
+            1,
+        );
+    std::fs::write(&hosts.manifest, edited).unwrap();
+    hosts.roll_out_manifest();
+
+    let (at_old, at_new) = (nginx(&hosts.sink).len(), nginx(&new).len());
+    eventually_blocking(ARRIVAL, "20 more requests at the new backend", || {
+        let arrived = nginx(&new).len();
+        holds(arrived >= at_new + 20, arrived)
+    });
+    assert!(
+        nginx(&new)
+            .iter()
+            .all(|it| body(it).starts_with("scrubbed - "))
+    );
+    assert_eq!(nginx(&hosts.sink).len(), at_old);
+
+    hosts.site.cli.ok(&[
+        "remove",
+        "nginx",
+        "--family=hosts",
+        "--plan=canary",
+        "--yes",
+    ]);
+    let (at_new, all) = (nginx(&new).len(), new.records().len());
+    eventually_blocking(ARRIVAL, "five seconds of the application's lines", || {
+        let arrived = new.records().len();
+        holds(arrived >= all + 200, arrived)
+    });
+    assert_eq!(nginx(&new).len(), at_new);
+}
+
+#[test]
+fn a_new_host_without_journalctl_names_the_add_on_and_the_remedy() {
+    let mut hosts = Hosts::start(&["web"]);
+    hosts.run("journald", None);
+    hosts.add("journald", &["directory=${env:VOLUME}/source/journal"]);
+
+    hosts.join_bare("web-new");
+    eventually_blocking(ARRIVAL, "the cause and the remedy", || {
+        let shown = hosts.site.cli.ok(&["agents", "get", "web-new"]);
+        let expected = ["journalctl", "add-on journal", "muster remove"];
+        holds(expected.iter().all(|it| shown.contains(it)), shown)
+    });
+}
+
+#[test]
 fn the_filter_cuts_seven_in_ten_logs_at_once_and_states_the_saving() {
     let mut hosts = Hosts::start(&["web"]);
     let printed = hosts.add("drop-logs", &[]);
@@ -101,15 +209,17 @@ fn the_filter_cuts_seven_in_ten_logs_at_once_and_states_the_saving() {
 }
 
 #[test]
-fn a_text_with_quotes_is_dropped_except_in_errors_and_without_a_severity() {
+fn a_text_with_quotes_is_dropped_except_in_errors() {
     let mut hosts = Hosts::start(&["web"]);
     assert!(
         hosts
             .add("drop-text", &[r#"text="$5" (net)"#])
-            .contains("(80%)")
+            .contains("(90%)")
     );
-    let dropped = hosts.settle(|it| it.starts_with("ERROR") || it.starts_with("PLAIN"));
-    assert!(dropped.iter().any(|it| it.starts_with("INFO")));
+    let dropped = hosts.settle(|it| it.starts_with("ERROR"));
+    for level in ["INFO", "PLAIN"] {
+        assert!(dropped.iter().any(|it| it.starts_with(level)), "{level}");
+    }
 }
 
 #[test]
@@ -212,12 +322,28 @@ fn syslog_is_parsed_in_both_formats() {
 fn host_metrics_and_a_scrape_reach_the_backend_of_the_logs() {
     let hosts = Hosts::start(&["web"]);
     hosts.add("host-metrics", &["interval=1s"]);
-    assert_eq!(hosts.sink.find("system.memory.usage")["unit"], "By");
-    hosts.add(
-        "prometheus-scrape",
-        &["interval=1s", "target=127.0.0.1:${env:METRICS_PORT}"],
-    );
-    assert!(hosts.sink.find("otelcol_process_uptime")["sum"].is_object());
+    let memory = hosts.sink.find("system.memory.usage");
+    assert_eq!(memory["unit"], "By");
+    assert_eq!(attribute(&memory["resource"], "host.name"), &host_name());
+
+    // The collector's own metrics name their host, and a target that is down does not.
+    for (name, port) in [
+        ("own", "${env:METRICS_PORT}".to_owned()),
+        ("down", free_address().port().to_string()),
+    ] {
+        let target = format!("--set=target=127.0.0.1:{port}");
+        hosts.add_to_manifest(
+            "prometheus-scrape",
+            &["--name", name, "--set=interval=1s", &target],
+        );
+    }
+    hosts.roll_out_manifest();
+
+    let uptime = hosts.sink.find("otelcol_process_uptime");
+    assert!(uptime["sum"].is_object());
+    assert_eq!(attribute(&uptime["resource"], "host.name"), "web");
+    let down = hosts.sink.find(r#"{"stringValue":"down"}"#);
+    assert_eq!(attribute(&down["resource"], "host.name"), &host_name());
 }
 
 #[test]

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::PoisonError;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -27,6 +28,9 @@ const LEVELS: [&str; 10] = [
     "DEBUG", "DEBUG", "DEBUG", "DEBUG", "DEBUG", "DEBUG", "DEBUG", "INFO", "ERROR", "PLAIN",
 ];
 
+/// The name of every collector's pod.
+pub const OWN_POD: &str = "agent-x7k2p";
+
 pub struct Hosts {
     sources: Vec<Child>,
     /// Dropping the sender ends the thread, which returns its lines.
@@ -38,30 +42,34 @@ pub struct Hosts {
     pub manifest: String,
     /// The value of `SECOND_KEY` on every host.
     pub key: String,
+    launch: Launch,
 }
 
 impl Hosts {
     /// Completes the family's first rollout. Each host has the attribute `app`, with its name up to the hyphen.
     pub fn start(names: &[&'static str]) -> Self {
-        let collector =
-            std::env::var("MUSTER_COLLECTOR").expect("`make truth` sets MUSTER_COLLECTOR");
+        Self::with_timeout(names, 6)
+    }
+
+    /// As [`Hosts::start`], for a config that takes a collector up to `apply_timeout` seconds to start.
+    pub fn with_timeout(names: &[&'static str], apply_timeout: u64) -> Self {
         let (site, sink, key) = (
             Site::start(),
             Sink::start(),
             uuid::Uuid::new_v4().to_string(),
         );
         let launch = Launch {
-            apply_timeout: 6,
+            apply_timeout,
             gateway: free_address(),
             local: None,
-            env: vec![("SECOND_KEY", key.clone())],
+            env: vec![
+                ("SECOND_KEY", key.clone()),
+                ("K8S_POD_NAME", OWN_POD.to_owned()),
+                ("TZ", "UTC".to_owned()),
+            ],
             programs: programs(),
         };
-        let pods = Vec::from_iter(names.iter().map(|&name| {
-            let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
-            let app = format!("--attribute=app={}", name.split('-').next().unwrap());
-            Pod::start_with(&site, name, &launch, &["--executable", &collector, &app])
-        }));
+        let pods = Vec::from_iter(names.iter().map(|name| host(&site, name, &launch)));
         let family = include_str!("hosts.yaml").replace("$SINK", &sink.address.to_string());
         let manifest = site.file("hosts.yaml", &family);
         site.cli.ok(&["apply", "-f", &manifest]);
@@ -83,9 +91,65 @@ impl Hosts {
             sink,
             manifest,
             key,
+            launch,
         };
         hosts.roll_out("hosts");
         hosts
+    }
+
+    /// Starts one more host, on which no program can be found.
+    pub fn join_bare(&mut self, name: &'static str) {
+        // The Supervisor is started through `env`.
+        let programs = self.site.home.directory("bare");
+        std::os::unix::fs::symlink("/usr/bin/env", programs.join("env")).unwrap();
+
+        let mut env = self.launch.env.clone();
+        env.push(("PATH", programs.display().to_string()));
+        let launch = Launch {
+            env,
+            local: None,
+            ..self.launch
+        };
+        self.pods.push(host(&self.site, name, &launch));
+    }
+
+    /// `$VOLUME/source` of the first host.
+    pub fn directory(&self) -> PathBuf {
+        let name = self.pods[0].name;
+        self.site.home.directory(&format!("{name}/volume/source"))
+    }
+
+    /// Adds a recipe to the manifest, so that several can share a rollout.
+    pub fn add_to_manifest(&self, recipe: &str, options: &[&str]) {
+        let command = ["add", recipe, "-l", "app = web", "-f", &self.manifest];
+        self.site.cli.ok(&[&command, options].concat());
+    }
+
+    pub fn roll_out_manifest(&self) {
+        self.site.cli.ok(&["apply", "-f", &self.manifest]);
+        self.roll_out("hosts");
+    }
+
+    /// The warnings and errors that the first host's collector has logged about a source's lines.
+    pub fn complaints(&self) -> Vec<String> {
+        let storage = self.site.home.directory(self.pods[0].name);
+        let logs = ["output.log", "storage/agent.log"]
+            .map(|it| std::fs::read_to_string(storage.join(it)).unwrap_or_default());
+        let all = logs.concat();
+        assert!(
+            all.contains("Everything is ready"),
+            "no log of the collector: {all}"
+        );
+
+        let is_loud = |line: &&str| {
+            ["warn", "error"].iter().any(|it| {
+                line.contains(&format!("\t{it}\t"))
+                    || line.contains(&format!("\\t{it}\\t"))
+                    || line.contains(&format!("\"level\":\"{it}\""))
+            })
+        };
+        let about_lines = all.lines().filter(|it| it.contains("operator_id"));
+        about_lines.filter(is_loud).map(str::to_owned).collect()
     }
 
     pub fn roll_out(&self, name: &str) {
@@ -160,6 +224,14 @@ impl Drop for Hosts {
             let _ = source.wait();
         }
     }
+}
+
+fn host(site: &Site, name: &'static str, launch: &Launch) -> Pod {
+    let collector = std::env::var("MUSTER_COLLECTOR").expect("`make truth` sets MUSTER_COLLECTOR");
+    let app = format!("--attribute=app={}", name.split('-').next().unwrap());
+
+    let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
+    Pod::start_with(site, name, launch, &["--executable", &collector, &app])
 }
 
 fn application(pod: &Pod) -> (Sender<()>, JoinHandle<Vec<String>>) {

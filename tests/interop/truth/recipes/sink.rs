@@ -83,3 +83,32 @@ pub fn attribute<'a>(of: &'a Value, key: &str) -> &'a Value {
     let found = items(&of["attributes"]).find(|it| it["key"] == key);
     &found.unwrap_or_else(|| panic!("no {key} in {of}"))["value"]["stringValue"]
 }
+
+/// Empty unless it is a string.
+pub fn body(record: &Value) -> &str {
+    record["body"]["stringValue"].as_str().unwrap_or_default()
+}
+
+/// 0 for a record without one.
+pub fn severity(record: &Value) -> u8 {
+    record["severityNumber"].as_u64().unwrap_or(0) as u8
+}
+
+/// A time such as `timeUnixNano` in milliseconds, or 0 for a record without it.
+pub fn millis(record: &Value, key: &str) -> u64 {
+    let nanos = record[key].as_str().map(|it| it.parse::<u64>().unwrap());
+    nanos.unwrap_or(0) / 1_000_000
+}
+
+/// Whether it has a time, within two minutes of when the collector read it.
+pub fn is_recent(record: &Value) -> bool {
+    millis(record, "timeUnixNano").abs_diff(millis(record, "observedTimeUnixNano")) < 120_000
+}
+
+/// Empty for a record without one.
+pub fn service(record: &Value) -> &str {
+    let found = items(&record["resource"]["attributes"]).find(|it| it["key"] == "service.name");
+    found
+        .and_then(|it| it["value"]["stringValue"].as_str())
+        .unwrap_or_default()
+}
