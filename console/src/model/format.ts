@@ -70,6 +70,9 @@ export const withTimes = (text: string) =>
 
 export const capitalize = (text: string) => text.charAt(0).toUpperCase() + text.slice(1)
 
+/** A server's message as a sentence. A revision such as `r7` keeps its case. */
+export const sentence = (text: string) => (/^r\d/.test(text) ? text : capitalize(text))
+
 /** Drops a terminal's colour codes, and spells out the characters that would reorder or hide an agent's text. */
 export const printable = (text: string) =>
   text

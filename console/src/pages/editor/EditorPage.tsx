@@ -5,9 +5,10 @@ import { call, rpc } from '../../api/client'
 import { namedQuery, useApi } from '../../api/query'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { loadRevisions } from '../../components/useRevisions'
-import { parseRevision, revision as revisionLabel } from '../../model/format'
+import type { GetManifestResponse } from '../../gen/muster/v1/families_pb'
+import { parseRevision, revision as revisionLabel, sentence } from '../../model/format'
 import { hasRevisions, objectKey, type Kind } from '../../model/objects'
-import { recentFailures, startingRevision } from '../../model/revisions'
+import { recentFailures } from '../../model/revisions'
 import { overlayAdding, PLAN_TEMPLATE, POLICY_TEMPLATE } from '../../model/templates'
 import { paths } from '../../paths'
 import { LinkButton } from '../../ui/Button'
@@ -38,20 +39,20 @@ export function EditorPage({ kind }: { kind: Kind }) {
 interface Subject {
   kind: Kind
   name: string
-  /** The revision to start from; 0: let `startingRevision` choose. */
+  /** The revision to start from; 0: the server chooses. */
   revision: bigint
 }
 
-/** The text to start from, and the latest one at that moment, which later saves are merged against. */
+/** The text to start from, and the server's base of an edit at that moment, which later saves are merged against. */
 async function loadStart({ kind, name, revision }: Subject, signal: AbortSignal) {
   const object = { case: kind, value: name }
   const base = await call(rpc.getManifest, { object }, signal)
-  if (!hasRevisions(kind)) return { base, manifest: base, history: undefined }
-  // A revision that is saved between the two calls is merged like any later one.
+  if (!hasRevisions(kind)) return { base, edited: base, history: undefined }
+
+  // A revision that is saved between these calls is merged like any later one.
   const history = { ...(await loadRevisions(objectKey(kind, name), signal)), latest: base.latestRevision }
-  const from = revision || startingRevision(history.revisions, history)
-  const manifest = from === history.latest ? base : await call(rpc.getManifest, { object, revision: from }, signal)
-  return { base, manifest, history: { ...history, from } }
+  const isBase = revision === 0n || revision === base.revision
+  return { base, edited: isBase ? base : await call(rpc.getManifest, { object, revision }, signal), history }
 }
 
 type History = NonNullable<Awaited<ReturnType<typeof loadStart>>['history']>
@@ -72,39 +73,53 @@ function StoredEditor(subject: Subject) {
   )
   return (
     <Loaded query={query}>
-      {({ base, manifest, history }) => (
+      {({ base, edited, history }) => (
         <ManifestEditor
           title={history ? 'Edit' : `Edit ${name}`}
           parent={history ? { label: key, to: paths.family(key) } : KINDS[kind].list}
-          initialText={manifest.yaml}
+          initialText={edited.yaml}
           wholeFleet={kind !== 'family'}
-          stored={{ key, base, latest: latest.data ?? base, redacted: manifest.redacted }}
-          failed={history?.revisions.find(({ number, failure }) => failure && number === history.from)}
+          stored={{ key, edited, base, latest: latest.data ?? base }}
+          failed={history?.revisions.find(({ number, failure }) => failure && number === edited.revision)}
         >
-          {history && <Origin family={key} history={history} />}
+          {history && <Origin family={key} edited={edited} history={history} />}
+          {latest.data && edited.revision === base.revision && latest.data.revision < base.revision && (
+            <Notice tone="warn" action={<StartFrom family={key} revision={latest.data.revision} />}>
+              {revisionLabel(edited.revision)} failed, was rejected or was undone while you were editing. Your text
+              still has its changes.
+            </Notice>
+          )}
         </ManifestEditor>
       )}
     </Loaded>
   )
 }
 
-/** Says which revision the text came from, and what failed since the stable one. */
-function Origin({ family, history: { revisions, stable, latest, from } }: { family: string; history: History }) {
+function StartFrom({ family, revision }: { family: string; revision: bigint }) {
   const canary = useUrlState().get('canary')
-  const startFrom = (revision: bigint) => (
+  return (
     <LinkButton to={paths.editFamily(family, { revision, canary })}>Start from {revisionLabel(revision)}</LinkButton>
   )
+}
+
+/** Says which revision the text came from, and what failed since the stable one. */
+function Origin({ family, edited, history }: { family: string; edited: GetManifestResponse; history: History }) {
+  const { revisions, stable, latest } = history
+  const { revision: from, note } = edited
+  const canary = useUrlState().get('canary')
+
   const isStable = from === stable || from === revisions.find(({ number }) => number === stable)?.original
+  const other = isStable ? latest : stable
+  const hasOther = other > 0n && other !== from
+  const relation = isStable
+    ? `You are editing the stable revision ${revisionLabel(from)}, without the changes of ${revisionLabel(latest)}.`
+    : `You are editing ${revisionLabel(from)}. The stable revision is ${revisionLabel(stable)}.`
+
   return (
     <>
-      {stable > 0n && !isStable && (
-        <Notice tone="info" action={startFrom(stable)}>
-          You are editing {revisionLabel(from)}. The stable revision is {revisionLabel(stable)}.
-        </Notice>
-      )}
-      {isStable && from !== latest && (
-        <Notice tone="info" action={startFrom(latest)}>
-          You are editing the stable revision {revisionLabel(from)}, without the changes of {revisionLabel(latest)}.
+      {(note || hasOther) && (
+        <Notice tone="info" action={hasOther && <StartFrom family={family} revision={other} />}>
+          {note ? `${sentence(note)}.` : relation}
         </Notice>
       )}
       {recentFailures(revisions, stable).map((revision) => (

@@ -72,7 +72,7 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
   const source = stored?.latest.source
   const readOnly =
     useDenial(Permission.EDIT, wholeFleet) ??
-    (stored?.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
+    (stored?.edited.redacted ? 'Secrets in this manifest are hidden from you.' : undefined)
   const validation = useQuery({
     queryKey: ['validation', settled],
     queryFn: ({ signal }) => validate(settled, signal),
@@ -87,7 +87,7 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
   function blocker(): string | undefined {
     if (readOnly) return readOnly
     if (incoming) return 'Merge the newer changes first.'
-    if (text === expected?.yaml) return 'Nothing has changed.'
+    if (text === expected?.yaml && !expected.restores) return 'Nothing has changed.'
     if (!checked) return 'The manifest has not been validated yet.'
     return checked.storable || checked.patch ? undefined : 'Fix the errors first.'
   }

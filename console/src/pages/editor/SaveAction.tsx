@@ -7,6 +7,7 @@ import { paths } from '../../paths'
 import { Action, type Submission } from '../../ui/Action'
 import { TextField } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
+import { Notice } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { SAVED } from './LeaveGuard'
 import { TextChanges } from './TextChanges'
@@ -50,6 +51,11 @@ export function SaveAction({ text, expected, draft, disabledReason, list }: Prop
       disabledReason={disabledReason}
       run={save}
     >
+      {expected?.displaced && (
+        <Notice tone="warn">
+          You edited {expected.name}, so this leaves out the later changes of {expected.displaced}.
+        </Notice>
+      )}
       {expected && (
         <Card title={`Compared with ${expected.name}`} flush>
           <TextChanges label="Your changes" before={expected.yaml} after={text} />

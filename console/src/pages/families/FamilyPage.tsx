@@ -1,17 +1,17 @@
 import { Link, useParams } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { rpc } from '../../api/client'
-import { fleetPoll, useApi } from '../../api/query'
+import { useApi } from '../../api/query'
 import { OverlayLinks, RevisionLink } from '../../components/links'
 import { FailureNotice } from '../../components/RevisionFailure'
 import { RolloutTable } from '../../components/RolloutTable'
 import { Undo } from '../../components/Undo'
 import { usePreview } from '../../components/usePreview'
-import type { Family, FamilyDetail, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
+import type { Family, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { parseRevision, revision } from '../../model/format'
 import { isEarlier } from '../../model/overlay'
-import { revisionBadge, startingRevision } from '../../model/revisions'
+import { revisionBadge } from '../../model/revisions'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
 import { Button, LinkButton } from '../../ui/Button'
@@ -28,6 +28,7 @@ import { OutdatedNotice } from './OutdatedNotice'
 import { RevisionDiff } from './RevisionDiff'
 import { RevisionView } from './RevisionView'
 import { SourceBadge, SyncNotice } from './SourceSync'
+import { useFamily } from './useFamily'
 
 const TABS = { revision: 'Revision', changes: 'Changes', rollouts: 'Rollouts', settings: 'Settings' }
 
@@ -35,15 +36,9 @@ export default function FamilyPage() {
   const { name = '' } = useParams()
   const tab = useTab('tab', TABS)
   const named = parseRevision(useUrlState().get('revision'))
-  const options = { poll: (data?: FamilyDetail) => fleetPoll(data?.family?.owned), keepPrevious: true }
-  const first = useApi(rpc.getFamily, { name, revision: named }, options)
-  // The server's default is the latest revision, which may have failed.
-  const head = named ? undefined : first.data?.family
-  const start = head && startingRevision(first.data?.revisions ?? [], head)
-  const skipped = head && !head.rollout && start !== head.latest ? first.data?.revision : undefined
-  const running = useApi(rpc.getFamily, { name, revision: start }, { ...options, enabled: skipped !== undefined })
-  const query = skipped ? running : first
-  const { family, revision: shown, revisions = [] } = query.data ?? {}
+  const query = useFamily(name, named)
+  const { detail, base = 0n, skipped } = query.data ?? {}
+  const { family, revision: shown, revisions = [] } = detail ?? {}
   const stable = revisions.find(({ number }) => number === family?.stable)
 
   return (
@@ -61,7 +56,7 @@ export default function FamilyPage() {
           </>
         )
       }
-      actions={family && shown && <Actions family={family} shown={shown} revisions={revisions} />}
+      actions={family && shown && <Actions family={family} shown={shown} base={base} revisions={revisions} />}
     >
       <Loaded query={query}>
         {() =>
@@ -115,11 +110,18 @@ export default function FamilyPage() {
   )
 }
 
-function Actions({ family, shown, revisions }: { family: Family; shown: Revision; revisions: RevisionSummary[] }) {
+interface ActionsProps {
+  family: Family
+  shown: Revision
+  /** The revision that an edit starts from. */
+  base: bigint
+  revisions: RevisionSummary[]
+}
+
+function Actions({ family, shown, base, revisions }: ActionsProps) {
   const preview = usePreview()
   const back = isEarlier(revisions, shown.number, family.stable)
   const canary = useUrlState().get('canary')
-  const start = startingRevision(revisions, family)
   return (
     <>
       <LinkButton
@@ -127,7 +129,7 @@ function Actions({ family, shown, revisions }: { family: Family; shown: Revision
         to={paths.editFamily(family.name, { canary })}
         disabledReason={useDenial(Permission.EDIT)}
       >
-        {start === family.latest ? 'Edit' : `Edit from ${revision(start)}`}
+        {base === family.latest ? 'Edit' : `Edit from ${revision(base)}`}
       </LinkButton>
       {(family.stable > 0n || family.target > 0n) && <Undo family={family.name} />}
       {canary && <CanaryPreview family={family.name} revision={shown.number} selector={canary} />}

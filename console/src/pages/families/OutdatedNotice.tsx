@@ -16,7 +16,7 @@ export function OutdatedNotice({ family: { name, outdated, source } }: { family:
     <Action
       label="Repair"
       title={`Repair ${name}`}
-      description="This generates the settings of the latest revision again. You then preview its rollout."
+      description="This saves a revision with newly generated settings. You then preview its rollout."
       permission={Permission.EDIT}
       run={async ({ idempotencyKey }) => {
         const { yaml, latestRevision } = await call(rpc.getManifest, { object: { case: 'family', value: name } })

@@ -98,7 +98,7 @@ export function Outdated({ name, reason }: { name: string; reason: string }) {
     <Action
       label="Refresh patterns"
       title={`Refresh ${name}`}
-      description="This generates the config of the latest revision again. You then preview its rollout."
+      description="This saves a revision with a newly generated config. You then preview its rollout."
       permission={Permission.EDIT}
       wholeFleet
       run={async ({ idempotencyKey }) => {
