@@ -12,8 +12,10 @@ test.each(NOTES)('the server has a note that starts with %s', (start) => {
 
 const errors = source(
   'api/src/recipes',
+  'api/src/recipes/base',
   'api/src/recipes/targets',
   'control/src/ops/error',
+  'fleet/src/membership',
   ...['edit', 'insert', 'question', 'route'].map((name) => `formats/src/recipe/${name}`),
 )
 

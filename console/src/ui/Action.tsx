@@ -15,13 +15,25 @@ export interface Submission {
   /** The trimmed value of a form field; empty if the field is missing or unchecked. */
   value: (name: string) => string
   file: (name: string) => File | undefined
+  /** The dialog was submitted with the button of `alternativeLabel`. */
+  alternative: boolean
   idempotencyKey: string
+}
+
+const ALTERNATIVE = 'dialog.alternative'
+
+/** Reads a form as `Submission.value` does. */
+export const valuesOf = (form: FormData) => (name: string) => {
+  const entry = form.get(name)
+  return typeof entry === 'string' ? entry.trim() : ''
 }
 
 export interface ActionProps {
   label: string
   /** Of the dialog's button, if it is not `label`. */
   submitLabel?: string
+  /** Of a second button that submits the dialog. Enter in a text field would choose it. */
+  alternativeLabel?: string
   /** Rewords the message of an error. */
   explain?: (message: string) => string
   title: string
@@ -64,6 +76,7 @@ export function Action(props: ActionProps) {
 export function ActionDialog({
   label,
   submitLabel = label,
+  alternativeLabel,
   explain = (message) => message,
   title,
   description,
@@ -81,13 +94,9 @@ export function ActionDialog({
         entry instanceof File ? [entry.name, entry.size, entry.lastModified] : entry,
       )
       const key = unanswered.current?.values === values ? unanswered.current.key : newIdempotencyKey()
-      const value = (name: string) => {
-        const entry = form.get(name)
-        return typeof entry === 'string' ? entry.trim() : ''
-      }
       const file = (name: string) => form.getAll(name).find((entry) => entry instanceof File)
       try {
-        return await run({ value, file, idempotencyKey: key })
+        return await run({ value: valuesOf(form), file, alternative: form.has(ALTERNATIVE), idempotencyKey: key })
       } catch (error) {
         unanswered.current = isTransient(error) ? { values, key } : undefined
         throw error
@@ -99,6 +108,7 @@ export function ActionDialog({
     },
     onSettled: () => void queryClient.invalidateQueries(),
   })
+  const busyReason = mutation.isPending ? 'Waiting for the server.' : undefined
 
   return (
     <Modal title={title} wide={wide} onClose={onClose}>
@@ -106,7 +116,7 @@ export function ActionDialog({
         className="stack"
         onSubmit={(event) => {
           event.preventDefault()
-          if (!mutation.isPending) mutation.mutate(new FormData(event.currentTarget))
+          if (!mutation.isPending) mutation.mutate(new FormData(event.currentTarget, event.nativeEvent.submitter))
         }}
       >
         {description && <p className="muted">{description}</p>}
@@ -114,11 +124,12 @@ export function ActionDialog({
         {mutation.error && <Notice tone="bad">{explain(errorMessage(mutation.error))}</Notice>}
         <div className="row end">
           <Button onClick={onClose}>Cancel</Button>
-          <Button
-            type="submit"
-            variant={variant === 'danger' ? 'danger' : 'primary'}
-            disabledReason={mutation.isPending ? 'Waiting for the server.' : undefined}
-          >
+          {alternativeLabel && (
+            <Button type="submit" name={ALTERNATIVE} disabledReason={busyReason}>
+              {alternativeLabel}
+            </Button>
+          )}
+          <Button type="submit" variant={variant === 'danger' ? 'danger' : 'primary'} disabledReason={busyReason}>
             {submitLabel}
           </Button>
         </div>

@@ -1,8 +1,7 @@
-import { Code } from '@connectrpc/connect'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { call, rpc } from '../../api/client'
-import { errorMessage, hasCode } from '../../api/errors'
+import { Bypassed, SampleError } from '../../components/SampleNotices'
 import type { RunSampleResponse } from '../../gen/muster/v1/authoring_pb'
 import { plural } from '../../model/format'
 import type { Manifest } from '../../model/manifest'
@@ -10,7 +9,7 @@ import { SAMPLES } from '../../model/samples'
 import { Button } from '../../ui/Button'
 import { Select, TextArea } from '../../ui/fields'
 import { Modal } from '../../ui/Modal'
-import { Empty, Notice } from '../../ui/Notice'
+import { Empty } from '../../ui/Notice'
 import { Card } from '../../ui/Page'
 import { TextChanges } from './TextChanges'
 import { asManifests } from './validate'
@@ -90,7 +89,7 @@ export function SampleRun({
               {run.isPending ? 'Running…' : 'Run'}
             </Button>
           </div>
-          {run.error && <RunError error={run.error} />}
+          {run.error && <SampleError error={run.error} />}
           {run.data && <Outputs result={run.data} />}
         </Modal>
       )}
@@ -98,24 +97,10 @@ export function SampleRun({
   )
 }
 
-function RunError({ error }: { error: Error }) {
-  return hasCode(error, Code.FailedPrecondition) ? (
-    <Notice tone="info" title="The server cannot run this sample">
-      {errorMessage(error)}
-    </Notice>
-  ) : (
-    <Notice tone="bad">{errorMessage(error)}</Notice>
-  )
-}
-
 function Outputs({ result: { input, outputs, bypassed, binary } }: { result: RunSampleResponse }) {
   return (
     <>
-      {bypassed.length > 0 && (
-        <Notice tone="warn" title="Some components did not run, so the real output can differ">
-          {bypassed.join('\n')}
-        </Notice>
-      )}
+      <Bypassed components={bypassed} />
       {outputs.length === 0 && <Empty title="No pipeline of this role carries the sample's signal" />}
       {outputs.map(({ exporter, json, records }) => (
         <Card key={exporter} title={`Exporter ${exporter}`} aside={plural(records, 'record')} flush>
