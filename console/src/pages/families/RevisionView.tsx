@@ -1,33 +1,25 @@
-import { useMemo } from 'react'
 import { Link } from 'react-router'
 import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
-import { ConfigFiles } from '../../components/ConfigFiles'
 import { Findings } from '../../components/Findings'
 import { OverlayLinks, RevisionLink } from '../../components/links'
-import { PipelineDiagram } from '../../components/PipelineDiagram'
-import type { ConfigFile } from '../../gen/muster/v1/agents_pb'
-import type { Addon, Family, Revision, RoleCollector } from '../../gen/muster/v1/families_pb'
+import type { Family, Revision } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
-import { duration, plural, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
+import { duration, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
 import { GENERATED_FILE } from '../../model/overlay'
-import { pipelineGraph, withoutCounting } from '../../model/pipeline'
 import { revisionBadge } from '../../model/revisions'
-import { COLLECTOR_FILE } from '../../model/versions'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Badge } from '../../ui/Badge'
 import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
+import { RoleCards } from './RoleCards'
 import { VariablesCard } from './VariablesCard'
 
 export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
   const name = revisionLabel(revision.number)
   const approvals = revision.given.map(({ by, plan, reason }) => `${by}, with plan ${plan}${reason && `: ${reason}`}`)
-  const origins = revision.overlays.map((overlay) => `${overlay.name} ${revisionLabel(overlay.version)}`).join(', ')
-  const withOrigin = (file: ConfigFile) =>
-    file.name === GENERATED_FILE ? { ...file, note: `read-only, generated from the overlays ${origins}` } : file
   return (
     <>
       {revision.rejected && (
@@ -80,51 +72,9 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
         />
       </Card>
       {revision.variables && <VariablesCard variables={revision.variables} />}
-      {revision.roles.map(({ name: role, selector, after, matched, config, collector, addons, ...settings }) => (
-        <Card
-          key={role}
-          title={`Role ${role}`}
-          flush
-          aside={
-            <>
-              {after.length > 0 && <span>after {after.join(', ')}</span>}
-              {settings.replacesLocalConfig && <Badge tone="muted" label="replaces local config" />}
-              <code className="pill">{selector}</code>
-              <Link to={paths.agents({ selector })}>{plural(matched, 'matching agent')}</Link>
-            </>
-          }
-        >
-          {collector && <Collector collector={collector} />}
-          <Pipelines config={config} />
-          <ConfigFiles
-            label={`Config of role ${role}`}
-            files={config
-              .filter((file) => !collector || file.name !== COLLECTOR_FILE)
-              .map((file) => withSelector(withOrigin(file), addons))}
-          />
-        </Card>
-      ))}
+      <RoleCards family={family} revision={revision} />
     </>
   )
-}
-
-function withSelector(file: ConfigFile, addons: Addon[]): ConfigFile {
-  const addon = addons.find(({ name }) => file.name.startsWith(`~muster-addon.${name}.`))
-  return addon ? { ...file, note: `add-on ${addon.name}, for agents with ${addon.selector}` } : file
-}
-
-function Pipelines({ config }: { config: ConfigFile[] }) {
-  const graph = useMemo(
-    () =>
-      withoutCounting(
-        pipelineGraph(
-          config.map(({ body }) => body),
-          undefined,
-        ),
-      ),
-    [config],
-  )
-  return graph.nodes.length > 0 && <PipelineDiagram graph={graph} draft wide />
 }
 
 /** The API reports only the family's own setting, so an overlay's shows in the file that it generates. */
@@ -150,17 +100,5 @@ function Telemetry({ family: { name, stable }, revision }: { family: Family; rev
       On, {interval > 0n ? `every ${duration(interval)}` : 'through an overlay'}. See the{' '}
       <Link to={paths.usage({ family: name })}>usage</Link>.
     </>
-  )
-}
-
-function Collector({ collector }: { collector: RoleCollector }) {
-  const packages = collector.packages.map(({ os, arch, url, sha256, signed }): [string, string] => [
-    `${os}/${arch}`,
-    `${url} (SHA-256 ${shortHash(sha256)}, ${signed ? 'signed' : 'not signed'})`,
-  ])
-  return (
-    <div className="card-body">
-      <Facts facts={{ Collector: collector.version, ...Object.fromEntries(packages) }} />
-    </div>
   )
 }

@@ -1,0 +1,42 @@
+import { call, rpc } from '../../api/client'
+import type { Piece } from '../../gen/muster/v1/authoring_pb'
+import type { Family } from '../../gen/muster/v1/families_pb'
+import { Permission } from '../../gen/muster/v1/types_pb'
+import { forConsole } from '../../model/remedies'
+import { Action, type Submission } from '../../ui/Action'
+import { chosenRevision, PlanField, RevisionField } from './ChangeFields'
+import type { Propose } from './useProposal'
+
+function blocker({ source, rollout }: Family): string | undefined {
+  if (source) return `The Git source ${source} owns this family. Remove it in its repository.`
+  return rollout ? 'The family has an open rollout. Wait for it, or undo it.' : undefined
+}
+
+/** Previews a family without one source, filter or backend. */
+export function RemovePiece({ family, piece, propose }: { family: Family; piece: Piece; propose: Propose }) {
+  const role = `${family.name}/${piece.role}`
+
+  async function preview({ value }: Submission) {
+    const rendered = await call(rpc.renderRemoval, { name: piece.key, family: role, revision: chosenRevision(value) })
+    if (!rendered.changed) return `${role} does not have ${piece.name}.`
+
+    await propose('Remove', { ...rendered, name: piece.name }, value('plan'))
+    return undefined
+  }
+
+  return (
+    <Action
+      label="Remove"
+      submitLabel="Preview"
+      explain={forConsole}
+      title={`Remove ${piece.name}`}
+      description={`Takes it out of ${role}. Nothing is saved or delivered until you confirm the preview.`}
+      permission={Permission.EDIT}
+      disabledReason={blocker(family)}
+      run={preview}
+    >
+      <PlanField />
+      <RevisionField />
+    </Action>
+  )
+}
