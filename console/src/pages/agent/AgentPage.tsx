@@ -6,7 +6,7 @@ import { AgentActions } from '../../components/AgentActions'
 import { CollectorErrors } from '../../components/CollectorErrors'
 import type { Agent } from '../../gen/muster/v1/agents_pb'
 import { AgentState, DriftKind, Permission, ReasonKind } from '../../gen/muster/v1/types_pb'
-import { capitalize, printable } from '../../model/format'
+import { capitalize, printable, sentence } from '../../model/format'
 import { agentStatus, enumLabel, healthStatus, problemStatus } from '../../model/status'
 import { paths } from '../../paths'
 import { Badge } from '../../ui/Badge'
@@ -81,6 +81,13 @@ export default function AgentPage() {
                   <code>{printable(agent.error)}</code>
                 </Notice>
               )}
+              {detail.addons
+                .filter(({ problem }) => problem)
+                .map(({ name, problem }) => (
+                  <Notice key={name} tone="bad" title={`The add-on ${name} fails on this agent`}>
+                    {`${sentence(problem)}.`}
+                  </Notice>
+                ))}
               {agent.agentState === AgentState.REPORT_ONLY && (
                 <Notice tone="info" title="This collector only reports">
                   No family or overlay can change it until a Supervisor runs it. <Link to="/connect">Connect</Link> has
