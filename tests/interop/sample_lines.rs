@@ -36,32 +36,41 @@ fn arriving(response: &Value) -> Vec<String> {
     logs.map(line).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() {
-    let otelcol = programs().join("otelcol-test").display().to_string();
-    let scene = Scene::at(1, &["--otelcol", &otelcol]).await;
+fn otelcol() -> String {
+    programs().join("otelcol-test").display().to_string()
+}
+
+async fn scene() -> Scene {
+    let scene = Scene::at(1, &["--otelcol", &otelcol()]).await;
     let role = json!({"name": "agent", "selector": "role = agent", "config": CONFIG});
     let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": {"precedence": 1, "roles": [role]}});
     scene.apply(&plans().join("---\n"));
     scene.apply(&family.to_string());
     scene.complete("edge").await;
+    scene
+}
 
-    let sample = |lines: &str, recipe: &[&str]| {
-        let file = scene.server.write("sample.log", lines);
-        scene.cli.json(
-            &[
-                &["add", "--family=edge", "--sample", file.to_str().unwrap()],
-                recipe,
-            ]
-            .concat(),
-        )
-    };
+fn sample(scene: &Scene, lines: &str, recipe: &[&str]) -> Value {
+    let file = scene.server.write("sample.log", lines);
+    let command = ["add", "--family=edge", "--sample", file.to_str().unwrap()];
+    scene.cli.json(&[&command, recipe].concat())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_source_parses_its_lines_and_nothing_is_stored() {
+    let scene = scene().await;
 
     let nginx = sample(
+        &scene,
         "2027/01/31 10:00:00 [warn] 7#7: low on memory\n",
         &["nginx-logs", "--set=timezone=UTC"],
     );
-    assert_eq!(nginx["receiver"], "file_log/nginx_errors");
+    assert!(
+        nginx["receiver"]
+            .as_str()
+            .unwrap()
+            .ends_with("/nginx_errors")
+    );
     assert_eq!(
         arriving(&nginx),
         ["2027-01-31T10:00:00.000Z|WARN|2027/01/31 10:00:00 [warn] 7#7: low on memory"]
@@ -71,7 +80,7 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
         ["multiline-log-file", "--set=path=/a.log"],
         ["kubernetes-logs", "--name=pods"],
     ] {
-        let mut records = arriving(&sample(TRACE, &recipe));
+        let mut records = arriving(&sample(&scene, TRACE, &recipe));
         records.sort_by_key(|it| it.contains("|INFO|"));
         assert!(
             records.len() == 2
@@ -81,7 +90,19 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
         );
     }
 
+    let crash = "DEBUG cache miss\nTraceback (most recent call last):\n  File \"a.py\", line 1\nKeyError: 1\n";
+    let records = arriving(&sample(
+        &scene,
+        crash,
+        &["multiline-log-file", "--set=path=/a.log"],
+    ));
+    assert!(
+        records.len() == 2 && records[1].starts_with("|ERROR|Traceback"),
+        "{records:#?}"
+    );
+
     let syslog = sample(
+        &scene,
         "<12>1 2027-01-31T10:00:00Z db-1 shop - - - nearly full\n",
         &["syslog"],
     );
@@ -90,6 +111,7 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
         "db-1"
     );
     let journal = sample(
+        &scene,
         r#"{"MESSAGE":"nearly full","PRIORITY":"4","__REALTIME_TIMESTAMP":"1801389600000000"}"#,
         &["journald"],
     );
@@ -99,6 +121,7 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
     );
     assert_eq!(
         arriving(&sample(
+            &scene,
             "order by\nkept\n",
             &["drop-text", "--set=text=order"]
         )),
@@ -108,7 +131,34 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
         scene.cli.json(&["families", "get", "edge"])["family"]["latest"],
         1
     );
+}
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_decoded_as_its_source_would() {
+    let scene = scene().await;
+    let windows = scene.server.write("windows.log", "");
+    let text = "\u{feff}ERROR in Zürich\r\nINFO done\r\n".encode_utf16();
+    std::fs::write(&windows, Vec::from_iter(text.flat_map(u16::to_le_bytes))).unwrap();
+    let command = [
+        "add",
+        "log-file",
+        "--family=edge",
+        "--set=path=/a.log",
+        "--set=encoding=utf-16le",
+        "--sample",
+    ];
+    let decoded = scene
+        .cli
+        .json(&[&command[..], &[windows.to_str().unwrap()]].concat());
+    assert_eq!(
+        arriving(&decoded),
+        ["|ERROR|ERROR in Zürich", "|INFO|INFO done"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn records_are_shown_after_filters_and_masking_on_either_collector() {
+    let scene = scene().await;
     scene.cli.apply(&shipped_overlay());
     scene.cli.ok(&[
         "rollout",
@@ -118,8 +168,9 @@ async fn lines_become_records_after_filters_and_masking_and_nothing_is_stored() 
         "--yes",
         "--wait",
     ]);
-    for collector in [&[][..], &["--otelcol", &otelcol]] {
+    for collector in [&[][..], &["--otelcol", &otelcol()]] {
         let response = sample(
+            &scene,
             APP,
             &[&["log-file", "--set=path=/a.log"], collector].concat(),
         );

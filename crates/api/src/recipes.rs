@@ -9,6 +9,7 @@ mod targets;
 use control::overlays::revisions::compose_spec;
 use fleet::governance::actor::Act;
 use formats::recipe::{self, Piece, Placement, Recipe, RemovalError};
+use otelconfig::family::split_owner;
 use partition::control::Documents;
 use primitives::wording::plural;
 use proto::api;
@@ -16,7 +17,6 @@ use tonic::Status;
 
 use crate::{Actor, Api, secrets, usage};
 use base::Base;
-pub(crate) use pieces::listed_revision;
 
 pub(crate) fn list() -> api::ListRecipesResponse {
     let question = |it: &recipe::Question| api::RecipeQuestion {
@@ -105,12 +105,12 @@ impl Api {
             recipe::add(&before, &piece, placement).map_err(Status::failed_precondition)?
         };
 
-        if request.with_config {
+        if request.for_sample {
             response.config = composed(&documents, caller, &after, &response)?;
         }
         response.changed = after != before;
         response.manifest = Some(after);
-        match base {
+        match base.filter(|_| !request.for_sample) {
             Some(base) => base.complete(response),
             None => Ok(response),
         }
@@ -122,7 +122,7 @@ impl Api {
         caller: &Actor,
     ) -> Result<api::RenderRecipeResponse, Status> {
         let documents = self.node.control.read().clone();
-        let family = family_of(&request.family);
+        let (family, _) = split_owner(&request.family);
         let base = Base::of(&documents, caller, family, request.revision)?;
 
         let mut response = api::RenderRecipeResponse {
@@ -144,11 +144,6 @@ impl Api {
         }
         base.complete(response)
     }
-}
-
-/// The family in `FAMILY` or `FAMILY/ROLE`.
-pub(crate) fn family_of(owner: &str) -> &str {
-    owner.split_once('/').map_or(owner, |(family, _)| family)
 }
 
 /// The files of the response's role with the family's overlays, for the first row of its variables.

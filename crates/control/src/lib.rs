@@ -38,7 +38,6 @@ pub mod certificate;
 pub mod checks;
 pub mod controller;
 pub mod drift;
-pub mod edits;
 pub mod failures;
 pub mod folding;
 pub mod history;

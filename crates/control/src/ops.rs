@@ -9,6 +9,7 @@ pub mod agents;
 mod apply;
 pub mod approval;
 pub mod deletion;
+pub mod edits;
 mod error;
 mod exemptions;
 mod expected;

@@ -102,11 +102,8 @@ impl Remaining {
             Some([bad, good]) => has(bad) && !has(good),
             None => listed.contains(&last.hash),
         };
-        let is_confirmed = match last.effective {
-            Match::Unknown => last.state == State::Applied,
-            effective => effective != Match::No,
-        };
-        let is_unconfirmed = || !is_confirmed && self.rollouts.contains(&*last.rollout);
+        let is_unconfirmed =
+            || !is_confirmed(last.effective, last.state) && self.rollouts.contains(&*last.rollout);
         // A lost agent may still be running, unless it has been replaced.
         let is_replaced = |id: &String| {
             let member = columns.lists.get(id).and_then(|list| list.get(&row.uid));
@@ -118,6 +115,15 @@ impl Remaining {
                 Link::Left => false,
                 _ => !row.has_stopped_cleanly() && !self.rollouts.iter().any(is_replaced),
             }
+    }
+}
+
+/// Whether an agent runs what it was last sent. The config that an undo takes away often has all of that, and more.
+fn is_confirmed(effective: Match, state: State) -> bool {
+    match effective {
+        Match::Yes => true,
+        Match::No => false,
+        Match::Unknown | Match::More => state == State::Applied,
     }
 }
 
@@ -162,5 +168,19 @@ impl Query for Remaining {
         });
         let examples: Vec<Uid> = rows.by_ref().take(EXAMPLES).map(|row| row.uid).collect();
         ((examples.len() + rows.count()) as u64, examples)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn extra_settings_confirm_a_return_only_once_it_is_applied() {
+        assert!(is_confirmed(Match::More, State::Applied));
+        for state in [State::Failed, State::RolledBackByAgent, State::NoAnswer] {
+            assert!(!is_confirmed(Match::More, state), "{state:?}");
+            assert!(is_confirmed(Match::Yes, state), "{state:?}");
+        }
     }
 }

@@ -47,12 +47,7 @@ config: |
           $then:
             - {type: copy, from: 'attributes["log.file.path"]', to: attributes._line.stream}
             - $include: join-traces
-            # In a log file, an exception belongs to the line before it.
-            - type: recombine
-              combine_field: body
-              is_first_entry: body not matches `^(?:Traceback \(|  \+ Exception Group |(?:[\w$]+\.)+[\w$]+(?::.*)?\n\s+at )`
-              force_flush_period: 3s
-        - $include: line-head
+        - {$include: line-head, id: parse}
         - $include: time
         - $include: severity
         - $include: remove-line

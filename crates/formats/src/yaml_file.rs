@@ -140,18 +140,31 @@ impl YamlFile {
         path: &Path,
         value: Value,
     ) -> Result<YamlFile, String> {
-        self.annotated(document, path, value, Style::Block)
+        self.annotated(
+            document,
+            path,
+            value,
+            Style::Block,
+            Annotations::of(&self.text),
+        )
     }
 
     /// As [`Self::with_lossless`] for a file of one document. It also keeps flow style, so that the opposite edit restores
-    /// the text, and with it the text's hash.
+    /// the text, and with it the text's hash. A removed entry takes its own comments and aliases along.
     pub fn with_reversible(&self, root: Value) -> Result<YamlFile, String> {
         let style = if self.is_json() {
             Style::Json
         } else {
             Style::Flow
         };
-        self.annotated(0, &Path::root(), root, style)
+        let removed = outline::removed_lines(&self.outlines[0], &self.documents[0], &root);
+        self.annotated(
+            0,
+            &Path::root(),
+            root,
+            style,
+            Annotations::of(&self.text).without(&removed),
+        )
     }
 
     fn is_json(&self) -> bool {
@@ -164,10 +177,10 @@ impl YamlFile {
         path: &Path,
         value: Value,
         style: Style,
+        kept: Annotations,
     ) -> Result<YamlFile, String> {
-        let before = Annotations::of(&self.text);
-        let edited = self.edited(document, path, value, style, &before.comments)?;
-        before.check_kept(&edited.text)?;
+        let edited = self.edited(document, path, value, style, &kept.comments)?;
+        kept.check_kept(&edited.text)?;
         Ok(edited)
     }
 

@@ -26,7 +26,7 @@ mod validate;
 
 pub use case::{Case, Problem, is_case_file, parse_cases};
 pub use collector::{Collector, limit_memory};
-pub use lines::Trial;
+pub use lines::{Lines, Trial};
 pub use otlp::{Input, is_otlp_json};
 pub use readiness::{Candidate, Outcome};
 pub use report::inconclusive;

@@ -26,9 +26,25 @@ const LINES_MAX: usize = 1_000;
 /// Each of them reads all lines.
 const RECEIVERS_MAX: usize = 8;
 
+/// What a user wants to try.
+pub enum Lines {
+    Text(String),
+    /// The bytes of a log file, which its source decodes.
+    File(Vec<u8>),
+}
+
+impl Lines {
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Lines::Text(text) => text.as_bytes(),
+            Lines::File(bytes) => bytes,
+        }
+    }
+}
+
 /// Lines, with the receivers that could read them and the pipelines behind those.
 pub struct Trial {
-    lines: Vec<String>,
+    lines: Lines,
     readers: Vec<Reader>,
     rig: Rig,
 }
@@ -39,23 +55,19 @@ impl Trial {
     /// # Errors
     ///
     /// [`SampleError::Invalid`].
-    pub fn new(config: &ConfigMap, piece: &str, text: &str) -> Result<Trial, SampleError> {
-        Trial::prepare(config, piece, text).map_err(SampleError::Invalid)
+    pub fn new(config: &ConfigMap, piece: &str, lines: Lines) -> Result<Trial, SampleError> {
+        Trial::prepare(config, piece, lines).map_err(SampleError::Invalid)
     }
 
-    fn prepare(config: &ConfigMap, piece: &str, text: &str) -> Result<Trial, String> {
-        let lines = Vec::from_iter(
-            text.trim_start_matches('\u{feff}')
-                .lines()
-                .map(str::to_owned),
-        );
-        if text.len() > BYTES_MAX || lines.len() > LINES_MAX {
+    fn prepare(config: &ConfigMap, piece: &str, lines: Lines) -> Result<Trial, String> {
+        let bytes = lines.bytes();
+        if bytes.len() > BYTES_MAX || bytes.split_inclusive(|it| *it == b'\n').count() > LINES_MAX {
             return Err(format!(
                 "The sample has more than {LINES_MAX} lines or {} KiB: use a part of it",
                 BYTES_MAX >> 10
             ));
         }
-        if text.trim().is_empty() {
+        if bytes.trim_ascii().is_empty() {
             return Err("The sample has no lines".to_owned());
         }
 
@@ -84,7 +96,7 @@ impl Trial {
         }
 
         let readers = receivers.into_iter().take(RECEIVERS_MAX);
-        let readers = readers.map(|id| Reader::of(id, whole.settings(Kind::Receiver, id)));
+        let readers = readers.map(|id| Reader::of(id, whole.settings(Kind::Receiver, id), &lines));
         Ok(Trial {
             readers: readers.collect::<Result<_, _>>()?,
             rig: Rig::of(&config)?,

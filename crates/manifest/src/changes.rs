@@ -3,6 +3,10 @@
 //! The exported documents are compared, so a setting that can be exported cannot be missed. Configs appear as their
 //! hashes, which keeps their secrets out of the audit log.
 
+mod edit;
+
+pub use edit::Edit;
+
 use std::collections::BTreeSet;
 
 use otelconfig::addon;
@@ -83,7 +87,7 @@ pub fn change_text(change: &Change) -> String {
     }
 }
 
-pub(super) fn settings(manifest: &Manifest) -> Value {
+fn settings(manifest: &Manifest) -> Value {
     let (_, document) = document(manifest, None);
     let spec = document.at(&["spec"]).and_then(Value::as_map);
     let mut spec = spec.cloned().unwrap_or_default();
@@ -216,12 +220,7 @@ fn role_order(before: &FamilySpec, after: &FamilySpec) -> Option<Change> {
 }
 
 /// Unlike [`otelconfig::diff::diff`], this names the items that a list gains or loses, and gives redaction marks no meaning.
-pub(super) fn compare(
-    before: Option<&Value>,
-    after: Option<&Value>,
-    path: Path,
-    changes: &mut Vec<Change>,
-) {
+fn compare(before: Option<&Value>, after: Option<&Value>, path: Path, changes: &mut Vec<Change>) {
     match (before, after) {
         _ if before == after => {}
         (Some(Value::Map(old)), Some(Value::Map(new))) => {

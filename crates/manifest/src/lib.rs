@@ -9,7 +9,6 @@ mod collector;
 mod config_files;
 mod drops;
 mod durability;
-mod edit;
 mod exceptions;
 mod family;
 mod fields;
@@ -47,9 +46,8 @@ pub use primitives::duration::duration_text;
 
 pub use addons::follows::write as follows_fields;
 pub use allowance::Allowance;
-pub use changes::{change_text, changes, overlay_changes, setting_changes};
+pub use changes::{Edit, change_text, changes, overlay_changes, setting_changes};
 pub use config_files::{delivered_config, written_config};
-pub use edit::Edit;
 pub use inline::inline;
 pub use overlay::{ComposeError, compose, exempt_roles, overlay_manifest, trial_config};
 pub use plan::size_text;

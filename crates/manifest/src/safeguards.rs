@@ -106,24 +106,32 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
             ));
         }
 
-        let Some(old) = old else {
-            continue;
-        };
-        found.extend(super::addons::left_behind(old, new));
-        if [old, new].map(|it| LocalConfig::of(&it.config))
-            == [LocalConfig::Replace, LocalConfig::Merge]
-        {
-            found.push(format!("localConfig of role {name} becomes `merge`: whatever was deleted from the family returns from the hosts' local files, such as an old key header, or a pipeline that no overlay covers"));
-        }
-        if !old.baseline.is_empty() && new.baseline.is_empty() {
-            found.push(format!(
+        found.extend(
+            old.into_iter()
+                .flat_map(|old| weakened_role(old, new, after)),
+        );
+    }
+    found
+}
+
+/// `new` is a role of `after`.
+fn weakened_role(old: &Role, new: &Role, after: &FamilySpec) -> Vec<String> {
+    let name = &new.name;
+    let mut found = super::addons::left_behind(old, new);
+
+    if [old, new].map(|it| LocalConfig::of(&it.config))
+        == [LocalConfig::Replace, LocalConfig::Merge]
+    {
+        found.push(format!("localConfig of role {name} becomes `merge`: whatever was deleted from the family returns from the hosts' local files, such as an old key header, or a pipeline that no overlay covers"));
+    }
+    if !old.baseline.is_empty() && new.baseline.is_empty() {
+        found.push(format!(
                 "the baseline of role {name} is removed: a rollback gives the default baseline to agents that have no earlier revision"
             ));
-        }
-        for first in old.after.iter().filter(|first| !new.after.contains(first)) {
-            if after.roles.iter().any(|role| role.name == *first) {
-                found.push(format!("role {name} no longer waits for role {first}"));
-            }
+    }
+    for first in old.after.iter().filter(|first| !new.after.contains(first)) {
+        if after.roles.iter().any(|role| role.name == *first) {
+            found.push(format!("role {name} no longer waits for role {first}"));
         }
     }
     found

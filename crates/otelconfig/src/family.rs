@@ -359,6 +359,11 @@ impl Role {
     }
 }
 
+/// The two parts of `FAMILY/ROLE`. The role is empty for `FAMILY`.
+pub fn split_owner(owner: &str) -> (&str, &str) {
+    owner.split_once('/').unwrap_or((owner, ""))
+}
+
 /// Whether a filter covers an agent with this family and role. It is `FAMILY`, `FAMILY/ROLE`, or `(none)` for no family.
 pub fn names_owner(filter: &str, owner: Option<(&str, &str)>) -> bool {
     match owner.filter(|(family, _)| !family.is_empty()) {

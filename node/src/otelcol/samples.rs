@@ -1,8 +1,8 @@
 //! Sends an editor's sample data through a config, in one of this server's collectors.
 
-use leaktest::{Collector, Input, Rig, SampleError, Trial};
+use leaktest::{Collector, Input, Lines, Rig, SampleError, Trial};
 use otelconfig::family::ConfigMap;
-use proto::api::RunSampleResponse;
+use proto::api::{RunSampleRequest, RunSampleResponse};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
 
@@ -43,16 +43,19 @@ impl Otelcol {
         .await
     }
 
-    /// The same for the lines of a log, which the add-on or filter `piece` gets.
+    /// The same for a request with the lines of a log.
     pub async fn sample_lines(
         &self,
         binary: &Binary,
         config: ConfigMap,
-        piece: String,
-        lines: String,
+        request: RunSampleRequest,
     ) -> Result<RunSampleResponse, Status> {
         let permit = self.sample_permit()?;
-        let prepare = move || Ok((permit, Trial::new(&config, &piece, &lines).map_err(status)?));
+        let (piece, lines) = match request.log_file.is_empty() {
+            true => (request.piece, Lines::Text(request.lines)),
+            false => (request.piece, Lines::File(request.log_file)),
+        };
+        let prepare = move || Ok((permit, Trial::new(&config, &piece, lines).map_err(status)?));
         let (_permit, trial) = blocking(prepare).await?;
 
         let collector = self.sampler(binary).await?;

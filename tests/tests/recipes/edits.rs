@@ -110,6 +110,12 @@ async fn a_colleagues_stored_edit_is_neither_shipped_nor_displaced_unasked() {
     );
     assert!(alice.ok(&["preview", "edge"]).contains(warning));
 
+    let retried = add(&["--revision=2"]);
+    assert!(
+        retried.code == 0 && retried.stderr.contains("already has"),
+        "{retried:#?}"
+    );
+
     let both = add(&["--revision=3"]);
     assert!(
         both.code == 0 && !both.stderr.contains("lacks"),

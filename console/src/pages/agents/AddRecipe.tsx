@@ -18,7 +18,7 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
   const [recipe, setRecipe] = useState<Recipe>()
   const { propose, dialog } = useProposal()
 
-  async function render(value: Submission['value']) {
+  async function render(value: Submission['value'], forSample = false) {
     if (!recipe) throw new Error('Choose a recipe.')
     const owner = value('family') || filter.family
     if (filter.family && !`${owner ?? ''}/`.startsWith(`${filter.family}/`))
@@ -33,6 +33,7 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
       backend: value('backend'),
       replace: value('replace') !== '',
       revision: chosenRevision(value),
+      forSample,
     })
   }
 
@@ -58,7 +59,7 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
         run={preview}
       >
         <RecipeFields recipe={recipe} onChoose={setRecipe}>
-          {recipe && takesLines(recipe) && <RecipeSample render={render} />}
+          {recipe && takesLines(recipe) && <RecipeSample render={(value) => render(value, true)} />}
         </RecipeFields>
       </Action>
       {dialog}

@@ -3,18 +3,15 @@ import { fleetPoll, namedQuery, usePolled } from '../../api/query'
 import type { FamilyDetail } from '../../gen/muster/v1/families_pb'
 
 /** Whether the latest revision was given up, so that the page should open on the stable one. */
-function isGivenUp({ family, revision: latest }: FamilyDetail, base: bigint): boolean {
+function isGivenUp({ family, revision: latest, editBase }: FamilyDetail): boolean {
   if (!family || !latest || family.rollout || family.stable === 0n || family.stable === latest.number) return false
-  // A revision that was composed for an overlay's rollout has the text of the base, even if that rollout failed.
-  return base < latest.number || latest.original > 0n
+  return editBase < latest.number
 }
 
 async function loadFamily(name: string, named: bigint, signal: AbortSignal) {
-  const [detail, { revision: base }] = await Promise.all([
-    call(rpc.getFamily, { name, revision: named }, signal),
-    call(rpc.getManifest, { object: { case: 'family', value: name } }, signal),
-  ])
-  if (named > 0n || !isGivenUp(detail, base)) return { detail, base, skipped: undefined }
+  const detail = await call(rpc.getFamily, { name, revision: named }, signal)
+  const base = detail.editBase
+  if (named > 0n || !isGivenUp(detail)) return { detail, base, skipped: undefined }
 
   const stable = await call(rpc.getFamily, { name, revision: detail.family?.stable }, signal)
   return { detail: stable, base, skipped: detail.revision }

@@ -1,6 +1,6 @@
 //! Manifests for editors: exported from a stored object, or imported from an agent.
 
-use control::edits;
+use control::ops::edits;
 use control::ops::{NotFound, lookup};
 use formats::import;
 use manifest::{Manifest, inline, spec_of};

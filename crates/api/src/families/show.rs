@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use control::approvals::check_approvals;
-use control::ops::lookup;
+use control::ops::{edits, lookup};
 use control::overlays::revisions::refs;
 use control::preview::plan_of;
 use control::{checks, drift, history, typed};
@@ -69,6 +69,7 @@ impl Api {
             .map(|doc| doc.value.clone());
         let rollouts = history::rollouts(documents, &revision.family);
         api::FamilyDetail {
+            edit_base: family.as_ref().map_or(0, |it| edits::base(documents, it)),
             family: self.family_views(family.as_slice()).pop(),
             revision: Some(api::Revision {
                 failure: history::failure(documents, &rollouts, revision),
@@ -390,6 +391,5 @@ fn addon_view(stored: &store::Addon) -> api::Addon {
     api::Addon {
         name: stored.name.clone(),
         selector: stored.selector.clone(),
-        follows: Vec::from_iter(BTreeSet::from_iter(stored.follows.values().cloned())),
     }
 }

@@ -1,9 +1,10 @@
 //! The stored revision that a recipe or a removal is written into.
 
-use control::edits::{self, Fate};
+use control::ops::edits::{self, Fate};
 use control::ops::lookup;
 use formats::recipe::{family_in, has_piece, roles_of};
-use manifest::{Manifest, inline, spec_of};
+use manifest::{FamilySpec, Manifest, inline, spec_of};
+use otelconfig::family::split_owner;
 use partition::control::Documents;
 use proto::{api, store};
 use tonic::Status;
@@ -66,7 +67,7 @@ impl<'d> Base<'d> {
             note: edits::note(documents, head, revision, &caller.name).filter(|_| !is_waiting),
             manifest: api::Manifest {
                 path: format!("{name}.yaml"),
-                yaml: inline(&Manifest::Family(Box::new(spec_of(head, revision)))),
+                yaml: exported(spec_of(head, revision)),
                 ..Default::default()
             },
         })
@@ -81,6 +82,12 @@ impl<'d> Base<'d> {
         let open = lookup::open_rollouts(self.documents, name).next();
         response.latest_revision = self.head.latest;
         response.rollout = open.map(|it| it.id.clone()).unwrap_or_default();
+
+        // What counts is what the agents run, since the caller may have named another revision.
+        let running = (name.clone(), edits::in_force(self.documents, self.head));
+        if let Some(running) = self.documents.revisions.get(&running) {
+            response.changed = !self.is_result(&running.value, &response);
+        }
         if !response.changed {
             return Ok(response);
         }
@@ -106,7 +113,7 @@ impl<'d> Base<'d> {
 
     /// Whether a recent revision had a piece, so that a job which removes it is only being retried.
     pub fn had_piece(&self, owner: &str, piece: &str) -> bool {
-        let role = owner.split_once('/').map_or("", |(_, role)| role);
+        let (_, role) = split_owner(owner);
         let mut recent = lookup::revisions(self.documents, &self.head.name)
             .rev()
             .take(EARLIER_MAX);
@@ -117,12 +124,17 @@ impl<'d> Base<'d> {
         })
     }
 
-    /// Whether an earlier attempt of the same command has stored this revision.
+    /// Whether a revision is the edited manifest, as after an earlier attempt of the same command.
     fn is_result(&self, revision: &store::Revision, response: &api::RenderRecipeResponse) -> bool {
         let edited = response
             .manifest
             .as_ref()
             .and_then(|it| family_in(it, &self.head.name).ok());
-        edited.is_some_and(|it| it.revision_hash() == spec_of(self.head, revision).revision_hash())
+        // Not by their hashes, which cover files that an earlier release may have generated.
+        edited.is_some_and(|it| exported(it) == exported(spec_of(self.head, revision)))
     }
+}
+
+fn exported(family: FamilySpec) -> String {
+    inline(&Manifest::Family(Box::new(family)))
 }

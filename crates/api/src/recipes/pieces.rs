@@ -1,14 +1,13 @@
 //! `ListPieces`: what a family collects, filters and sends, with the current rates.
 
-use control::edits;
+use control::ops::edits;
 use control::ops::lookup;
 use formats::recipe::{inventory, roles_of};
 use manifest::spec_of;
-use partition::control::Documents;
+use otelconfig::family::split_owner;
 use proto::api;
 use tonic::Status;
 
-use super::family_of;
 use crate::Api;
 use crate::operations::status;
 
@@ -21,13 +20,13 @@ impl Api {
         request: &api::ListPiecesRequest,
     ) -> Result<api::ListPiecesResponse, Status> {
         let documents = self.node.control.read().clone();
-        let (name, role) = request
-            .family
-            .split_once('/')
-            .unwrap_or((&request.family, ""));
+        let (name, role) = split_owner(&request.family);
         let head = lookup::family(&documents, name).map_err(status)?;
-        let revision = lookup::revision(&documents, name, listed_revision(&documents, request))
-            .map_err(status)?;
+        let number = match request.revision {
+            0 => edits::in_force(&documents, head),
+            named => named,
+        };
+        let revision = lookup::revision(&documents, name, number).map_err(status)?;
 
         let spec = spec_of(head, revision);
         let roles = roles_of(&spec, role).map_err(Status::not_found)?;
@@ -51,16 +50,5 @@ impl Api {
             revision: revision.number,
             unreadable: vec![],
         })
-    }
-}
-
-/// The number of the revision that a request means. 0: the latest.
-pub(crate) fn listed_revision(documents: &Documents, request: &api::ListPiecesRequest) -> u64 {
-    match (
-        request.revision,
-        lookup::family(documents, family_of(&request.family)),
-    ) {
-        (0, Ok(head)) => edits::in_force(documents, head),
-        (number, _) => number,
     }
 }

@@ -1,5 +1,6 @@
 //! For each method, the permission that it needs and what a team's role may do with it.
 
+use control::ops::edits;
 use fleet::governance::actor::Act;
 use prost::Message;
 use proto::api;
@@ -89,7 +90,7 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
 
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
-            Some(Manifest::Family(name)) => s.edited_revision(name, r.revision),
+            Some(Manifest::Family(name)) => s.revision_or(name, r.revision, edits::base),
             // Refused to team roles, because a plan's webhook URLs can hold fleet-wide secrets.
             Some(Manifest::Plan(_)) | None => Err(s.refuse("a plan's manifest")),
             Some(Manifest::Overlay(_) | Manifest::Budget(_)) => Err(s.refuse("this manifest")),
@@ -178,9 +179,8 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
             true => Ok(()),
             false => s.narrow(&mut r.selector),
         })),
-        "ListPieces" => (Read, rule!(Object, ListPiecesRequest, |s, r| s.pieces(r))),
-        // The handler checks the revision.
-        "RenderRemoval" => (Edit, rule!(Object, RenderRemovalRequest, |s, r| s.family(crate::recipes::family_of(&r.family)))),
+        "ListPieces" => (Read, rule!(Object, ListPiecesRequest, |s, r| s.revision_or(&r.family, r.revision, edits::in_force))),
+        "RenderRemoval" => (Edit, rule!(Object, RenderRemovalRequest, |s, r| s.revision_or(&r.family, r.revision, edits::in_force))),
         "GetRolloutResult" => (Read, rule!(Object, GetRolloutResultRequest, |s, r| s.rollout(&r.id))),
         "ListErrors" => (Read, selects!(ListErrorsRequest)),
         "ListTopAgents" => (Read, selects!(ListTopAgentsRequest)),

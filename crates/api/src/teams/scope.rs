@@ -9,6 +9,7 @@ use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
 use manifest::Manifest;
+use otelconfig::family::split_owner;
 use partition::client::agents::GetRow;
 use partition::control::{Documents, rollout_state};
 use primitives::selector::{Facts, Selector};
@@ -277,32 +278,21 @@ impl<'a> Scope<'a> {
         })
     }
 
-    /// As [`Self::revision`], where 0 means the base of an edit.
-    pub fn edited_revision(&self, name: &str, number: u64) -> Checked {
+    /// As [`Self::revision`], for a call in which 0 does not mean the latest. `owner` may name a role too.
+    pub fn revision_or(
+        &self,
+        owner: &str,
+        number: u64,
+        default: fn(&Documents, &store::Family) -> u64,
+    ) -> Checked {
+        let (name, _) = split_owner(owner);
         self.family(name)?;
         self.require("this revision of family", name, |documents| {
-            let base = documents
-                .head(name)
-                .map_or(0, |it| control::edits::base(documents, &it.value));
-            owns_revision(
-                documents,
-                self.teams,
-                name,
-                if number == 0 { base } else { number },
-            )
-        })
-    }
-
-    pub fn pieces(&self, request: &api::ListPiecesRequest) -> Checked {
-        let name = crate::recipes::family_of(&request.family);
-        self.family(name)?;
-        self.require("this revision of family", name, |documents| {
-            owns_revision(
-                documents,
-                self.teams,
-                name,
-                crate::recipes::listed_revision(documents, request),
-            )
+            let number = match (number, documents.head(name)) {
+                (0, Some(head)) => default(documents, &head.value),
+                (named, _) => named,
+            };
+            owns_revision(documents, self.teams, name, number)
         })
     }
 

@@ -164,7 +164,7 @@ fn request(recipe: &str, args: &AddArgs) -> Result<api::RenderRecipeRequest, Fai
         backend: args.backend.clone().unwrap_or_default(),
         replace: args.replace,
         revision: args.change.revision,
-        with_config: args.otelcol.is_some(),
+        for_sample: args.sample.is_some(),
         ..Default::default()
     };
     match recipe.contains(['/', '\\', '.']) {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use formats::recipe::{self, RemovalError};
+use otelconfig::family::split_owner;
 use proto::api;
 
 use crate::connection::Connection;
@@ -121,7 +122,7 @@ fn from_file(path: &Path, args: &RemoveArgs, out: Output) -> Result<(), Failure>
 
 fn list_file(file: &api::Manifest, owner: &str, out: Output) -> Result<(), Failure> {
     let failed = |why: String| Failure::new(Code::Failed, clean(&why));
-    let (family, role) = owner.split_once('/').unwrap_or((owner, ""));
+    let (family, role) = split_owner(owner);
     let spec = recipe::family_in(file, family).map_err(failed)?;
     let roles = recipe::roles_of(&spec, role).map_err(failed)?;
 

@@ -44,16 +44,7 @@ pub fn of_agent(addons: &[api::AgentAddon]) -> String {
 }
 
 pub fn of_role(addons: &[api::Addon]) -> String {
-    let line = |it: &api::Addon| {
-        let follows = match it.follows.is_empty() {
-            true => String::new(),
-            false => format!(" (follows {})", clean(&it.follows.join(", "))),
-        };
-        format!(
-            "    add-on {}: {}{follows}\n",
-            clean(&it.name),
-            clean(&it.selector)
-        )
-    };
+    let line =
+        |it: &api::Addon| format!("    add-on {}: {}\n", clean(&it.name), clean(&it.selector));
     addons.iter().map(line).collect()
 }

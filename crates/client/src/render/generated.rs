@@ -16,6 +16,10 @@ const FILES: [&str; 3] = [
 const MASKING_MARK: &str = "muster.suspect";
 const MASKING_WIDTH: usize = 100;
 
+/// Where a recipe's parsers and the views of `telemetry.bytes` begin. Each has thousands of characters.
+const LONG_LISTS: [&str; 2] = ["operators: [", "metrics.views: ["];
+const LONG_LIST_WIDTH: usize = 400;
+
 /// The line that stands for a generated file. `None` if the file is to be printed.
 pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
     let lines = plural(file.body.lines().count() as u64, "generated line");
@@ -23,7 +27,7 @@ pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
         .then(|| format!("# {}: {lines} (-o wide prints them)\n", file.name))
 }
 
-/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line, and masking statements are cut.
+/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line, and masking statements and long lists are cut.
 pub fn changes(text: &str, style: &Style) -> String {
     if style.wide {
         return text.to_owned();
@@ -37,9 +41,16 @@ pub fn changes(text: &str, style: &Style) -> String {
         let path = line.trim_start_matches(['+', '~', ' ']);
         path.starts_with("processors.transform/") && line.contains(MASKING_MARK)
     };
-    let shorten = |line: String| match is_masking(&line) {
-        true => format!("{} (-o wide prints the rest)\n", cut(&line, MASKING_WIDTH)),
-        false => line + "\n",
+    let shorten = |line: String| {
+        let width = if is_masking(&line) {
+            Some(MASKING_WIDTH)
+        } else {
+            long_list_start(&line)
+        };
+        match width {
+            Some(width) => format!("{} (-o wide prints the rest)\n", cut(&line, width)),
+            None => line + "\n",
+        }
     };
     let mut text: String = shown.into_iter().map(shorten).collect();
     if !folded.is_empty() {
@@ -47,6 +58,16 @@ pub fn changes(text: &str, style: &Style) -> String {
         text += &format!("… and {count} for counting sensitive data (-o wide lists them)\n");
     }
     text
+}
+
+/// How many characters of an added setting to print, if it ends in a long list: those before the list's items.
+fn long_list_start(change: &str) -> Option<usize> {
+    let is_one_setting =
+        change.starts_with("+ receivers.") || change.starts_with("+ service.telemetry.");
+    let (head, items) = LONG_LISTS
+        .iter()
+        .find_map(|it| change.find(it).map(|at| change.split_at(at + it.len())))?;
+    (is_one_setting && items.len() > LONG_LIST_WIDTH).then(|| head.chars().count() + 1)
 }
 
 /// A role's unified diff up to its first counter, if its `changes` add or remove one. A team's own config comes before that.
@@ -147,6 +168,20 @@ mod tests {
         ] {
             assert!(folded.contains(part), "{folded}");
         }
+    }
+
+    #[test]
+    fn a_new_sources_parsers_are_folded_but_not_its_files() {
+        let operators = "{type: noop}, ".repeat(100);
+        let source =
+            format!("+ receivers.file_log/a: {{include: [/a.log], operators: [{operators}]}}\n");
+        assert_eq!(
+            changes(&source, &Style::default()),
+            "+ receivers.file_log/a: {include: [/a.log], operators: [… (-o wide prints the rest)\n"
+        );
+
+        let short = "+ receivers.file_log/a: {operators: [{type: noop}]}\n";
+        assert_eq!(changes(short, &Style::default()), short);
     }
 
     #[test]

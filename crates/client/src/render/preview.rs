@@ -38,7 +38,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
     let overlay = preview.overlay.iter();
     let overlay = overlay
         .flat_map(|it| overlays::preview::sections(it, !setting_changes.is_empty(), full, style));
-    let effects = effects::first_of_each_kind(&preview.effects, limit(EFFECTS_PER_KIND));
+    let effects = effects::first_of_each_kind(
+        &effects::with_rotated_files(&preview.effects),
+        limit(EFFECTS_PER_KIND),
+    );
     let risks = restart_risks::lines(&preview.restart_risks);
     let decisions = [
         ("Add-ons", super::addons::of_preview(&preview.addons)),

@@ -17,10 +17,10 @@ use super::objects::{self, Outcome, object_of};
 use super::transaction::{Transaction, commit};
 use super::usage::{self, Usage};
 use super::validation::{self, Findings};
-use super::{Caller, deletion, expected, lookup, overlays, releases, sources};
+use super::{Caller, deletion, edits, expected, lookup, overlays, releases, sources};
+use crate::Context;
 use crate::checks::{self, Precedences};
 use crate::overlays::revisions::compose_spec;
-use crate::{Context, edits};
 
 /// Of the list of changes in one audit event.
 const AUDITED_BYTES_MAX: usize = 16 << 10;

@@ -66,7 +66,7 @@ pub(super) fn described(
         .map(|it| checks::warning(FindingKind::BeforeCanary, "", it.message.clone()));
     let earlier = match request.back {
         true => vec![],
-        false => crate::edits::warnings_for(&cx.control.read(), &preview.revision),
+        false => super::edits::warnings_for(&cx.control.read(), &preview.revision),
     };
     shown
         .findings

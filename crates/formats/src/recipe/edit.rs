@@ -155,6 +155,16 @@ fn write_addon(
     piece: &Piece,
     to: Placement<'_>,
 ) -> Result<(), String> {
+    // Later edits of the role may have made its choice of pipeline unclear.
+    if let Some(existing) = file.addons(role).get(&piece.name)
+        && to.backend.is_empty()
+        && file.get(&existing.key("follows")).is_some()
+        && file.text(&existing.key("selector")) == to.selector
+        && is_same_source(&file.config(existing)?, &piece.config)
+    {
+        return Ok(());
+    }
+
     let (config, follows) = connected(piece, Config::of(&file.config(role)?), to.backend)?;
     let mut fields = follows_fields(&follows);
     fields.insert("selector".to_owned(), to.selector.into());

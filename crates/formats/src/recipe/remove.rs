@@ -1,9 +1,10 @@
 //! Takes an add-on or a component out of a manifest, whatever was added after it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::{FamilySpec, delivered_config, written_config};
-use otelconfig::family::Role;
+use otelconfig::addon::Addon;
+use otelconfig::family::{Role, split_owner};
 use otelconfig::model::{Config, Kind, Pipeline};
 use otelconfig::value::Path;
 use proto::api::Manifest;
@@ -41,7 +42,7 @@ enum Target {
 
 /// `owner` is `FAMILY` or `FAMILY/ROLE`.
 pub fn remove(manifest: &Manifest, owner: &str, name: &str) -> Result<Removal, RemovalError> {
-    let (family, role) = owner.split_once('/').unwrap_or((owner, ""));
+    let (family, role) = split_owner(owner);
     let spec = family_in(manifest, family).map_err(RemovalError::Refused)?;
     let roles = roles_of(&spec, role).map_err(RemovalError::Refused)?;
 
@@ -121,7 +122,7 @@ impl Target {
     }
 }
 
-/// What a name can mean in a role. A full name hides the short ones.
+/// What a name can mean in a role.
 fn find(role: &Role, name: &str) -> Vec<Target> {
     let config = delivered_config(role);
     let config = Config::of(&config);
@@ -136,25 +137,47 @@ fn find(role: &Role, name: &str) -> Vec<Target> {
     let mut exact = Vec::from_iter(role.addons.iter().map(|it| Target::Addon(it.name.clone())));
     exact.extend(components.iter().map(one));
     exact.retain(|it| it.name() == name || it.keys() == [name]);
-    if !exact.is_empty() {
-        return exact;
-    }
+    let mut found = Vec::from_iter(exact.into_iter().map(|it| or_its_addon(role, it)));
 
     // A recipe names each of its components `TYPE/NAME`.
-    components.retain(|(_, id)| id.split_once('/').is_some_and(|(_, own)| own == name));
+    let of_addon = written_config(role, Some(name));
+    components.retain(|(kind, id)| {
+        id.split_once('/').is_some_and(|(_, own)| own == name)
+            && Config::of(&of_addon).settings(*kind, id).is_none()
+    });
     if components.iter().any(|(kind, _)| *kind == Kind::Receiver) {
-        return components.iter().map(one).collect();
-    }
-    if !components.is_empty() {
+        found.extend(components.iter().map(one));
+    } else if !components.is_empty() {
         let all = components
             .into_iter()
             .map(|(kind, id)| (kind, id.to_owned()));
-        return vec![Target::Components(all.collect())];
+        found.push(Target::Components(all.collect()));
+    }
+    if !found.is_empty() {
+        return found;
     }
 
     match Recipe::named(name) {
         Ok(recipe) if recipe.name != name => find(role, &recipe.name),
         _ => vec![],
+    }
+}
+
+/// An add-on's only receiver stands for the add-on.
+fn or_its_addon(role: &Role, target: Target) -> Target {
+    let has_only_that = |addon: &&Addon| {
+        let config = written_config(role, Some(&addon.name));
+        let receivers = Config::of(&config).defined(Kind::Receiver);
+        target
+            == Target::Components(
+                receivers
+                    .map(|it| (Kind::Receiver, it.to_owned()))
+                    .collect(),
+            )
+    };
+    match role.addons.iter().find(has_only_that) {
+        Some(addon) => Target::Addon(addon.name.clone()),
+        None => target,
     }
 }
 
@@ -216,27 +239,24 @@ fn remove_components(
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
     let delivered = delivered_config(role);
+    let going = Going::with(Config::of(&delivered), components, &followers(role));
+    for (pipeline, end) in &going.pipelines {
+        refuse_followed(role, pipeline, *end)?;
+        warnings.push(format!(
+            "the pipeline {pipeline} is removed too, because it has no other {end}"
+        ));
+    }
 
     for owner in file.owners(path) {
         let config = file.config(&owner)?;
         for pipeline in Config::of(&config).pipelines() {
-            let as_delivered = Config::of(&delivered)
-                .pipeline(pipeline.id)
-                .unwrap_or(pipeline);
-            match emptied_end(as_delivered, components) {
-                Some(end) => {
-                    refuse_followed(role, pipeline.id, end)?;
-                    file.unset_in_config(&owner, &["service", "pipelines", pipeline.id])?;
-                    warnings.push(format!(
-                        "the pipeline {} is removed too, because it has no other {end}",
-                        pipeline.id
-                    ));
-                }
-                None => insert::out_of_lists(file, &owner, pipeline, components)?,
+            match going.pipelines.contains_key(pipeline.id) {
+                true => file.unset_in_config(&owner, &["service", "pipelines", pipeline.id])?,
+                false => insert::out_of_lists(file, &owner, pipeline, &going.listed())?,
             }
         }
 
-        for (kind, id) in components {
+        for (kind, id) in &going.components {
             file.unset_in_config(&owner, &[kind.section(), id])?;
         }
     }
@@ -250,11 +270,82 @@ fn remove_components(
     Ok(())
 }
 
-/// The end at which the pipeline has nothing but these components.
-fn emptied_end(pipeline: Pipeline<'_>, components: &[(Kind, String)]) -> Option<Kind> {
-    let is_removed = |end: Kind, id: &str| components.iter().any(|it| it.0 == end && it.1 == id);
-    let mut ends = [Kind::Receiver, Kind::Exporter].into_iter();
-    ends.find(|end| pipeline.stage(*end).has_only(|id| is_removed(*end, id)))
+/// Some components, and what a collector would refuse to run without them.
+struct Going<'a> {
+    components: Vec<(Kind, String)>,
+    /// Each with the end at which it has nothing left.
+    pipelines: BTreeMap<&'a str, Kind>,
+}
+
+impl<'a> Going<'a> {
+    /// The `followers` get other exporters, or the manifest's check says why they cannot.
+    fn with(config: Config<'a>, components: &[(Kind, String)], followers: &[String]) -> Self {
+        const ENDS: [Kind; 2] = [Kind::Receiver, Kind::Exporter];
+        let mut going = Going {
+            components: components.to_vec(),
+            pipelines: BTreeMap::new(),
+        };
+
+        loop {
+            let listed = going.listed();
+            let is_emptied = |pipeline: Pipeline<'_>, end: Kind| {
+                let follows = end == Kind::Exporter && followers.iter().any(|it| it == pipeline.id);
+                !follows
+                    && pipeline
+                        .stage(end)
+                        .has_only(|id| listed.iter().any(|it| it.0 == end && it.1 == id))
+            };
+            let mut staying = config
+                .pipelines()
+                .filter(|it| !going.pipelines.contains_key(it.id));
+            let next = staying
+                .find_map(|it| Some((it, ENDS.into_iter().find(|end| is_emptied(it, *end))?)));
+            let Some((pipeline, end)) = next else {
+                return going;
+            };
+            going.pipelines.insert(pipeline.id, end);
+
+            // A connector needs a pipeline on both of its sides.
+            for side in ENDS {
+                for id in pipeline.connectors(side) {
+                    let mut staying = config
+                        .pipelines()
+                        .filter(|it| !going.pipelines.contains_key(it.id));
+                    if !staying.any(|it| it.stage(side).contains(id)) {
+                        going.components.push((Kind::Connector, id.to_owned()));
+                    }
+                }
+            }
+        }
+    }
+
+    /// The components by the lists in which they stand.
+    fn listed(&self) -> Vec<(Kind, String)> {
+        let mut listed = Vec::new();
+        for (kind, id) in self.components.iter().cloned() {
+            match kind {
+                Kind::Connector => {
+                    listed.extend([(Kind::Receiver, id.clone()), (Kind::Exporter, id)])
+                }
+                stage => listed.push((stage, id)),
+            }
+        }
+        listed
+    }
+}
+
+/// The IDs of the add-ons' pipelines that follow one of the role's.
+fn followers(role: &Role) -> Vec<String> {
+    let mut all = Vec::new();
+    for addon in &role.addons {
+        let config = written_config(role, Some(&addon.name));
+        let ids = Config::of(&config).pipelines().map(|it| it.id);
+        all.extend(
+            ids.filter(|it| addon.follows.of(it).is_some())
+                .map(str::to_owned),
+        );
+    }
+    all
 }
 
 fn refuse_followed(role: &Role, pipeline: &str, end: Kind) -> Result<(), String> {

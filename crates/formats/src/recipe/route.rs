@@ -38,8 +38,12 @@ pub(super) fn find<'a>(
     }
 
     let mut entries = all.clone();
-    entries.retain(|it| it.ends(Kind::Receiver).next().is_some());
     entries.retain(|it| backend.is_empty() || it.stage(Kind::Exporter).contains(backend));
+    let has_receiver = |it: &Pipeline<'_>| it.ends(Kind::Receiver).next().is_some();
+    if backend.is_empty() || entries.iter().any(has_receiver) {
+        entries.retain(has_receiver);
+    }
+
     let is_alike = |one: Pipeline<'_>, other: Pipeline<'_>| {
         effective_processors(one) == effective_processors(other)
             && (!backend.is_empty() || exporters(one) == exporters(other))

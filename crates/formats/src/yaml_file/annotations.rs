@@ -1,6 +1,7 @@
 //! The comments and aliases of a file, which its parsed values do not show.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use serde_saphyr::granit_parser::{Event, Parser};
 
@@ -17,7 +18,8 @@ pub(super) struct Comment {
 #[derive(Default)]
 pub(super) struct Annotations {
     pub comments: Vec<Comment>,
-    aliases: usize,
+    /// The line of each, from 0.
+    aliases: Vec<usize>,
 }
 
 impl Annotations {
@@ -25,7 +27,7 @@ impl Annotations {
         let mut found = Self::default();
         for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
             match event {
-                Event::Alias(..) => found.aliases += 1,
+                Event::Alias(..) => found.aliases.push(span.start.line().saturating_sub(1)),
                 Event::Comment(text, ..) => found.comments.push(Comment {
                     line: span.start.line().saturating_sub(1),
                     text: format!("#{}", text.trim_end()),
@@ -36,9 +38,17 @@ impl Annotations {
         found
     }
 
+    /// Forgets those on these lines.
+    pub fn without(mut self, lines: &[Range<usize>]) -> Self {
+        let stays = |line: &usize| lines.iter().all(|it| !it.contains(line));
+        self.comments.retain(|it| stays(&it.line));
+        self.aliases.retain(stays);
+        self
+    }
+
     pub fn check_kept(&self, edited: &str) -> Result<(), String> {
         let after = Self::of(edited);
-        if after.aliases < self.aliases {
+        if after.aliases.len() < self.aliases.len() {
             return Err(SHARED.to_owned());
         }
         let mut left = BTreeMap::<&str, usize>::new();

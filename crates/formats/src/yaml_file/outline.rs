@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use otelconfig::value::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, Span, StructureStyle};
 
 /// A key with its value, or a whole document.
@@ -38,6 +39,26 @@ pub(super) fn of_documents(text: &str) -> Vec<Entry> {
         }
     }
     documents
+}
+
+/// The lines of the keys and of the names in lists that an entry has as `old` and lacks as `new`.
+pub(super) fn removed_lines(entry: &Entry, old: &Value, new: &Value) -> Vec<Range<usize>> {
+    let mut removed = Vec::new();
+    for child in &entry.children {
+        match [old, new].map(|it| it.at(&[&child.key])) {
+            [Some(old), Some(new)] => removed.extend(removed_lines(child, old, new)),
+            [Some(_), None] => removed.push(child.lines.clone()),
+            [None, _] => {}
+        }
+    }
+
+    let kept = new.as_list().unwrap_or_default();
+    for (item, value) in entry.items.iter().zip(old.as_list().unwrap_or_default()) {
+        if entry.is_list && !kept.contains(value) {
+            removed.push(item.lines.clone());
+        }
+    }
+    removed
 }
 
 pub(super) fn indentation(line: &str) -> usize {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use otelconfig::model::{Kind, is_same_type, type_of};
 use otelconfig::value::{Map, Value};
 
+use super::Lines;
 use crate::references;
 use crate::rig::render::map;
 
@@ -54,7 +55,7 @@ pub struct Reader {
 
 impl Reader {
     /// A receiver without parsers, such as `otlp`, makes each line the body of a record.
-    pub fn of(id: &str, written: Option<&Value>) -> Result<Reader, String> {
+    pub fn of(id: &str, written: Option<&Value>, lines: &Lines) -> Result<Reader, String> {
         let written = references::remove(written.unwrap_or(&Value::Null), &mut false);
         let is = |name: &str| is_same_type(Kind::Receiver, name, type_of(id));
         let listed = written
@@ -89,6 +90,13 @@ impl Reader {
 
         for operator in listed {
             reader.add(operator.clone())?;
+        }
+
+        let encoding = written.at(&["encoding"]).and_then(Value::as_str);
+        if let (Some(encoding), Lines::File(_), Format::Text) = (encoding, lines, reader.format) {
+            reader
+                .settings
+                .insert("encoding".to_owned(), encoding.into());
         }
         Ok(reader)
     }
@@ -134,17 +142,34 @@ impl Reader {
     }
 
     /// The lines as its receiver would get them. `now` is in RFC 3339.
-    pub fn content(&self, lines: &[String], now: &str) -> String {
-        let is_native =
-            |test: fn(&str) -> bool| lines.iter().filter(|it| !it.is_empty()).all(|it| test(it));
-        let line: &dyn Fn(&String) -> String = match self.format {
-            Format::Pod if !is_native(is_from_runtime) => &|it| format!("{now} stdout F {it}\n"),
-            Format::Journal if !is_native(is_from_journal) => {
-                &|it| format!("{}\n", serde_json::json!({"MESSAGE": it}))
-            }
-            _ => &|it| format!("{it}\n"),
+    pub fn content(&self, lines: &Lines, now: &str) -> Vec<u8> {
+        let text = String::from_utf8_lossy(lines.bytes());
+        let is_native = |test: fn(&str) -> bool| text.lines().filter(|it| !it.is_empty()).all(test);
+
+        let wrapped: Vec<String> = match self.format {
+            Format::Pod if !is_native(is_from_runtime) => text
+                .lines()
+                .map(|it| format!("{now} stdout F {it}\n"))
+                .collect(),
+            Format::Journal if !is_native(is_from_journal) => text
+                .lines()
+                .map(|it| format!("{}\n", serde_json::json!({"MESSAGE": it})))
+                .collect(),
+            _ => return lines.bytes().to_vec(),
         };
-        lines.iter().map(line).collect()
+        wrapped.concat().into_bytes()
+    }
+
+    /// A text of ASCII characters in its encoding.
+    pub fn encode(&self, text: &str) -> Vec<u8> {
+        let encoding = self.settings.get("encoding").and_then(Value::as_str);
+        match encoding.unwrap_or_default().to_ascii_lowercase().as_str() {
+            "utf-16be" => text.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+            "utf-16" | "utf16" | "utf-16le" => {
+                text.encode_utf16().flat_map(u16::to_le_bytes).collect()
+            }
+            _ => text.as_bytes().to_vec(),
+        }
     }
 }
 
@@ -194,7 +219,11 @@ mod tests {
     use super::*;
 
     fn reader(id: &str, settings: &str) -> Result<Reader, String> {
-        Reader::of(id, Some(&proto::yaml::parse(settings).unwrap()))
+        Reader::of(
+            id,
+            Some(&proto::yaml::parse(settings).unwrap()),
+            &Lines::File(vec![]),
+        )
     }
 
     #[test]
@@ -220,10 +249,8 @@ mod tests {
             (&journal, "started", r#"{"MESSAGE":"started"}"#),
             (&journal, r#"{"MESSAGE":"a"}"#, r#"{"MESSAGE":"a"}"#),
         ] {
-            assert_eq!(
-                reader.content(&[line.to_owned()], "T"),
-                format!("{expected}\n")
-            );
+            let content = reader.content(&Lines::Text(format!("{line}\n")), "T");
+            assert_eq!(content, format!("{expected}\n").into_bytes());
         }
     }
 }

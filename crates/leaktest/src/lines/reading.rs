@@ -10,6 +10,7 @@ use bytes::Bytes;
 use otelconfig::leak_test::Signal;
 use otelconfig::value::{Map, Value};
 
+use super::Lines;
 use super::reader::Reader;
 use crate::collector::Collector;
 use crate::loopback::Sink;
@@ -26,7 +27,7 @@ const FLUSH: Duration = Duration::from_millis(100);
 pub async fn read(
     collector: &Collector,
     readers: &[Reader],
-    lines: &[String],
+    lines: &Lines,
 ) -> Result<Vec<Vec<serde_json::Value>>, SampleError> {
     // Only the owner can read it, and it is deleted when this returns.
     let directory = tempfile::Builder::new()
@@ -62,7 +63,10 @@ pub async fn read(
     {
         tokio::time::sleep(pause).await;
         let line = format!("{mark} {number}");
-        std::fs::write(root.join(format!("{number}.mark")), format!("{line}\n"))?;
+        for (at, reader) in readers.iter().enumerate() {
+            let path = home(root, at).join(format!("{number}.mark"));
+            std::fs::write(path, reader.encode(&format!("{line}\n")))?;
+        }
 
         while sink.pipelines_with(&line) < readers.len() {
             if sink.is_full() {
@@ -96,7 +100,7 @@ fn config(readers: &[Reader], root: &Path, mark: &str, sink: &Sink) -> String {
     let (mut receivers, mut exporters, mut pipelines) = (Map::new(), Map::new(), Map::new());
     for (at, reader) in readers.iter().enumerate() {
         let (receiver_id, exporter_id) = (format!("filelog/{at}"), format!("otlphttp/{at}"));
-        let files = [home(root, at).join(reader.path()), root.join("*.mark")];
+        let files = [reader.path(), "*.mark"].map(|it| home(root, at).join(it));
         receivers.insert(receiver_id.clone(), receiver(reader, &files, mark));
         exporters.insert(
             exporter_id.clone(),

@@ -1,12 +1,15 @@
-//! Add-ons that list the role's processors and exporters themselves, so that an edit of its pipeline passes them by.
+//! Add-ons that an edit of the role's pipelines passes by, mostly because they list its processors and exporters themselves.
 
-use otelconfig::addon::follow::pipelines_for;
+use otelconfig::addon::follow::{feeders, pipelines_for};
+use otelconfig::addon::{self, File};
 use otelconfig::family::Role;
 use otelconfig::model::{Config, Kind, Pipeline, Trait};
+use otelconfig::value::Value;
+use state::partition::merged_config;
 
 use crate::written_config;
 
-/// One sentence for each pipeline of an add-on that does not get the edit of the role's pipeline whose exporter it shared.
+/// One sentence for each pipeline of an add-on that does not get the edit of the role's pipeline that it resembled.
 pub fn left_behind(before: &Role, after: &Role) -> Vec<String> {
     if after.addons.is_empty() {
         return vec![];
@@ -16,34 +19,55 @@ pub fn left_behind(before: &Role, after: &Role) -> Vec<String> {
 
     let mut found = Vec::new();
     for addon in &after.addons {
-        let [earlier, now] = [before, after].map(|it| written_config(it, Some(&addon.name)));
-        let copies = Config::of(&now).pipelines();
+        let [earlier, now] = [before, after].map(|it| connected_config(it, &addon.name));
 
-        for copy in copies.filter(|it| addon.follows.of(it.id).is_none()) {
-            let Some(original) = Config::of(&earlier)
-                .pipeline(copy.id)
-                .and_then(|it| original_of(it, old))
+        for own in Config::of(&now).pipelines() {
+            let followed = addon.follows.of(own.id);
+            let original = Config::of(&earlier)
+                .pipeline(own.id)
+                .and_then(|it| match followed {
+                    Some(id) => old.pipeline(id),
+                    None => original_of(it, old),
+                });
+            let Some((original, edited)) =
+                original.and_then(|it| Some((it, successor(it, old, new)?)))
             else {
                 continue;
             };
-            let Some(edited) = successor(original, old, new) else {
-                continue;
-            };
 
-            let differences = differences(copy, original, edited);
-            if !differences.is_empty() {
-                found.push(format!(
-                    "add-on {} of role {} is left behind by the edit of the pipeline {id}: it {}. \
-                     Give it `follows: {id}` in place of its own processors and exporters",
-                    addon.name,
-                    after.name,
-                    differences.join(" and "),
-                    id = edited.id,
-                ));
+            let [was, is] = [(old, original), (new, edited)].map(|(role, it)| Lists::of(role, it));
+            let mut difference = Difference::between(own, &was, &is);
+            if own.signal() != original.signal() {
+                difference = difference.of_other_signal(&was);
             }
+            // It has asked for only one of the exporters.
+            if addon.follows.exporter.is_some() {
+                difference.lacks.retain(|it| !is.exporters.contains(it));
+            }
+
+            let remedy = match followed {
+                Some(_) => "Check its `follows` and its own lists".to_owned(),
+                None => format!(
+                    "Give it `follows: {}` in place of its own processors and exporters",
+                    edited.id
+                ),
+            };
+            found.extend(difference.describe().map(|what| {
+                format!(
+                    "add-on {} of role {} is left behind by the edit of the pipeline {}: it {what}. {remedy}",
+                    addon.name, after.name, edited.id
+                )
+            }));
         }
     }
     found
+}
+
+/// The add-on's config with the lists that it gets by following.
+fn connected_config(role: &Role, name: &str) -> Value {
+    let mut files = addon::only(&role.config, name);
+    files.retain(|key, _| File::Config.is(key) || File::Connection.is(key));
+    merged_config(&files).unwrap_or_default()
 }
 
 /// The role's pipeline that has the most in common with a copy, and at least an exporter.
@@ -72,36 +96,76 @@ fn successor<'a>(original: Pipeline<'_>, old: Config<'_>, new: Config<'a>) -> Op
     })
 }
 
-/// Such as `does not get transform/scrub` and `keeps otlp_http`.
-fn differences(copy: Pipeline<'_>, original: Pipeline<'_>, edited: Pipeline<'_>) -> Vec<String> {
-    let stages: &[Kind] = match copy.signal() == original.signal() {
-        true => &[Kind::Processor, Kind::Exporter],
-        false => &[Kind::Exporter],
-    };
+/// What the records of one of the role's pipelines pass.
+struct Lists<'a> {
+    /// Also those of the pipelines that feed it, and without those that change no record.
+    processors: Vec<&'a str>,
+    exporters: Vec<&'a str>,
+}
 
-    let (mut lacks, mut keeps) = (Vec::new(), Vec::new());
-    for &stage in stages {
-        let [own, old, new] = [copy, original, edited].map(|it| it.stage(stage));
-        let matters = |id: &&str| !stage.has(id, Trait::OnlyDelays);
-        lacks.extend(
-            new.visible()
-                .filter(matters)
-                .filter(|id| !old.contains(id) && !own.contains(id)),
-        );
-        keeps.extend(
-            old.visible()
-                .filter(matters)
-                .filter(|id| !new.contains(id) && own.contains(id)),
-        );
+impl<'a> Lists<'a> {
+    fn of(role: Config<'a>, pipeline: Pipeline<'a>) -> Self {
+        let (mut passed, mut visited) = (vec![pipeline], 0);
+        while let Some(next) = passed.get(visited) {
+            let mut before = feeders(role, *next);
+            before.retain(|it| passed.iter().all(|known| known.id != it.id));
+            passed.extend(before);
+            visited += 1;
+        }
+
+        let processors = passed
+            .iter()
+            .rev()
+            .flat_map(|it| it.stage(Kind::Processor).visible());
+        Lists {
+            processors: processors
+                .filter(|it| !Kind::Processor.has(it, Trait::OnlyDelays))
+                .collect(),
+            exporters: pipeline.stage(Kind::Exporter).visible().collect(),
+        }
+    }
+}
+
+/// The part of an edit that an add-on's pipeline does not have.
+#[derive(Default)]
+struct Difference<'a> {
+    lacks: Vec<&'a str>,
+    keeps: Vec<&'a str>,
+}
+
+impl<'a> Difference<'a> {
+    fn between(own: Pipeline<'_>, before: &Lists<'a>, after: &Lists<'a>) -> Self {
+        let mut difference = Difference::default();
+        for (stage, old, new) in [
+            (Kind::Processor, &before.processors, &after.processors),
+            (Kind::Exporter, &before.exporters, &after.exporters),
+        ] {
+            let has = |id: &str| own.stage(stage).contains(id);
+            difference
+                .lacks
+                .extend(new.iter().filter(|id| !old.contains(id) && !has(id)));
+            difference
+                .keeps
+                .extend(old.iter().filter(|id| !new.contains(id) && has(id)));
+        }
+
+        // Several feeding pipelines can have one processor.
+        difference.lacks.dedup();
+        difference
     }
 
-    // An exporter that is added for one signal says nothing about another.
-    if stages.len() == 1 && keeps.is_empty() {
-        return vec![];
+    /// What is added for one signal says nothing about another, but a backend that is given up does.
+    fn of_other_signal(mut self, before: &Lists<'_>) -> Self {
+        self.lacks.clear();
+        self.keeps.retain(|it| before.exporters.contains(it));
+        self
     }
-    let parts = [("does not get", lacks), ("keeps", keeps)].into_iter();
-    parts
-        .filter(|(_, ids)| !ids.is_empty())
-        .map(|(verb, ids)| format!("{verb} {}", ids.join(", ")))
-        .collect()
+
+    /// Such as `does not get transform/scrub and keeps otlp_http`. `None` if there is no difference.
+    fn describe(&self) -> Option<String> {
+        let parts = [("does not get", &self.lacks), ("keeps", &self.keeps)].into_iter();
+        let parts = parts.filter(|(_, ids)| !ids.is_empty());
+        let parts = Vec::from_iter(parts.map(|(verb, ids)| format!("{verb} {}", ids.join(", "))));
+        (!parts.is_empty()).then(|| parts.join(" and "))
+    }
 }

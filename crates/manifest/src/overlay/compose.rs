@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::addon::{self, Addon, File};
+use otelconfig::addon::{self, Addon, File, Follows};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
 use otelconfig::leak_test::Signal;
 use otelconfig::model::{Config, Kind, write};
@@ -44,19 +44,7 @@ pub fn compose(
 ) -> Result<Vec<Role>, ComposeError> {
     let forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
         let form = overlay.for_family(family);
-        form.map(|it| {
-            (
-                Digest::of(
-                    "muster.form.v1",
-                    &[
-                        it.hash().as_bytes(),
-                        it.name.as_bytes(),
-                        it.config.as_bytes(),
-                    ],
-                ),
-                it,
-            )
-        })
+        form.map(|it| (form_hash(&it), it))
     }));
     let mut roles = roles.to_vec();
     for role in &mut roles {
@@ -115,8 +103,23 @@ fn add_files<'o>(
     generate(config.clone())?;
     let of_role = generate(addon::with(config, &[]))?;
     let known = of_role.as_ref().map_or("", |it| it.body.as_str());
-    for Addon { name, .. } in addons {
-        let file = generate(addon::with(config, &[name.as_str()]))?;
+    for Addon { name, follows, .. } in addons {
+        let mut files = addon::with(config, &[name.as_str()]);
+        let widened = Vec::from_iter(
+            overlays
+                .iter()
+                .map(|(it, _)| for_follower(it, config, name, follows)),
+        );
+        let forms = overlays
+            .iter()
+            .zip(&widened)
+            .map(|(own, wider)| wider.as_ref().map_or(*own, |(it, hash)| (it, *hash)));
+
+        add_cached_file(&mut files, &Vec::from_iter(forms)).map_err(|(failed, cause)| {
+            let original = overlays.iter().find(|(it, _)| it.name == failed.name);
+            (original.unwrap_or(&overlays[0]).0, cause)
+        })?;
+        let file = files.remove(FILE);
         config.extend(
             file.and_then(|it| remainder(&it.body, known))
                 .map(|it| (File::Overlays.of(name), it)),
@@ -124,6 +127,49 @@ fn add_files<'o>(
     }
     config.extend(of_role.map(|it| (FILE.to_owned(), it)));
     Ok(())
+}
+
+/// The overlay and its hash, if it names a pipeline by ID that an add-on follows. It then names the add-on's too.
+fn for_follower(
+    overlay: &Overlay,
+    config: &ConfigMap,
+    addon: &str,
+    follows: &Follows,
+) -> Option<(Overlay, Digest)> {
+    let names_one = |it: &Insertion| {
+        it.kind != Kind::Receiver && it.pipelines.iter().any(|id| id.contains('/'))
+    };
+    if follows.is_empty() || !overlay.insert.iter().any(names_one) {
+        return None;
+    }
+    let role = merged_config(&addon::with(config, &[]))?;
+    let own = merged_config(&addon::only(config, addon))?;
+
+    let mut wider = overlay.clone();
+    for (pipeline, followed) in follows.paths(&role, &own) {
+        for insertion in wider.insert.iter_mut().filter(|it| names_one(it)) {
+            if insertion
+                .pipelines
+                .iter()
+                .any(|id| followed.contains(&id.as_str()))
+            {
+                insertion.pipelines.push(pipeline.to_owned());
+            }
+        }
+    }
+
+    let hash = form_hash(&wider);
+    Some((wider, hash))
+}
+
+fn form_hash(form: &Overlay) -> Digest {
+    let hash = form.hash();
+    let parts = [
+        &hash.as_bytes()[..],
+        form.name.as_bytes(),
+        form.config.as_bytes(),
+    ];
+    Digest::of("muster.form.v1", &parts)
 }
 
 /// A generated file with its header, but without the settings that `known` has too. `None` if none is left.

@@ -81,7 +81,7 @@ impl Follows {
             };
             let followed = followed_pipeline(role, id, pipeline.signal())?;
 
-            let mut processors = processors(pipeline, followed)?;
+            let mut processors = processors(role, pipeline, followed)?;
             // A buffer would acknowledge a file's lines before the queue on disk has them.
             processors.retain(|it| !is_durable || !Kind::Processor.has(it, Trait::Buffers));
             if !processors.is_empty() {
@@ -93,6 +93,18 @@ impl Follows {
             lists.set_stage(pipeline.id, Kind::Exporter, &exporters);
         }
         Ok(lists.added)
+    }
+
+    /// For each of the add-on's pipelines that gets the role's processors, the IDs of the pipelines that they come from.
+    pub fn paths<'a>(&self, role: &'a Value, own: &'a Value) -> BTreeMap<&'a str, Vec<&'a str>> {
+        let role = Config::of(role);
+        let path = |pipeline: Pipeline<'a>| {
+            let followed =
+                followed_pipeline(role, self.of(pipeline.id)?, pipeline.signal()).ok()?;
+            let ids = path_to(role, followed).into_iter().map(|it| it.id);
+            (followed.signal() == pipeline.signal()).then(|| (pipeline.id, ids.collect()))
+        };
+        Config::of(own).pipelines().filter_map(path).collect()
     }
 
     fn exporters<'a>(
@@ -137,6 +149,36 @@ pub fn pipelines_for<'a>(role: Config<'a>, signal: &str) -> Vec<Pipeline<'a>> {
         .collect()
 }
 
+/// The pipelines that all records of this one have passed, first to last, and then itself.
+///
+/// A source joins the last of them. It must not get around a scrubber that stands before a connector.
+pub fn path_to<'a>(role: Config<'a>, pipeline: Pipeline<'a>) -> Vec<Pipeline<'a>> {
+    let mut path = vec![pipeline];
+    while let [only] = feeders(role, path[0])[..]
+        && path.iter().all(|it| it.id != only.id)
+    {
+        path.insert(0, only);
+    }
+    path
+}
+
+/// The pipelines that pass their records on to this one, unless it has a receiver of its own.
+pub fn feeders<'a>(role: Config<'a>, pipeline: Pipeline<'a>) -> Vec<Pipeline<'a>> {
+    if pipeline.ends(Kind::Receiver).next().is_some() {
+        return vec![];
+    }
+
+    let feeds = |it: &Pipeline<'_>| {
+        let mut connectors = it.connectors(Kind::Exporter);
+        it.signal() == pipeline.signal()
+            && connectors.any(|id| {
+                Kind::Connector.has(id, Trait::Forwards)
+                    && pipeline.stage(Kind::Receiver).contains(id)
+            })
+    };
+    role.pipelines().filter(feeds).collect()
+}
+
 /// A pipeline of another signal stands in only while the role has none for this one.
 fn followed_pipeline<'a>(role: Config<'a>, id: &str, signal: &str) -> Result<Pipeline<'a>, Error> {
     let named = role.pipeline(id);
@@ -153,13 +195,20 @@ fn followed_pipeline<'a>(role: Config<'a>, id: &str, signal: &str) -> Result<Pip
 }
 
 /// A processor that was written for one signal may refuse to start with another.
-fn processors<'a>(pipeline: Pipeline<'a>, followed: Pipeline<'a>) -> Result<Vec<&'a str>, Error> {
+fn processors<'a>(
+    role: Config<'a>,
+    pipeline: Pipeline<'a>,
+    followed: Pipeline<'a>,
+) -> Result<Vec<&'a str>, Error> {
     let own = list(pipeline, Kind::Processor)?;
     if followed.signal() != pipeline.signal() {
         return Ok(own);
     }
 
-    let inherited = list(followed, Kind::Processor)?;
+    let mut inherited = Vec::new();
+    for passed in path_to(role, followed) {
+        inherited.extend(list(passed, Kind::Processor)?);
+    }
     let limiters = inherited
         .iter()
         .take_while(|it| type_of(it) == "memory_limiter");

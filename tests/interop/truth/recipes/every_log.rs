@@ -410,6 +410,11 @@ fn each_record_is_usable_masked_and_read_once_across_a_rotation() {
         assert!(!service(unfit).is_empty(), "{unfit}");
     }
 
+    assert_rotation_loses_nothing(&mut rig);
+}
+
+/// Rotates each file while the collector is down. Each source has logged six records before.
+fn assert_rotation_loses_nothing(rig: &mut Rig) {
     let files = Vec::from_iter(SOURCES.iter().filter(|it| it.rotates()));
     let moments = [
         "before the stop",
@@ -422,14 +427,14 @@ fn each_record_is_usable_masked_and_read_once_across_a_rotation() {
             .iter()
             .for_each(|it| rig.log(it, LEVELS[0], &it.tag(moment)))
     };
-    log(&rig, moments[0]);
+    log(rig, moments[0]);
     rig.hosts.pods[0].supervisor.stop();
-    log(&rig, moments[1]);
+    log(rig, moments[1]);
     files.iter().for_each(|it| rig.rotate(it, 2));
-    log(&rig, moments[2]);
+    log(rig, moments[2]);
     rig.hosts.pods[0].resume();
     rig.wait_for(&tags(&files, &moments[..3]));
-    log(&rig, moments[3]);
+    log(rig, moments[3]);
 
     let records = rig.wait_for(&tags(&files, &moments));
     for tag in tags(&files, &[&moments[..], &["INFO", "long"]].concat()) {

@@ -20,9 +20,9 @@ impl Api {
         request: RunSampleRequest,
     ) -> Result<RunSampleResponse, Status> {
         let otelcol = &self.node.otelcol;
-        if request.piece.is_empty() != request.lines.is_empty() {
+        if request.piece.is_empty() != (request.lines.is_empty() && request.log_file.is_empty()) {
             return Err(Status::invalid_argument(
-                "A sample of lines needs both `lines` and `piece`",
+                "A sample of lines needs `piece`, and `lines` or `log_file`",
             ));
         }
         if otelcol.is_empty() {
@@ -53,11 +53,7 @@ impl Api {
             })?;
         match request.piece.is_empty() {
             true => otelcol.sample(binary, config, request.input).await,
-            false => {
-                otelcol
-                    .sample_lines(binary, config, request.piece, request.lines)
-                    .await
-            }
+            false => otelcol.sample_lines(binary, config, request).await,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use leaktest::{Collector, Trial};
+use leaktest::{Collector, Lines, Trial};
 use otelconfig::family::ConfigFile;
 use proto::api;
 
@@ -28,7 +28,7 @@ pub async fn run(
 
     let spinner = spinner("reading the sample");
     let response = match otelcol {
-        Some(binary) => run_here(binary, rendered, &lines).await,
+        Some(binary) => run_here(binary, rendered, lines).await,
         None => {
             let request = api::RunSampleRequest {
                 manifest: rendered
@@ -36,7 +36,7 @@ pub async fn run(
                     .map(|it| only_family(it, &rendered.family)),
                 role: rendered.role,
                 piece: rendered.name,
-                lines,
+                log_file: lines,
                 ..Default::default()
             };
             client
@@ -48,28 +48,40 @@ pub async fn run(
     out.show(&response?, samples::logs)
 }
 
-/// The start of the file. A log can have any bytes, and a collector replaces those that are not UTF-8 too.
-fn read(file: &Path) -> Result<String, Failure> {
-    let bytes = files::read_start(file, 4 * BYTES_MAX)?;
-    let text = files::decode(bytes.clone())
-        .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
-    if text.trim().is_empty() {
-        return Err(Failure::usage(format!("{} has no lines", file.display())));
+/// The first lines of the file. They are not decoded here, so that the sample shows what the source would make of them.
+fn read(file: &Path) -> Result<Vec<u8>, Failure> {
+    let mut bytes = files::read_start(file, BYTES_MAX)?;
+    let unusable = |why: &str| Failure::usage(format!("{} {why}", file.display()));
+    match bytes.trim_ascii() {
+        [] => return Err(unusable("has no lines")),
+        [0x1f, 0x8b, ..] => {
+            return Err(unusable("is compressed").hint("pipe it through zcat into `--sample -`"));
+        }
+        [0xff, 0xfe, ..] => {
+            notice("the file is UTF-16, so its source needs `--set encoding=utf-16le`")
+        }
+        [0xfe, 0xff, ..] => {
+            notice("the file is UTF-16, so its source needs `--set encoding=utf-16be`")
+        }
+        _ => {}
     }
 
-    let (mut start, mut lines) = (String::new(), 0);
-    for line in text.split_inclusive('\n') {
-        if lines == LINES_MAX || lines > 0 && start.len() + line.len() > BYTES_MAX {
-            notice(format_args!(
-                "using the first {}",
-                plural(lines as u64, "line")
-            ));
-            break;
-        }
-        start += &line[..line.floor_char_boundary(BYTES_MAX)];
-        lines += 1;
+    let breaks = bytes.iter().enumerate().filter(|(_, it)| **it == b'\n');
+    let (lines, last) = breaks
+        .take(LINES_MAX)
+        .fold((0, 0), |(lines, _), (at, _)| (lines + 1, at));
+    // In UTF-16LE, a zero completes the line feed.
+    let end = last + 1 + usize::from(last % 2 == 0 && bytes.get(last + 1) == Some(&0));
+
+    let is_cut = lines == LINES_MAX || lines > 0 && bytes.len() == BYTES_MAX;
+    if is_cut && end < bytes.len() {
+        bytes.truncate(end);
+        notice(format_args!(
+            "using the first {}",
+            plural(lines as u64, "line")
+        ));
     }
-    Ok(start)
+    Ok(bytes)
 }
 
 /// A sample takes one family, and the file of `-f` can have other objects too.
@@ -87,7 +99,7 @@ fn only_family(file: api::Manifest, family: &str) -> api::Manifest {
 async fn run_here(
     binary: &Path,
     rendered: api::RenderRecipeResponse,
-    lines: &str,
+    lines: Vec<u8>,
 ) -> Result<api::RunSampleResponse, Failure> {
     if rendered.config.is_empty() {
         return Err(Failure::new(
@@ -111,6 +123,6 @@ async fn run_here(
             clean(&format!("cannot run the sample: {error}")),
         )
     };
-    let trial = Trial::new(&config, &rendered.name, lines).map_err(failed)?;
+    let trial = Trial::new(&config, &rendered.name, Lines::File(lines)).map_err(failed)?;
     trial.run(&collector).await.map_err(failed)
 }

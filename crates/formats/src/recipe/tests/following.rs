@@ -200,3 +200,73 @@ fn a_released_add_on_stays_until_it_is_replaced() {
         "otlp_http/archive"
     );
 }
+
+/// The role's logs enter through these pipelines, which feed `logs`.
+fn behind_a_connector(manifest: &Manifest, entries: &[&str]) -> Manifest {
+    let mut config = CONFIG
+        .replace("  batch: {}", "  batch: {}\n  transform/scrub: {}")
+        .replace("receivers: [otlp]", "receivers: [forward]")
+        .replace("service:", "connectors: {forward: {}}\nservice:");
+    for id in entries {
+        config += &format!(
+            "    {id}: {{receivers: [otlp], processors: [transform/scrub], exporters: [forward]}}\n"
+        );
+    }
+    files(&manifest.yaml, &config)
+}
+
+#[test]
+fn a_scrubber_before_a_connector_covers_a_source_or_the_edit_says_that_it_does_not() {
+    let following = with(&files(FAMILY, CONFIG), "nginx-logs");
+    let one_entry = behind_a_connector(&following, &["logs/in"]);
+    assert_eq!(
+        stage(&one_entry, "logs/nginx", Kind::Processor),
+        "transform/scrub, redaction, batch"
+    );
+    assert_eq!(weakened(&spec(&following), &spec(&one_entry)), [""; 0]);
+    assert_eq!(with(&one_entry, "nginx-logs"), one_entry);
+
+    let released = files(&format!("{FAMILY}{RELEASED}"), CONFIG);
+    for (before, entries) in [
+        (&following, ["logs/a", "logs/b"].as_slice()),
+        (&released, &["logs/in"]),
+    ] {
+        let warnings = weakened(&spec(before), &spec(&behind_a_connector(before, entries)));
+        assert!(
+            warnings.len() == 1 && warnings[0].contains("it does not get transform/scrub."),
+            "{warnings:?}"
+        );
+    }
+}
+
+#[test]
+fn an_overlay_that_names_a_pipeline_covers_the_sources_that_follow_it() {
+    let overlay = "{apiVersion: muster/v1, kind: Overlay, metadata: {name: scrub}, spec: {config: 'processors: {attributes/pw: {}}', \
+        insert: [{processor: attributes/pw, pipelines: [logs/audit]}]}}";
+    let manifest::Manifest::Overlay { spec: overlay, .. } =
+        manifest::parse("", overlay, &BTreeMap::new())
+            .unwrap()
+            .remove(0)
+    else {
+        panic!("not an overlay");
+    };
+
+    for (backend, is_covered) in [("logs/audit", true), ("logs", false)] {
+        let to = Placement { backend, ..WEB };
+        let added = add(
+            &files(FAMILY, &format!("{CONFIG}{AUDIT}")),
+            &fill("syslog", &[]).unwrap(),
+            to,
+        )
+        .unwrap();
+        let roles = manifest::compose("hosts", &spec(&added).roles, &[(&overlay, &[])]).unwrap();
+
+        let config = manifest::delivered_config(&roles[0]);
+        let source = Config::of(&config).pipeline("logs/syslog").unwrap();
+        assert_eq!(
+            source.stage(Kind::Processor).contains("attributes/pw"),
+            is_covered,
+            "{backend}"
+        );
+    }
+}

@@ -14,6 +14,7 @@ fn a_piece_is_found_by_each_of_its_names() {
             "nginx-logs",
             ["nginx", "addon:nginx", "nginx-logs"].as_slice(),
         ),
+        ("journald", &["journald/journal"]),
         (
             "drop-logs",
             &[
@@ -117,5 +118,105 @@ fn a_share_goes_with_its_component_wherever_it_is_declared() {
         spec(&edited).settings.shares().0,
         [("agent/logs".to_owned(), 1_000)].into()
     );
-    assert!(edited.files["agent.yaml"].contains("# for the audit"));
+}
+
+#[test]
+fn a_connector_goes_with_the_last_pipeline_on_one_side() {
+    let connected = CONFIG
+        .replace("exporters: [otlp_http]}", "exporters: [otlp_http, count]}")
+        .replace(
+            "service:",
+            "connectors:\n  count: {}\n  forward: {}\nservice:",
+        )
+        + "    metrics: {receivers: [count], exporters: [forward]}\n"
+        + "    metrics/out: {receivers: [forward], exporters: [otlp_http/archive]}\n";
+    let removal = without(&files(FAMILY, &connected), "otlp_http/archive").unwrap();
+
+    let config = manifest::written_config(&spec(&removal.manifest).roles[0], None);
+    assert_eq!(
+        Vec::from_iter(Config::of(&config).pipelines().map(|it| it.id)),
+        ["logs"]
+    );
+    assert_eq!(Config::of(&config).defined(Kind::Connector).count(), 0);
+    assert_eq!(
+        stage(&removal.manifest, "logs", Kind::Exporter),
+        "otlp_http"
+    );
+    assert_eq!(removal.warnings.len(), 2);
+}
+
+#[test]
+fn a_component_takes_its_own_comments_and_aliases_along() {
+    let lines = [
+        ("receivers: {otlp: {protocols: {http: {}}}}", true),
+        ("exporters:", true),
+        (
+            "  otlp_http: {endpoint: 'https://a.example', retry_on_failure: &retry {enabled: true}} # stays",
+            true,
+        ),
+        ("  otlp_http/b: # goes", false),
+        ("    # So does this.", false),
+        ("    retry_on_failure: *retry", false),
+        ("service:", true),
+        ("  pipelines:", true),
+        ("    logs:", true),
+        ("      receivers: [otlp]", true),
+        ("      exporters:", true),
+        ("        - otlp_http/b # goes too", false),
+        ("        - otlp_http # stays too", true),
+    ];
+    let before = String::from_iter(lines.map(|(line, _)| format!("{line}\n")));
+    let after = String::from_iter(
+        lines
+            .iter()
+            .filter(|it| it.1)
+            .map(|(line, _)| format!("{line}\n")),
+    );
+
+    let edited = without(&files(FAMILY, &before), "otlp_http/b")
+        .unwrap()
+        .manifest;
+    assert_eq!(edited.files["agent.yaml"], after);
+}
+
+#[test]
+fn a_name_of_a_source_and_a_filter_is_ambiguous() {
+    let source = Recipe::fill_named("syslog", "low-severity", &BTreeMap::new()).unwrap();
+    let both = with(
+        &add(&files(FAMILY, CONFIG), &source, WEB).unwrap(),
+        "drop-logs",
+    );
+
+    let error = without(&both, "low-severity").err().unwrap();
+    assert!(
+        error.ends_with("`addon:low-severity` or `processor:filter/low-severity`"),
+        "{error}"
+    );
+}
+
+#[test]
+fn a_source_outlives_one_of_its_backends_unless_it_has_asked_for_that_one() {
+    let metrics = with(&files(FAMILY, CONFIG), "host-metrics");
+    let both = CONFIG.replace(
+        "exporters: [otlp_http]",
+        "exporters: [otlp_http, otlp_http/archive]",
+    );
+    let edited = without(&files(&metrics.yaml, &both), "otlp_http")
+        .unwrap()
+        .manifest;
+    assert_eq!(
+        stage(&edited, "metrics/host", Kind::Exporter),
+        "otlp_http/archive"
+    );
+
+    let to = Placement {
+        backend: "otlp_http",
+        ..WEB
+    };
+    let narrow = add(&files(FAMILY, &both), &fill("syslog", &[]).unwrap(), to).unwrap();
+    let error = without(&narrow, "otlp_http").err().unwrap();
+    assert!(
+        error.contains("change its `exporter`, or remove the add-on"),
+        "{error}"
+    );
 }

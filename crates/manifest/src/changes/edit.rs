@@ -3,8 +3,8 @@
 use otelconfig::diff::Change;
 use otelconfig::value::{Map, Path, Value};
 
-use super::changes::{compare, settings};
-use super::{FamilySpec, Manifest, variables, written_config};
+use super::{compare, settings};
+use crate::{FamilySpec, Manifest, variables, written_config};
 
 /// What an author changed in a family, setting by setting. It holds secrets, so only its paths may be shown.
 pub struct Edit(Vec<Change>);

@@ -5,7 +5,7 @@ use partition::control::Documents;
 use proto::api::{Finding, FindingKind, RevisionFailure};
 use proto::store::{self, RolloutState};
 
-use crate::ops::lookup;
+use super::lookup;
 use crate::{checks, history};
 
 /// How many of the revisions since the stable one are compared with a new one. Each comparison parses their configs.
@@ -56,12 +56,10 @@ pub fn fate(documents: &Documents, head: &store::Family, revision: &store::Revis
 /// The revision that an edit builds on: the latest, unless that was given up and the agents run another.
 pub fn base(documents: &Documents, head: &store::Family) -> u64 {
     let latest = lookup::revision(documents, &head.name, 0);
-    match (
-        latest.map(|it| fate(documents, head, it)),
-        in_force(documents, head),
-    ) {
-        (Ok(Fate::InForce | Fate::Waiting) | Err(_), _) | (_, 0) => head.latest,
-        (_, running) => running,
+    let is_waiting = latest.is_ok_and(|it| fate(documents, head, it) == Fate::Waiting);
+    match in_force(documents, head) {
+        running if running != 0 && !is_waiting => running,
+        _ => head.latest,
     }
 }
 
