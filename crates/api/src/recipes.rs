@@ -95,14 +95,19 @@ impl Api {
             backend: &request.backend,
             replace: request.replace,
         };
-        let after = if !request.replace && recipe::has_earlier_form(&before, &piece, placement) {
+        let added = recipe::add(&before, &piece, placement);
+        let is_current = added.as_ref().is_ok_and(|it| *it == before);
+        let after = if !is_current
+            && !request.replace
+            && recipe::has_earlier_form(&before, &piece, placement)
+        {
             let name = &piece.name;
             let warning =
                 format!("an earlier release wrote {name}: pass `--replace` to bring it up to date");
             response.warnings.push(warning);
             before.clone()
         } else {
-            recipe::add(&before, &piece, placement).map_err(Status::failed_precondition)?
+            added.map_err(Status::failed_precondition)?
         };
 
         if request.for_sample {
