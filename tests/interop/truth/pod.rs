@@ -47,6 +47,14 @@ impl Pod {
 
     /// As [`Pod::start`], with more options for `supervisor-config`.
     pub fn start_with(site: &Site, name: &'static str, launch: &Launch, options: &[&str]) -> Self {
+        let pod = Self::spawn(site, name, launch, options);
+        arrives(&site.cli, name);
+        pod.supervisor.allow_own_metrics();
+        pod
+    }
+
+    /// As [`Pod::start_with`], without waiting for a healthy collector. Own metrics stay off.
+    pub fn spawn(site: &Site, name: &'static str, launch: &Launch, options: &[&str]) -> Self {
         let directory = site.home.directory(name);
         let log_file = directory.join("application.log");
         let mut env = vec![
@@ -75,8 +83,6 @@ impl Pod {
             let programs = launch.programs;
             Supervisor::start_for_own_metrics(Setup { programs, ..setup }, home, false)
         });
-        arrives(&site.cli, name);
-        supervisor.allow_own_metrics();
         Pod {
             name,
             cut_short: false,

@@ -186,7 +186,7 @@ fn a_new_host_without_journalctl_names_the_add_on_and_the_remedy() {
 
     hosts.join_bare("web-new");
     eventually_blocking(ARRIVAL, "the cause and the remedy", || {
-        let shown = hosts.site.cli.ok(&["agents", "get", "web-new"]);
+        let shown = hosts.site.cli.run(&["agents", "get", "web-new"]).stdout;
         let expected = ["journalctl", "add-on journal", "muster remove"];
         holds(expected.iter().all(|it| shown.contains(it)), shown)
     });

@@ -69,7 +69,11 @@ impl Hosts {
             ],
             programs: programs(),
         };
-        let pods = Vec::from_iter(names.iter().map(|name| host(&site, name, &launch)));
+        let pods = Vec::from_iter(
+            names
+                .iter()
+                .map(|name| host(&site, name, &launch, Pod::start_with)),
+        );
         let family = include_str!("hosts.yaml").replace("$SINK", &sink.address.to_string());
         let manifest = site.file("hosts.yaml", &family);
         site.cli.ok(&["apply", "-f", &manifest]);
@@ -110,7 +114,8 @@ impl Hosts {
             local: None,
             ..self.launch
         };
-        self.pods.push(host(&self.site, name, &launch));
+        // Its collector is healthy only until its config arrives, which is too brief to wait for.
+        self.pods.push(host(&self.site, name, &launch, Pod::spawn));
     }
 
     /// `$VOLUME/source` of the first host.
@@ -226,12 +231,17 @@ impl Drop for Hosts {
     }
 }
 
-fn host(site: &Site, name: &'static str, launch: &Launch) -> Pod {
+fn host(
+    site: &Site,
+    name: &'static str,
+    launch: &Launch,
+    start: fn(&Site, &'static str, &Launch, &[&str]) -> Pod,
+) -> Pod {
     let collector = std::env::var("MUSTER_COLLECTOR").expect("`make truth` sets MUSTER_COLLECTOR");
     let app = format!("--attribute=app={}", name.split('-').next().unwrap());
 
     let _turn = STARTING.lock().unwrap_or_else(PoisonError::into_inner);
-    Pod::start_with(site, name, launch, &["--executable", &collector, &app])
+    start(site, name, launch, &["--executable", &collector, &app])
 }
 
 fn application(pod: &Pod) -> (Sender<()>, JoinHandle<Vec<String>>) {
