@@ -25,6 +25,11 @@ service: {pipelines: {logs: {receivers: [otlp], processors: [batch], exporters: 
 """
 ROLE = {"name": "agent", "selector": "role = schema-test", "config": CONFIG}
 ADDON = {"name": "verbose", "selector": "verbose", "config": "service: {telemetry: {logs: {level: warn}}}"}
+SOURCE_CONFIG = """\
+receivers: {file_log/app: {include: [/var/log/app.log]}}
+service: {pipelines: {logs/app: {receivers: [file_log/app], processors: [batch]}}}
+"""
+SOURCE = {"name": "app", "selector": "app = web", "follows": "logs", "config": SOURCE_CONFIG}
 PACKAGE = {"os": "linux", "arch": "amd64", "url": "https://127.0.0.1/otelcol", "sha256": "a" * 64}
 
 # Valid manifests with a map at every level. Each case below changes one value.
@@ -196,8 +201,11 @@ CASES: list[tuple[str, list[object], list[object]]] = [
     ("Family.spec.roles.0.addons", [[], ABSENT], [ADDON]),
     ("Family.spec.roles.0.addons.0.selector", ["app = web"], [ABSENT]),
     ("Family.spec.roles.0.addons.0.config", [], [ABSENT, {"a.yaml": "service: {}"}]),
-    ("Family.spec.roles.0.addons.0.follows", [ABSENT], [["logs"]]),
-    ("Family.spec.roles.0.addons.0.exporter", [ABSENT], ["debug"]),
+    (
+        "Family.spec.roles.0.addons.0",
+        [SOURCE, {**SOURCE, "follows": {"logs/app": "logs"}}, {**SOURCE, "exporter": "nop"}],
+        [{**SOURCE, "follows": ["logs"]}, {**ADDON, "exporter": "nop"}],
+    ),
     ("Family.spec.mayDrop", ["90%", {"agent": {"logs": "90%"}}], ["101%", 90]),
     ("Family.spec.roles.0.localConfig", ["merge", "replace"], ["clear", True]),
     ("Family.spec.roles.0.featureGates", [["service.profilesSupport", "-a.b"]], [["a,b"], "a.b"]),
