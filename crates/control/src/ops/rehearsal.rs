@@ -35,7 +35,7 @@ pub struct Rehearsed {
     pub start_errors: Vec<Error>,
 }
 
-/// Who starts the rollouts after the apply.
+/// How the rollouts are started after the apply.
 #[derive(Clone, Copy)]
 enum Start {
     /// `apply --activate`, for those that are due.
