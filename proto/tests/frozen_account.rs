@@ -24,8 +24,9 @@ fn an_agents_account_is_frozen() {
         records: 4,
         from_ms: 5,
         to_ms: 6,
+        while_absent: true,
     };
-    assert_eq!(hex(&loss), "08011201611a0162200428053006");
+    assert_eq!(hex(&loss), "08011201611a01622004280530063801");
     let counted = store::Counted {
         counter: 1,
         exporter: "a".into(),

@@ -14,6 +14,9 @@ pub const IN_FLIGHT_DEFAULT: u64 = 10;
 /// A queue that holds data while it forms batches, or counts items or bytes, has a backlog from this fill on.
 const BACKLOG_FILL: f32 = 0.5;
 
+/// The directory that has the agent's uid, as the generated Supervisor config names it to the collector.
+const SUPERVISOR_STORAGE: &str = "${env:MUSTER_STORAGE_DIR}";
+
 /// A queue that may have a backlog, by its collector's latest metrics.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Queue {
@@ -40,6 +43,8 @@ pub struct Exporters {
 #[derive(Clone, Debug, PartialEq)]
 struct Exporter {
     is_persistent: bool,
+    /// Its queue is written as a path within the Supervisor's storage.
+    is_stored_with_uid: bool,
     /// How many requests it sends at once. `None` if its queue's size is not a number of requests to send.
     consumers: Option<u64>,
     /// The settings that can repair it: its own, and its authenticator's.
@@ -82,8 +87,14 @@ impl Exporter {
         let mut own = settings.as_map().cloned().unwrap_or_default();
         own.retain(|key, _| key != "sending_queue" && key != "retry_on_failure");
         own.extend(queue("num_consumers").map(|it| ("num_consumers".to_owned(), it.clone())));
+
+        let storage = queue_storage(settings);
+        let directory =
+            storage.and_then(|id| config.at(&["extensions", id, "directory"])?.as_str());
         Exporter {
-            is_persistent: queue_storage(settings).is_some(),
+            is_persistent: storage.is_some(),
+            is_stored_with_uid: directory
+                .is_some_and(|it| it.starts_with(SUPERVISOR_STORAGE) && !it.contains("..")),
             consumers: counts_requests.then_some(consumers.unwrap_or(IN_FLIGHT_DEFAULT)),
             sending: [Value::Map(own), authenticator.cloned().unwrap_or_default()],
         }
@@ -130,6 +141,17 @@ impl Exporters {
     pub fn persistent(&self) -> impl Iterator<Item = &str> {
         let persistent = self.by_id.iter().filter(|(_, it)| it.is_persistent);
         persistent.map(|(id, _)| id.as_str())
+    }
+
+    /// Whether a new agent with this config starts with empty queues, because they are stored with its uid. `written` is the
+    /// config as it was delivered, which still has its references.
+    pub fn is_stored_with_uid(&self, written: &Exporters) -> bool {
+        self.persistent().all(|id| {
+            written
+                .by_id
+                .get(id)
+                .is_some_and(|it| it.is_stored_with_uid)
+        })
     }
 
     /// Whether this persistent queue is so full that data may wait in memory before it, where no counter sees its loss.

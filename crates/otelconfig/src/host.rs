@@ -1,7 +1,9 @@
 //! The part of an agent's config that comes from its host's local files.
 
+mod loops;
 mod removals;
 
+pub use loops::own_receivers;
 pub use removals::{Removal, cleared, describe_cleared, removals};
 
 use crate::diff::listens_on;

@@ -48,6 +48,9 @@ pub(crate) fn describe(loss: &store::Loss) -> String {
         LossKind::Dropped | LossKind::Unspecified => format!("{exporter} dropped {records}"),
         LossKind::Restart => format!("{exporter} dropped {records} in a restart"),
         LossKind::Rejected => format!("the backend of {exporter} rejected at least {records}"),
+        LossKind::Stranded if loss.while_absent => format!(
+            "{exporter} left about {records} in a disk queue, which are lost unless the agent returns"
+        ),
         LossKind::Stranded => format!(
             "{exporter} left about {records} in a disk queue that the next config does not open"
         ),
@@ -146,6 +149,7 @@ pub(crate) fn enter(
                 records,
                 from_ms: loss.from_ms,
                 to_ms: loss.to_ms,
+                while_absent: false,
             },
         ));
     }
@@ -204,6 +208,39 @@ pub(crate) fn reopen_queues(account: &mut store::Account) {
         .retain(|it| kind(it) != LossKind::Stranded || it.to_ms < account.opened_ms);
 }
 
+/// Enters the backlog that an agent left on its disk at `left_ms`.
+pub(crate) fn strand(
+    account: &mut store::Account,
+    backlog: &[(Key, u64)],
+    left_ms: u64,
+) -> Vec<store::Loss> {
+    let mut added = Vec::new();
+    for (key, records) in backlog {
+        let loss = store::Loss {
+            kind: LossKind::Stranded.into(),
+            exporter: key.id.clone(),
+            signal: key.signal.name().to_owned(),
+            records: *records,
+            from_ms: left_ms,
+            to_ms: left_ms,
+            while_absent: true,
+        };
+        added.push(add(account, loss));
+    }
+    added
+}
+
+/// Removes and returns what [`strand`] has entered.
+pub(crate) fn take_back_absence(account: &mut store::Account) -> Vec<store::Loss> {
+    let taken = Vec::from_iter(account.losses.extract_if(.., |it| it.while_absent));
+    if let Some(balance) = &mut account.since_offer {
+        for loss in taken.iter().filter(|it| it.to_ms >= account.opened_ms) {
+            balance.stranded = balance.stranded.saturating_sub(loss.records);
+        }
+    }
+    taken
+}
+
 /// Ends the wait for a stopped collector's last export. `exit` is `None` if it has sent none.
 pub(crate) fn close(account: &mut store::Account, exit: Option<&Exit>, now_ms: u64) {
     let stop = account.stop.take().unwrap_or_default();
@@ -219,6 +256,7 @@ pub(crate) fn close(account: &mut store::Account, exit: Option<&Exit>, now_ms: u
         records,
         from_ms: stop.ordered_ms,
         to_ms: now_ms,
+        while_absent: false,
     };
     let unsent = exit
         .iter()
@@ -247,6 +285,7 @@ pub(crate) fn add(account: &mut store::Account, loss: store::Loss) -> store::Los
     }
     let continues = |it: &&mut store::Loss| {
         (it.kind, &it.exporter, &it.signal) == (loss.kind, &loss.exporter, &loss.signal)
+            && it.while_absent == loss.while_absent
             && it.to_ms >= loss.from_ms
     };
     if let Some(last) = account.losses.iter_mut().rfind(continues) {

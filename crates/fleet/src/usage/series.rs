@@ -429,6 +429,24 @@ impl Series {
         self.components.queued_records()
     }
 
+    /// As [`Self::queued_records`] at the latest export, however old, without the queues that only had requests in flight.
+    pub fn last_backlog(&self) -> Vec<(Key, u64)> {
+        let latest_ms = self.latest().map_or(0, |it| it.to_ms);
+        let is_behind = |key: &Key| {
+            let (queues, losses) = (self.components.queues(), self.account.losses());
+            // A stopping collector removes its queues' gauges, and counts the requests that it interrupts as failed.
+            queues.iter().any(|it| it.exporter == key.id)
+                || losses
+                    .iter()
+                    .any(|it| it.key.as_ref() == Some(key) && it.to_ms >= latest_ms)
+        };
+
+        let behind = self.queued_records().filter(|(key, _)| is_behind(key));
+        behind
+            .map(|(key, records)| (key.clone(), records))
+            .collect()
+    }
+
     /// The records that have left the processes which started since then. Earlier processes count for the last hour.
     pub fn sent_since(&self, since_ms: u64) -> u64 {
         let Some(latest) = self.latest().filter(|it| it.started_ms >= since_ms) else {

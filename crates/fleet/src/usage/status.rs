@@ -2,7 +2,7 @@
 //!
 //! | State | When |
 //! |---|---|
-//! | Losing | An exporter has dropped records within the last five minutes, or a receiver keeps refusing them |
+//! | Losing | An exporter has dropped records within the last five minutes, or sends them back to its own receiver, or a receiver keeps refusing them |
 //! | Backlog | An exporter's queue holds more than the requests in flight |
 //! | Source stopped | A steady receiver has been silent for much longer than its usual pauses |
 //! | Flowing, idle | None of those, and records have or have not left lately |
@@ -14,7 +14,7 @@ use std::fmt;
 use primitives::wording::{duration, plural};
 
 use super::account::{Before, Cause, Loss};
-use super::components::{Key, Kind, Measured};
+use super::components::{Key, Kind, Measured, Signal};
 use super::episodes::{Episode, Fault, PERSISTS_SECONDS, RECENT_MS};
 use super::series::Series;
 use super::wiring::Wiring;
@@ -58,6 +58,8 @@ enum Problem {
     Dropped,
     Rejected,
     Refused,
+    /// The exporter sends to a receiver that feeds it.
+    Loops,
     /// Nothing has left the queue for a while.
     Stalled,
     Queued,
@@ -140,7 +142,9 @@ impl Trouble {
     ) -> Trouble {
         Trouble {
             state: match problem {
-                Problem::Dropped | Problem::Rejected | Problem::Refused => State::Losing,
+                Problem::Dropped | Problem::Rejected | Problem::Refused | Problem::Loops => {
+                    State::Losing
+                }
                 Problem::Stalled | Problem::Queued => State::Backlog,
                 Problem::Silent => State::SourceStopped,
             },
@@ -186,6 +190,10 @@ impl fmt::Display for Trouble {
                 "{component} had at least {records} rejected by its backend"
             )?,
             Problem::Refused => write!(f, "{component} refused {records} in {lasted}")?,
+            Problem::Loops => write!(
+                f,
+                "{component} sends to this collector's own receiver, so its records reach no backend"
+            )?,
             Problem::Stalled => write!(f, "{component} has sent nothing for {lasted}")?,
             Problem::Queued => write!(f, "{component} is behind")?,
             Problem::Silent => write!(
@@ -203,7 +211,15 @@ impl fmt::Display for Trouble {
     }
 }
 
-/// False if [`troubles`] is empty whatever the config. Nearly every export ends here.
+/// Whether the config may have changed since the last exports. No counter shows a loop, so [`troubles`] must then read it.
+pub fn may_have_new_config(series: &Series) -> bool {
+    // The second export counts too, because the first can arrive before the config is stored.
+    let mut starts = series.history().rev().map(|it| it.started_ms);
+    let latest = starts.next();
+    starts.nth(1) != latest
+}
+
+/// False if the counters show no trouble, whatever the config. Nearly every export ends here.
 pub fn may_have_troubles(series: &Series) -> bool {
     let pipeline = series.pipeline();
     let is_silent = |(_, it): (&Key, Measured)| it.stream.silent_seconds >= STOPPED_SECONDS_MIN;
@@ -222,12 +238,16 @@ pub fn troubles(series: &Series, setup: Setup<'_>) -> Vec<Trouble> {
     };
 
     let mut all = losses(series, setup, latest.from_ms, latest.to_ms);
+    all.extend(loops(setup.wiring, [latest.started_ms, latest.to_ms]));
     all.extend(refusals(series));
     all.extend(backlogs(series, setup, [latest.from_ms, latest.to_ms]));
     all.extend(stopped_sources(series, setup.wiring, latest.to_ms));
 
-    // A backlog in memory is worse than one on disk.
-    all.sort_by_key(|it| Reverse((it.state, !it.is_on_disk, it.is_failing(), it.records)));
+    // A loop causes other troubles. A backlog in memory is worse than one on disk.
+    all.sort_by_key(|it| {
+        let loops = it.problem == Problem::Loops;
+        Reverse((it.state, loops, !it.is_on_disk, it.is_failing(), it.records))
+    });
     all
 }
 
@@ -272,6 +292,22 @@ fn losses(series: &Series, setup: Setup<'_>, from_ms: u64, to_ms: u64) -> Vec<Tr
             },
             ..Trouble::new(problem, loss.key.as_ref(), records, [since_ms, loss.to_ms])
         });
+    }
+    all
+}
+
+fn loops(wiring: &Wiring, times: [u64; 2]) -> Vec<Trouble> {
+    let mut all = Vec::new();
+    for signal in Signal::ALL {
+        let exporters = wiring.signal(signal).exporters.iter();
+        for (id, _) in exporters.filter(|(_, it)| it.loops) {
+            let key = Key {
+                kind: Kind::Exporter,
+                id: id.clone(),
+                signal,
+            };
+            all.push(Trouble::new(Problem::Loops, Some(&key), 0.0, times));
+        }
     }
     all
 }

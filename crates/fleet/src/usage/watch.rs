@@ -40,8 +40,10 @@ pub struct Shown {
     pub recovers_matches: bool,
     /// An exporter has sent more records than were counted.
     pub has_surplus: bool,
-    /// The next two matter only while [`Watch::may_hold_unmasked`].
+    /// The next three matter only while [`Watch::may_hold_unmasked`].
     pub has_persistent_queue: bool,
+    /// Its persistent queues are stored with its uid, so no earlier agent has used them.
+    pub has_own_queues: bool,
     pub is_backed_up: bool,
 }
 

@@ -8,6 +8,7 @@ mod settings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use otelconfig::host::own_receivers;
 use otelconfig::model::{self, Config, Trait};
 use otelconfig::value::Value;
 
@@ -85,6 +86,8 @@ pub struct Exporter {
     pub is_derived: bool,
     /// How long its queue waits for a batch to fill.
     pub hold_seconds: f32,
+    /// It sends to a receiver of its own collector that feeds it, so its records never leave.
+    pub loops: bool,
 }
 
 impl Wiring {
@@ -116,6 +119,11 @@ impl Wiring {
                 wiring.signals[signal as usize].add_pipeline(configs, &network, at);
             }
         }
+
+        for signal in Signal::ALL {
+            // A shared config hides a pod's address, but the written one has the same reference on both ends.
+            wiring.signals[signal as usize].mark_loops(signal, [running, written]);
+        }
         wiring
     }
 
@@ -125,6 +133,17 @@ impl Wiring {
 }
 
 impl SignalWiring {
+    fn mark_loops(&mut self, signal: Signal, configs: [&Value; 2]) {
+        for (id, exporter) in &mut self.exporters {
+            let reached = configs.map(|config| own_receivers(config, id, signal.name()));
+            let mut reached = reached
+                .iter()
+                .flatten()
+                .filter_map(|it| self.receivers.get(it));
+            exporter.loops = reached.any(|receiver| receiver.exporters.contains_key(id));
+        }
+    }
+
     fn add_pipeline(&mut self, configs: Documents<'_>, network: &Network<'_>, at: usize) {
         let pipeline = network.pipelines()[at];
         let (feed, paths) = (network.feed(at), network.paths(at));

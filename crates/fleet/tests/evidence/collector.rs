@@ -63,7 +63,8 @@ pub fn troubles(series: &Series, config: &Parsed) -> Vec<Trouble> {
         written: &config.exporters,
     };
     let found = status::troubles(series, setup);
-    assert!(found.is_empty() || status::may_have_troubles(series));
+    let loops = |it: &Trouble| it.to_string().contains("own receiver");
+    assert!(found.iter().all(loops) || status::may_have_troubles(series));
     found
 }
 

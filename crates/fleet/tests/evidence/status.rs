@@ -212,3 +212,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_collector_that_exports_to_its_own_receiver_is_never_flowing() {
+    for (receivers, expected) in [(["otlp"], State::Losing), (["file_log"], State::Flowing)] {
+        // The second pipeline is a relay within the collector, whose records do leave.
+        let config = json!({
+            "receivers": {"otlp": {"protocols": {"http": {"endpoint": ":4318"}}}},
+            "exporters": {"otlp_http": {"endpoint": "http://:4318"}},
+            "service": {"pipelines": {
+                "logs": {"receivers": receivers, "exporters": ["otlp_http"]},
+                "logs/relay": {"receivers": ["otlp"], "exporters": ["kafka"]},
+            }},
+        });
+        let mut collector = Reporter::default();
+        collector.start(1_000, &config);
+
+        let states = run(&mut collector, 5, 2, |it, _| {
+            deliver(it, receivers[0], 4_800, 0)
+        });
+        assert_eq!(states, [expected; 2]);
+    }
+}

@@ -264,7 +264,8 @@ impl Partition {
             }
             // Nothing was pushed to the agent while it was away, and it may have nothing to report.
             Ok(true) if link == Link::Connected => self.notify_agent(uid, notice::Kind::Pending),
-            Ok(_) => {}
+            Ok(true) => self.usages_mut().note_absence(uid),
+            Ok(false) => {}
         }
     }
 

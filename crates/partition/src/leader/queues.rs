@@ -3,6 +3,8 @@
 use fleet::desired_state::{Desired, Reason};
 use fleet::queues::{Backlog, Queue};
 use fleet::usage::account::{Exit, Loss};
+use fleet::usage::components::Key;
+use fleet::usage::series::Series;
 use proto::store;
 use proto::uid::Uid;
 use state::inventory::Row;
@@ -14,6 +16,14 @@ use crate::ledger::now_ms;
 
 /// Added to the export interval, for an export that is late.
 const LATE_MS: u64 = 5_000;
+
+impl Configs {
+    /// Whether no earlier agent can have used its persistent queues.
+    pub fn stores_queues_with_uid(&self) -> bool {
+        let written = &self.written.exporters;
+        self.running.exporters.is_stored_with_uid(written)
+    }
+}
 
 impl Partition {
     /// The IDs of the agent's exporters that have a backlog in memory.
@@ -154,6 +164,16 @@ impl Queues for Partition {
         self.usages()
             .series(uid)
             .map_or_else(Vec::new, |it| it.account().losses().to_vec())
+    }
+
+    fn left_on_disk(&self, uid: Uid, agent: &store::Agent) -> Vec<(Key, u64)> {
+        let backlog = self.usages().series(uid).map(Series::last_backlog);
+        let mut backlog = backlog.unwrap_or_default();
+        if !backlog.is_empty() {
+            let running = &self.exporters_of(agent).running.exporters;
+            backlog.retain(|(key, _)| running.persistent().any(|id| id == key.id));
+        }
+        backlog
     }
 
     fn exit(&self, uid: Uid, at_ms: u64) -> Option<Exit> {

@@ -73,6 +73,13 @@ impl Troubled {
         }
     }
 
+    /// An absent agent's record must state what it has left in its queues.
+    pub fn note_absence(&mut self, uid: Uid, series: &Series) {
+        if series.queued_records().next().is_some() {
+            self.unstored.insert(uid);
+        }
+    }
+
     pub fn take_unstored(&mut self) -> Vec<Uid> {
         let from = self.last_taken.map_or(Bound::Unbounded, Bound::Excluded);
         let in_turn = self

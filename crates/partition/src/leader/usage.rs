@@ -18,6 +18,7 @@ use fleet::usage::series::{Export, Series, Totals};
 use fleet::usage::status::{self, Setup, State, Trouble};
 use otelconfig::sensitive::branch::{MASKED, UNREADABLE};
 use proto::edge::{ComponentSample, CountSample, LoggedError, Sample, notice};
+use proto::store::Link;
 use proto::uid::Uid;
 use state::inventory::Row;
 
@@ -130,6 +131,13 @@ impl Usages {
             .collect()
     }
 
+    /// Call it once the agent's record says that it is absent.
+    pub(super) fn note_absence(&mut self, uid: Uid) {
+        if let Some(series) = self.series.get(&uid) {
+            self.troubled.note_absence(uid, series);
+        }
+    }
+
     /// Enters the records that a collector has logged as rejected.
     pub(super) fn record_rejection(&mut self, uid: Uid, error: &LoggedError, now_ms: u64) {
         let signal = error.signal.and_then(|it| Signal::ALL.get(it as usize));
@@ -237,10 +245,15 @@ impl Partition {
             if let Some(queue) = &mut usages.unrecorded {
                 queue.extend(counted.map(|it| (uid, it)));
             }
-            if status::may_have_troubles(series) {
+            if status::may_have_troubles(series)
+                || status::may_have_new_config(series)
+                || usages.troubles.contains_key(&uid)
+            {
                 suspects.push(uid);
-            } else {
-                usages.troubles.remove(&uid);
+            }
+            // A last export can arrive after its Supervisor's goodbye.
+            if row.link != Link::Connected {
+                usages.troubled.note_absence(uid, series);
             }
             // A suspect keeps its troubles until it is judged again.
             let troubles = usages.troubles.get(&uid).map_or(&[][..], |it| &it.1);

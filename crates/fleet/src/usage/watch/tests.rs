@@ -249,6 +249,19 @@ fn a_queue_from_before_masking_is_unknown_only_if_it_is_seen_to_wait() {
 }
 
 #[test]
+fn a_new_agents_stalled_queue_is_no_gap_if_it_is_stored_with_the_uid() {
+    for (has_own_queues, expected) in [
+        (true, "100-160 watched"),
+        (false, "100-160 backlog BrieflyUnknown"),
+    ] {
+        let mut agent = Agent::new();
+        (agent.2.has_persistent_queue, agent.2.has_own_queues) = (true, has_own_queues);
+        agent.export([100, 160], true, Queued::Stalled);
+        assert_eq!(agent.1, [expected]);
+    }
+}
+
+#[test]
 fn a_new_persistent_queue_is_a_gap_only_if_it_had_records() {
     for (has_surplus, expected) in [
         (false, "100-160 watched"),

@@ -14,6 +14,8 @@ pub(crate) struct Listener {
     pub path: Path,
     /// The whole address, if a reference or a default hides the number.
     pub port: String,
+    /// As written.
+    address: String,
     /// `None` for all of the host's addresses, or an unknown one.
     host: Option<IpAddr>,
     is_udp: bool,
@@ -29,6 +31,7 @@ impl Listener {
         Listener {
             path: component.path(path),
             port: port.unwrap_or(address).to_owned(),
+            address: address.to_ascii_lowercase(),
             host: host.filter(|it| !it.is_unspecified()),
             is_udp: is_udp(component, path),
         }
@@ -43,6 +46,24 @@ impl Listener {
                 .host
                 .zip(other.host)
                 .is_none_or(|(one, other)| one == other)
+    }
+
+    /// Whether a connection from its own collector to this `host:port` is certain to arrive here.
+    pub(crate) fn accepts_own(&self, authority: &str) -> bool {
+        const EVERY_ADDRESS: [&str; 3] = ["", "0.0.0.0", "[::]"];
+        const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
+
+        let (Some((host, port)), Some((own_host, own_port))) =
+            (authority.rsplit_once(':'), self.address.rsplit_once(':'))
+        else {
+            return false;
+        };
+        if self.is_udp || port != own_port || port.parse::<u16>().is_err() {
+            return false;
+        }
+
+        let is_local = |host| EVERY_ADDRESS.contains(&host) || LOOPBACK.contains(&host);
+        host == own_host || is_local(host) && is_local(own_host)
     }
 }
 

@@ -2,8 +2,9 @@
 
 use fleet::desired_state::{Desired, Reason};
 use fleet::offer::{Failure, failure_of};
+use primitives::wording::plural;
 use proto::api::LossKind;
-use proto::store;
+use proto::store::{self, Link};
 
 use super::Evaluator;
 use super::delivery::APPLY_RESTART_MS;
@@ -51,11 +52,59 @@ impl Evaluator<'_> {
             added.extend(self.losses_since(&stop));
         }
         self.report_restart_losses(&added);
+
+        match self.agent.link() {
+            Link::Connected => self.reopen_left_queues(),
+            _ => self.strand_left_queues(),
+        }
+    }
+
+    /// Muster cannot see whether an absent agent's disk still exists. If it went with its pod, this is the only trace of the loss.
+    fn strand_left_queues(&mut self) {
+        let backlog = self.ctx.queues.left_on_disk(self.uid, &self.agent);
+        if backlog.is_empty() {
+            return;
+        }
+
+        let left_ms = self.agent.link_since_ms;
+        let account = account::of(&mut self.agent);
+        let was_stated = !account::take_back_absence(account).is_empty();
+        let stranded = account::strand(account, &backlog, left_ms);
+        if !was_stated {
+            let summaries = Vec::from_iter(stranded.iter().map(account::describe));
+            self.report_queues("data stranded", "queue.strand", summaries.join("; "));
+        }
+    }
+
+    fn reopen_left_queues(&mut self) {
+        let reopened = self
+            .agent
+            .account
+            .as_mut()
+            .map(|it| account::take_back_absence(it));
+        let records = reopened
+            .iter()
+            .flatten()
+            .fold(0, |sum, it| it.records.saturating_add(sum));
+        if records > 0 {
+            let detail = format!(
+                "it is back, with about {} on disk",
+                plural(records, "record")
+            );
+            self.report_queues("queue reopened", "queue.reopen", detail);
+        }
+    }
+
+    /// In the agent's history and in the audit log.
+    fn report_queues(&mut self, event: &str, action: &str, detail: String) {
+        let entry = transition(self.ctx.now_ms, event, "", "", &detail);
+        self.merged.transitions.push(entry);
+        self.audit("agent", action, detail);
     }
 
     fn losses_since(&self, stop: &store::Stop) -> Vec<store::Loss> {
         let all = self.agent.account.iter().flat_map(|it| &it.losses);
-        all.filter(|it| it.to_ms >= stop.ordered_ms)
+        all.filter(|it| it.to_ms >= stop.ordered_ms && !it.while_absent)
             .cloned()
             .collect()
     }
@@ -170,9 +219,6 @@ impl Evaluator<'_> {
         }) {
             detail += &format!(", in rollout {}", offer.rollout);
         }
-        self.merged
-            .transitions
-            .push(transition(self.ctx.now_ms, "data lost", "", "", &detail));
-        self.audit("agent", "queue.drop", detail);
+        self.report_queues("data lost", "queue.drop", detail);
     }
 }

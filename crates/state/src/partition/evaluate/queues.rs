@@ -4,6 +4,7 @@
 
 use fleet::desired_state::Desired;
 use fleet::usage::account::{Exit, Loss};
+use fleet::usage::components::Key;
 use proto::store;
 use proto::uid::Uid;
 
@@ -18,6 +19,8 @@ pub trait Queues {
     fn exposure(&self, uid: Uid, agent: &store::Agent, next: Option<&Desired>) -> Exposure;
     /// Those of the last hour, oldest first.
     fn losses(&self, uid: Uid) -> Vec<Loss>;
+    /// An estimate of the backlog in each persistent queue, at the collector's latest export.
+    fn left_on_disk(&self, uid: Uid, agent: &store::Agent) -> Vec<(Key, u64)>;
     /// The last export of the collector that was running at this time, if that has arrived.
     fn exit(&self, uid: Uid, at_ms: u64) -> Option<Exit>;
 }

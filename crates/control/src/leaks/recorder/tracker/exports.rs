@@ -21,7 +21,7 @@ impl Tracked {
         rules: &Rules,
         export: &Interval,
         step: Option<&Step>,
-        queues: impl FnOnce() -> Result<(bool, bool), Fatal>,
+        with_queues: impl FnOnce(Shown) -> Result<Shown, Fatal>,
     ) -> Result<([Option<Stretch>; 2], u32), Fatal> {
         let counter = step.map_or(self.counter, |it| it.counter);
         let masks = rules.counters.get(&counter).is_some_and(|it| it.masks);
@@ -47,7 +47,7 @@ impl Tracked {
             && self.watch.may_hold_unmasked()
             && (export.is_first || export.queued == Queued::Flowing && shown.matches.is_none())
         {
-            (shown.has_persistent_queue, shown.is_backed_up) = queues()?;
+            shown = with_queues(shown)?;
         }
         Ok((
             self.watch.record(export, shown, self.group.interval_ms),
@@ -82,8 +82,9 @@ impl Tracker {
             .min(self.from_ms);
         // Totals that a new leader found in its memory have no interval.
         if export.to_ms != 0 {
-            let (stretches, counter) =
-                agent.divide_time(&self.rules, export, step, || queues(partition, uid))?;
+            let (stretches, counter) = agent.divide_time(&self.rules, export, step, |shown| {
+                with_queues(partition, uid, shown)
+            })?;
             for stretch in stretches.into_iter().flatten() {
                 self.add(uid, &mut agent, stretch, counter);
             }
@@ -187,19 +188,25 @@ fn select(step: &Step, is_wanted: fn(&Subject) -> bool) -> impl Iterator<Item = 
         .map(counts::to_store)
 }
 
-/// Whether the agent has a persistent queue, and whether any of its queues has a backlog.
-fn queues(partition: &Partition, uid: Uid) -> Result<(bool, bool), Fatal> {
+/// Adds what the agent's configs show about its queues. Without its record, the worst is assumed.
+fn with_queues(partition: &Partition, uid: Uid, shown: Shown) -> Result<Shown, Fatal> {
     let Some((_, agent)) = partition
         .ledger
         .get::<store::Agent>(table::AGENT, uid.as_bytes())?
     else {
-        return Ok((true, true));
+        return Ok(Shown {
+            has_persistent_queue: true,
+            is_backed_up: true,
+            ..shown
+        });
     };
+
     let configs = partition.exporters_of(&agent);
-    let is_backed_up = !partition.backlogs_on_disk(uid, &configs).is_empty()
-        || !partition.backlogs(uid, &configs).is_empty();
-    Ok((
-        configs.running.exporters.persistent().next().is_some(),
-        is_backed_up,
-    ))
+    Ok(Shown {
+        has_persistent_queue: configs.running.exporters.persistent().next().is_some(),
+        has_own_queues: configs.stores_queues_with_uid(),
+        is_backed_up: !partition.backlogs_on_disk(uid, &configs).is_empty()
+            || !partition.backlogs(uid, &configs).is_empty(),
+        ..shown
+    })
 }

@@ -16,6 +16,7 @@ pub(super) struct Collector {
     exposure: Exposure,
     losses: Vec<Loss>,
     exit: Option<Exit>,
+    on_disk: u64,
 }
 
 impl Queues for Collector {
@@ -33,6 +34,10 @@ impl Queues for Collector {
 
     fn losses(&self, _: Uid) -> Vec<Loss> {
         self.losses.clone()
+    }
+
+    fn left_on_disk(&self, _: Uid, _: &store::Agent) -> Vec<(Key, u64)> {
+        Vec::from_iter((self.on_disk > 0).then(|| (otlp(), self.on_disk)))
     }
 
     fn exit(&self, _: Uid, _: u64) -> Option<Exit> {
@@ -348,4 +353,30 @@ fn a_periodic_export_within_a_stop_is_part_of_that_restart() {
     fail(&mut world, 1, Cause::Stopped(Before::Dropping), 310);
     restart(&mut world, 2, true);
     assert_eq!(entries(&world), ["otlp dropped 310 logs in a restart"]);
+}
+
+#[test]
+fn a_backlog_on_disk_is_stranded_while_its_agent_is_absent() {
+    let mut world = member(false, Exposure::default());
+    let stranded = |world: &World| crate::account::balance(world.agent()).stranded;
+    world.collector.on_disk = 2_520;
+    world.send(AgentToServer::default());
+    assert_eq!((entries(&world), stranded(&world)), (vec![], 0));
+
+    world.send(AgentToServer {
+        agent_disconnect: Some(opamp::AgentDisconnect {}),
+        ..AgentToServer::default()
+    });
+    let summary =
+        "otlp left about 2,520 logs in a disk queue, which are lost unless the agent returns";
+    assert_eq!(entries(&world), [summary]);
+    assert_eq!(stranded(&world), 2_520);
+
+    // Its last export arrives late.
+    world.collector.on_disk = 2_600;
+    world.poll(1);
+    assert_eq!((entries(&world).len(), stranded(&world)), (1, 2_600));
+
+    world.send(full());
+    assert_eq!((entries(&world), stranded(&world)), (vec![], 0));
 }
