@@ -160,6 +160,7 @@ const COMMANDS: &[Refusal] = &[
             "revision 1 of family other has no agents to roll out to",
             "no agent matches its selectors",
             "muster preview other",
+            "--without-agents",
         ],
     },
     Refusal {

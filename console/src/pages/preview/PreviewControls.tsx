@@ -13,7 +13,7 @@ import { blockedFamilies, requires, startBlocker } from '../../model/preview'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { Button } from '../../ui/Button'
-import { Select, TextField } from '../../ui/fields'
+import { Checkbox, Select, TextField } from '../../ui/fields'
 import { BeforeCanary } from './BeforeCanary'
 
 function requestOf({ family, revision, request }: PreviewResponse) {
@@ -95,6 +95,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
   const mayBreakGlass = useDenial(Permission.BREAK_GLASS) === undefined
   const blocked = blockedFamilies(preview)
   const leftOut = [...preview.missingRegions, ...blocked]
+  const hasNoAgents = preview.members === 0n && preview.leftOut.length === 0 && !preview.overlay && !request.back
 
   return (
     <>
@@ -126,6 +127,7 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
             breakGlass: value('breakGlass'),
             withoutRegions: preview.missingRegions,
             skipFamilies: blocked,
+            withoutAgents: value('withoutAgents') !== '',
             reason: value('reason'),
             idempotencyKey,
           })
@@ -137,6 +139,13 @@ export function PreviewActions({ preview, summary }: { preview: PreviewResponse;
       >
         <BeforeCanary preview={preview} />
         {summary && <FailureNotice family={preview.family} revision={summary} />}
+        {hasNoAgents && (
+          <Checkbox
+            label="No agent matches yet. Make it stable untested, for the first agents that connect"
+            name="withoutAgents"
+            required
+          />
+        )}
         {preview.needsReach && (
           <TextField
             label="Confirm the number of agents"

@@ -40,6 +40,7 @@ Examples:
   muster rollout start pii-redaction --supersede continue          # replace the open rollout
   muster rollout start pii-redaction --plan urgent --break-glass 'INC-4711: card numbers leak'
   muster rollout start pii-redaction --yes --wait --timeout 2h     # in a pipeline
+  muster rollout start prod-1-otel --without-agents                # before its first pod exists
   muster rollout start overlay/personal-data --wait                # in stages across families
   muster rollout start overlay/personal-data --skip legacy --reason 'retired in May'";
 
@@ -69,6 +70,9 @@ pub struct StartArgs {
     /// Start an urgent plan without its required approvals and record this reason (admins only)
     #[arg(long, value_name = "REASON", value_parser = reason)]
     break_glass: Option<String>,
+    /// Start although no agent matches yet: the revision becomes stable untested, and the first agents get it
+    #[arg(long)]
+    without_agents: bool,
     #[command(flatten)]
     options: StartOptions,
 }
@@ -143,6 +147,7 @@ pub async fn run(args: StartArgs, client: &Client, out: Output) -> Result<(), Fa
         revision: args.revision,
         plan: args.plan,
         break_glass: args.break_glass.unwrap_or_default(),
+        without_agents: args.without_agents,
         ..Default::default()
     };
     start(request, args.options, client, out).await

@@ -182,8 +182,8 @@ pub enum Refused {
     #[error("two roles match the same agent: {agents}; make the selectors of family {family} mutually exclusive")]
     RolesOverlap { family: String, agents: String },
     #[error("revision {} of family {} has no agents to roll out to: {why}; start it after a matching agent registers \
-             (`muster preview {}`)", revision.number, revision.family, revision.family)]
-    NoAgents { revision: RevisionName, why: String },
+             (`muster preview {}`){hint}", revision.number, revision.family, revision.family)]
+    NoAgents { revision: RevisionName, why: String, hint: &'static str },
     #[error("role {1} failed a flow, resource or leak check in rollout {0}, and this revision has the same config for it: accept \
              the failure with `muster rollout resume {0}`, or roll back with `muster rollout undo {0}`")]
     SameRegression(String, String),

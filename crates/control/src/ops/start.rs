@@ -301,12 +301,24 @@ fn preview_refusals(request: &StartRolloutRequest, preview: &Preview) -> Vec<Ref
         .iter()
         .map(|it| format!("{} left out: {}", it.agents, it.why))
         .collect();
-    let why = match left_out.is_empty() {
-        true => "no agent matches its selectors".to_owned(),
-        false => left_out.join("; "),
-    };
     let revision = revision();
-    refusals.push(Refused::NoAgents { revision, why });
+    // Agents that are left out show that the revision would not suit the ones that come later either.
+    if !left_out.is_empty() {
+        let why = left_out.join("; ");
+        refusals.push(Refused::NoAgents {
+            revision,
+            why,
+            hint: "",
+        });
+    } else if !request.without_agents {
+        let why = "no agent matches its selectors".to_owned();
+        let hint = ", or pass --without-agents to make it stable untested";
+        refusals.push(Refused::NoAgents {
+            revision,
+            why,
+            hint,
+        });
+    }
     refusals
 }
 
@@ -524,6 +536,9 @@ impl Start<'_> {
         );
         if rollout.back {
             detail += ", back";
+        }
+        if self.request.without_agents && self.preview.shown.members == 0 {
+            detail += ", untested because no agent matches";
         }
         if !self.request.skip_families.is_empty() {
             let (families, reason) = (self.request.skip_families.join(", "), &self.request.reason);
