@@ -4,7 +4,7 @@ use clap::Command;
 
 #[rustfmt::skip]
 const GROUPS: [(&str, &[&str]); 8] = [
-    ("Start", &["demo", "serve", "supervisor-config", "enroll", "context", "login", "logout", "whoami"]),
+    ("Start", &["demo", "serve", "connect", "supervisor-config", "enroll", "context", "login", "logout", "whoami"]),
     ("Write", &["add", "remove", "lint", "diff", "test", "apply", "edit", "export", "families", "overlays"]),
     ("Roll out", &["preview", "rollout", "plans", "budget", "upgrade"]),
     ("Inspect", &["agents", "flows", "leaks", "compliance", "coverage", "audit"]),

@@ -32,6 +32,12 @@ test('a file is imported as written, and gets the overlays', async ({ page, serv
   expect(readFileSync(await saved.path(), 'utf8')).toContain('processors: [transform/pii]')
   await expect(page.getByText('not verified')).toBeVisible()
 
+  await button(page, 'Render a file').click()
+  await page.getByLabel('Report to').fill('wss://muster:4320/v1/opamp')
+  await page.getByLabel('Attributes to report').fill('k8s.cluster.name=prod-1')
+  const [reporting] = await Promise.all([page.waitForEvent('download'), submit(page, 'Render a file', CONFIG)])
+  expect(readFileSync(await reporting.path(), 'utf8')).toContain('k8s.cluster.name: prod-1')
+
   await page.goto('/families')
   await link(page, 'Import a file').click()
   await button(page, 'Read a file').click()
@@ -41,4 +47,18 @@ test('a file is imported as written, and gets the overlays', async ({ page, serv
   await expect(page.getByRole('alert')).toContainText('it has no collector config')
   await submit(page, 'Read a file', CONFIG)
   await expect(page.getByText('# Owned by payments.')).toBeVisible()
+})
+
+test('a family is activated before its first agent', async ({ page, server }) => {
+  const role = `{name: agent, selector: 'release = otel', config: ${JSON.stringify(CONFIG)}}`
+  await server.apply(
+    `{apiVersion: muster/v1, kind: Family, metadata: {name: otel}, spec: {precedence: 1, roles: [${role}]}}`,
+  )
+  const preview = await server.api(FamilyService).preview({ family: 'otel' })
+
+  await page.goto(`/previews/${preview.id}`)
+  await button(page, 'Start rollout').click()
+  await page.getByLabel('No agent matches yet').check()
+  await page.getByRole('dialog').getByRole('button', { name: 'Start rollout' }).click()
+  await expect.poll(async () => (await server.api(FamilyService).listFamilies({})).families[0]?.stable).toBe(1n)
 })

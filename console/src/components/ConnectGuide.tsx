@@ -154,7 +154,9 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
           value={endpoint}
           onChange={(event) => setEndpoint(event.target.value)}
         />
-        <TextField label="Collector version" value={version} onChange={(event) => setVersion(event.target.value)} />
+        {!inPods && (
+          <TextField label="Collector version" value={version} onChange={(event) => setVersion(event.target.value)} />
+        )}
       </div>
       {unreachable ? (
         <Notice tone="warn" title="Pods cannot reach a loopback address">
@@ -164,7 +166,10 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
         </Notice>
       ) : (
         <p className="muted">
-          <code>muster</code> is the program that runs this server. It writes these files offline, on any machine.
+          <code>muster</code> is the program that runs this server.{' '}
+          {inPods
+            ? 'If you only need masking, render the overlays into your manifests instead, on the page Overlays.'
+            : 'It writes these files offline, on any machine.'}
         </p>
       )}
       {steps.map(({ text, label, command }) => (

@@ -64,50 +64,22 @@ function onOneHost(connection: Connection): Step[] {
   ]
 }
 
-/** The steps that write muster.yaml for pods. */
-function forPods(connection: Connection, what: string, option: string): Step[] {
-  const tls = /^(wss|https):/.test(connection.endpoint)
-  const entries = [
-    ...(tls ? ['--from-file=ca.crt'] : []),
-    ...(connection.needsToken ? ['--from-literal=token="$MUSTER_AGENT_TOKEN"'] : []),
-  ]
-  const secret = {
-    text: `Create a Secret in the namespace of your collectors.${tls ? " ca.crt is the CA of Muster's certificate." : ''}`,
-    label: 'Secret command',
-    command: `kubectl -n otel create secret generic muster ${entries.join(' ')}`,
-  }
+/** `read` prints what `muster connect` needs to know of the installation. */
+function forPods({ endpoint }: Connection, what: string, read: string): Step[] {
   return [
-    ...(entries.length > 0 ? [secret] : []),
     {
-      text: `Write ${what}. With --report-only, Muster only watches the collectors.`,
-      label: 'config command',
-      command: generate(connection, [option, ...(tls ? ['--ca-file /etc/muster/ca.crt'] : [])], 'muster.yaml'),
+      text: `Write a family and ${what}, and run the commands that this prints. They create their own token, and roll the pods once.`,
+      label: 'connect command',
+      command: `${read} |\n    muster connect -f - --cluster prod-1 --endpoint ${shellQuote(endpoint)}`,
     },
   ]
 }
 
-function withOperator(connection: Connection): Step[] {
-  return [
-    ...forPods(connection, 'a patch for your OpenTelemetryCollector resource', '--for operator -f collector.yaml'),
-    {
-      text: 'Apply it, with Operator 0.153 or newer. Restart the pods that have a sidecar yourself.',
-      label: 'patch command',
-      command: 'kubectl -n otel patch -f collector.yaml --type merge --patch-file muster.yaml',
-    },
-  ]
-}
+const withOperator = (connection: Connection) =>
+  forPods(connection, 'a patch for your resource', 'kubectl get opentelemetrycollector otel -n otel -o yaml')
 
-function inKubernetes(connection: Connection): Step[] {
-  return [
-    ...forPods(connection, "values for upstream's chart", '--for helm -f values.yaml'),
-    {
-      text: 'Add them to your release. The pods restart, and keep their config.',
-      label: 'Helm command',
-      command:
-        'helm upgrade otel open-telemetry/opentelemetry-collector -n otel \\\n    -f values.yaml -f muster.yaml --wait',
-    },
-  ]
-}
+const inKubernetes = (connection: Connection) =>
+  forPods(connection, "values for your release of upstream's chart", 'helm status otel -n otel -o yaml')
 
 function fromPackage(connection: Connection): Step[] {
   const token = connection.needsToken ? 'MUSTER_AGENT_TOKEN="$MUSTER_AGENT_TOKEN" ' : ''

@@ -1,6 +1,6 @@
 id: kubernetes-logs
 title: Kubernetes pod logs
-description: Reads the logs of the pods on each node. The collector's pod must mount /var/log/pods.
+description: Reads the logs of the pods on each node. The collector's pod must mount /var/log/pods, as Muster's chart does with agent.podLogs.
 category: logs
 name: pods
 questions:

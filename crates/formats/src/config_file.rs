@@ -110,6 +110,15 @@ impl ConfigFile {
         document.get(&self.location.object).unwrap_or(document)
     }
 
+    /// The document that has [`Self::object`], and the path to it.
+    pub(crate) fn object_place(&self) -> (usize, &Path) {
+        (self.location.document, &self.location.object)
+    }
+
+    pub(crate) fn whole_text(&self) -> &str {
+        self.file.text()
+    }
+
     pub(crate) fn documents(&self) -> &[Value] {
         self.file.documents()
     }

@@ -1,6 +1,8 @@
 //! Builds a family manifest from config files, or from the config that an agent reports.
 
 mod file;
+mod record;
+pub mod reimport;
 mod telemetry;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +13,7 @@ use otelconfig::import::{Source, import};
 use otelconfig::model::PIPELINES;
 use otelconfig::sensitive::masks;
 use otelconfig::telemetry::{FILE, OWN_READER_ATTRIBUTE};
-use otelconfig::value::Value;
+use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
 use proto::api;
 
@@ -237,9 +239,23 @@ pub fn manifest(
     import: &Import,
     notes: &[String],
 ) -> String {
+    manifest_with(name, precedence, selector, import, notes, &Map::new())
+}
+
+/// As [`manifest`], with more `settings` in its `spec`.
+pub fn manifest_with(
+    name: &str,
+    precedence: i64,
+    selector: &str,
+    import: &Import,
+    notes: &[String],
+    settings: &Map,
+) -> String {
     let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
     let telemetry = import.telemetry.as_ref().map(telemetry::line);
     let telemetry = telemetry.unwrap_or_default();
+    let settings = settings.iter().map(|(key, it)| format!("\n  {key}: {it}"));
+    let settings = String::from_iter(settings);
     let local = if import.replaces_local {
         "\n      localConfig: replace"
     } else {
@@ -251,7 +267,7 @@ kind: Family
 metadata:
   name: {}
 spec:
-  precedence: {precedence}{telemetry}
+  precedence: {precedence}{telemetry}{settings}
   roles:
     - name: agent
       selector: {}{local}",

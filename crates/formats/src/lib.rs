@@ -4,6 +4,8 @@ pub mod backup;
 pub mod certificate;
 pub mod config_file;
 pub mod import;
+pub mod patch;
 pub mod recipe;
 pub mod render;
+pub mod reporting;
 pub mod yaml_file;

@@ -3,7 +3,7 @@
 //! Answers are put into the parsed template, never into its text, so they cannot change its structure.
 
 mod edit;
-mod family_file;
+pub(crate) mod family_file;
 mod insert;
 mod inventory;
 mod may_drop;

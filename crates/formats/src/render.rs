@@ -4,11 +4,12 @@ mod choice;
 mod composition;
 mod earlier;
 mod escape;
-mod image;
+pub mod image;
 mod limits;
+mod report;
 #[cfg(test)]
 pub(crate) mod tests;
-mod workloads;
+pub mod workloads;
 
 use std::collections::BTreeSet;
 
@@ -45,7 +46,7 @@ impl From<String> for Error {
     }
 }
 
-/// Renders the selected config, or else every config of the file.
+/// Renders the selected config, or else every config of the file whose image is known.
 pub fn render(
     request: &RenderOverlaysRequest,
     overlays: &Overlays,
@@ -53,6 +54,7 @@ pub fn render(
     overlays.check_named(request)?;
     let mut response = RenderOverlaysResponse {
         file: request.file.clone(),
+        reports: request.report.is_some() && !request.remove,
         ..Default::default()
     };
     response
@@ -65,6 +67,7 @@ pub fn render(
         );
     }
     let (is_alone, mut parts) = (selected.len() == 1, 0);
+    let mut unknown = Vec::new();
     for location in &selected {
         let file = ConfigFile::at(&response.file, location)?;
         let named = |text: &str| match is_alone {
@@ -72,7 +75,12 @@ pub fn render(
             false => format!("{}: {text}", location.name),
         };
         let noted = response.notes.len();
-        if file.is_fragment() && parts + 1 < selected.len() {
+        if let Some(why) = why_left_alone(&file, request, overlays) {
+            let name = &location.name;
+            unknown.push(format!(
+                "{name} is left unmasked, because {why}. To render it, pass --select {name}"
+            ));
+        } else if file.is_fragment() && parts + 1 < selected.len() {
             parts += 1;
             response
                 .notes
@@ -89,6 +97,12 @@ pub fn render(
             .iter_mut()
             .for_each(|it| *it = named(it));
     }
+
+    // A result without any masking must not pass for a rendered one.
+    if !unknown.is_empty() && unknown.len() + parts == selected.len() {
+        return Err(unknown.join("; ").into());
+    }
+    response.notes.extend(unknown);
     response
         .notes
         .extend(overlays.awaiting_rollout().filter(|_| !request.remove));
@@ -99,7 +113,37 @@ pub fn render(
     Ok(response)
 }
 
+/// An unknown image could fail to start, and a rendered config has no canary. `--select`, `--native` and an earlier
+/// rendering all say that the user knows the image.
+fn why_left_alone(
+    file: &ConfigFile,
+    request: &RenderOverlaysRequest,
+    overlays: &Overlays,
+) -> Option<String> {
+    let why = image::why_unknown(file, request.report.is_some())?;
+    let is_rendered = !Earlier::of(file, &overlays.stable).components().is_empty();
+    let is_chosen = !request.select.is_empty() || request.native || request.remove || is_rendered;
+    (!is_chosen).then_some(why)
+}
+
 fn render_one(
+    file: &ConfigFile,
+    location: &Location,
+    request: &RenderOverlaysRequest,
+    overlays: &Overlays,
+    response: &mut RenderOverlaysResponse,
+) -> Result<(), Error> {
+    if let Some(settings) = request.report.as_ref().filter(|_| !request.remove)
+        && let Some(text) = report::add(file, settings, &mut response.notes)?
+    {
+        (response.file, response.changed) = (text, true);
+        let file = ConfigFile::at(&response.file, location)?;
+        return write_overlays(&file, location, request, overlays, response);
+    }
+    write_overlays(file, location, request, overlays, response)
+}
+
+fn write_overlays(
     file: &ConfigFile,
     location: &Location,
     request: &RenderOverlaysRequest,
@@ -149,7 +193,7 @@ fn add_overlays(
     limits::check_used(file)?;
     let earlier = Earlier::of(file, &overlays.stable);
     let own = file.without(earlier.components());
-    let is_release = workloads::text(file.object(), &["kind"]) == "HelmRelease";
+    let is_release = crate::patch::text(file.object(), &["kind"]) == "HelmRelease";
     let has_escapes = own.to_string().contains("$${env:");
     let options = Options {
         counts: request.counts.or(earlier.options.counts),

@@ -11,6 +11,18 @@ const COUNTS: [string, string][] = [
   ['false', 'No, only mask'],
 ]
 
+/** From `KEY=VALUE` pairs, separated by commas or spaces. */
+function attributes(text: string): Record<string, string> {
+  const pairs = text.split(/[\s,]+/).filter(Boolean)
+  return Object.fromEntries(
+    pairs.map((pair) => {
+      const at = pair.indexOf('=')
+      if (at < 1) throw new Error(`Write the attribute ${pair} as KEY=VALUE.`)
+      return [pair.slice(0, at), pair.slice(at + 1)]
+    }),
+  )
+}
+
 export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }) {
   return (
     <Action
@@ -18,6 +30,9 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
       title="Render overlays into a file"
       description="For collectors that Argo CD or Flux configures. Commit the file that you get."
       run={async ({ value, file }) => {
+        const endpoint = value('reportTo').trim()
+        const report = { endpoint, privateCa: value('privateCa') !== '', attributes: attributes(value('attributes')) }
+
         const rendered = await call(rpc.renderOverlays, {
           file: await configText(file('file')),
           select: value('select'),
@@ -29,6 +44,7 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
           flux: value('flux') !== '',
           prune: value('prune') !== '',
           remove: value('remove') !== '',
+          report: endpoint ? report : undefined,
         })
         onNotes(rendered.notes)
         if (!rendered.changed) return 'The file is up to date.'
@@ -38,6 +54,14 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
     >
       <ConfigFileFields hint="The output of Helm or Kustomize, other manifests, a collector config or Helm values." />
       <TextField label="More overlays" name="overlays" hint="Those that select only some families or roles." />
+      <TextField
+        label="Report to"
+        name="reportTo"
+        placeholder="wss://muster.muster.svc:4320/v1/opamp"
+        hint="Adds the report-only settings, for proof. Pods read the key token of the Secret muster."
+      />
+      <Checkbox label="Pods verify that URL with the key ca.crt of the Secret" name="privateCa" />
+      <TextField label="Attributes to report" name="attributes" placeholder="k8s.cluster.name=prod-1" />
       <Select label="Count matches" name="counts" options={COUNTS} />
       <Checkbox label="The collector has Muster's processor" name="native" />
       <Checkbox label="Flux substitutes variables in the result" name="flux" />

@@ -14,6 +14,7 @@ use crate::render::text::clean;
 use crate::render::{applied, families as render, family};
 
 mod import;
+pub mod reimport;
 
 const DELETE_EXAMPLES: &str = "\
 The family's agents keep running their current config until another family claims them. Its pins are
@@ -53,6 +54,8 @@ pub enum Command {
     List(WatchOption),
     /// Print a family manifest for the config that an agent runs
     Import(import::ImportArgs),
+    /// Bring the changes of a chart or an Operator resource into the family that was imported from it
+    Reimport(reimport::ReimportArgs),
     /// Print a revision as a manifest that `muster apply` accepts
     #[command(
         after_help = "Examples:\n  muster families export pii-redaction > family.yaml\n  muster families export pii-redaction --revision 3"
@@ -122,6 +125,7 @@ pub enum Command {
 pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), Failure> {
     match command {
         Command::Import(args) => import::run(args, client, out).await,
+        Command::Reimport(args) => reimport::of_stored(args, client, out).await,
         Command::Export { family, revision } => {
             export::one(Kind::Family.named(family), revision, client, out).await
         }

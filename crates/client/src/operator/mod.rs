@@ -215,6 +215,8 @@ pub enum Operator {
         after_help = "Examples:\n  muster certs init --cluster prod --dir ./authority\n  muster certs issue --cluster prod --dir ./authority --node 1 --out ./node-1"
     )]
     Certs(certs::Command),
+    /// Write the family and the values or patch that make a running Helm release or Operator resource managed
+    Connect(Box<supervisor::connect::ConnectArgs>),
     /// Print a Supervisor config, Helm values or a script that connects a collector
     SupervisorConfig(Box<supervisor::ConfigArgs>),
 }
@@ -247,6 +249,7 @@ async fn dispatch(
     let connect = || Client::connect(connection);
     match command {
         SupervisorConfig(args) => supervisor_config(&args, out),
+        Connect(args) => supervisor::connect::run(*args, connection, out).await,
         Context(command) => context::run(command, connection, out),
         Login => login::login(connection, out).await,
         Logout => login::logout(connection).await,
@@ -270,6 +273,9 @@ async fn dispatch(
         }
         Edit(args) => edit::run(args, &connect().await?, out).await,
         Export(args) => export::run(args, &connect().await?, out).await,
+        Families(families::Command::Reimport(args)) if args.file.is_some() => {
+            families::reimport::of_file(&args, out)
+        }
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,

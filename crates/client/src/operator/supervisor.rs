@@ -4,6 +4,8 @@
 //! to 0.160, ignored in 0.161 and 0.162, and fatal from 0.163.
 
 mod adoption;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,13 +14,14 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
+use formats::reporting::{Reporting, metrics_endpoint};
 use proto::telemetry::{
     AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE, READY_ATTRIBUTE,
 };
 
 use crate::exit::Failure;
 
-pub use adoption::{ConfigArgs, printed};
+pub use adoption::{ConfigArgs, connect, printed};
 
 /// Last version that needs `reports_remote_config`.
 const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
@@ -38,6 +41,7 @@ const ALLOW_NO_PIPELINES: &str = "--feature-gates=service.AllowNoPipelines";
 /// An older collector refuses to start with `ALLOW_NO_PIPELINES`.
 const FIRST_WITHOUT_PIPELINES: (u64, u64) = (0, 122);
 
+const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const EXECUTABLE: &str = "/usr/local/bin/otelcol-contrib";
 const STORAGE: &str = "/var/lib/otelcol/supervisor";
 
@@ -93,6 +97,9 @@ pub struct SupervisorArgs {
     /// Run no local pipeline, so that a new collector exports nothing until Muster has configured it
     #[arg(long)]
     pub safe_start: bool,
+    /// With `safe_start`: local settings that keep a pod from being ready until a delivered config replaces them.
+    #[arg(skip)]
+    pub until_configured: Option<String>,
     /// Extra argument for the collector (repeatable)
     #[arg(long, value_name = "ARG", allow_hyphen_values = true)]
     pub collector_arg: Vec<String>,
@@ -108,6 +115,45 @@ pub struct SupervisorArgs {
 }
 
 impl SupervisorArgs {
+    /// With the defaults of the command line.
+    fn new(release: Release, endpoint: String) -> Self {
+        SupervisorArgs {
+            release,
+            collector_version: None,
+            endpoint,
+            executable: None,
+            storage: STORAGE.to_owned(),
+            token_env: None,
+            ca_file: None,
+            client_cert: None,
+            client_key: None,
+            credential: None,
+            is_adopted: false,
+            attribute: vec![],
+            config_file: vec![],
+            safe_start: false,
+            until_configured: None,
+            collector_arg: vec![],
+            apply_timeout: APPLY_TIMEOUT,
+            validate_config: false,
+            no_automatic_rollback: false,
+        }
+    }
+
+    /// The same connection, for a collector without a Supervisor.
+    fn reporting(&self) -> Reporting {
+        let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
+        Reporting {
+            endpoint: self.endpoint.clone(),
+            token_env: self.token_env.clone(),
+            ca_file: path(&self.ca_file),
+            cert_file: path(&self.client_cert),
+            key_file: path(&self.client_key),
+            attributes: self.attribute.clone(),
+            release: Some((self.release.major, self.release.minor)),
+        }
+    }
+
     fn executable(&self) -> &str {
         self.executable.as_deref().unwrap_or(EXECUTABLE)
     }
@@ -115,7 +161,11 @@ impl SupervisorArgs {
     /// In the order in which the Supervisor merges them. The delivered config follows.
     fn local_files(&self) -> Vec<String> {
         let mut files = self.config_file.clone();
-        files.extend(self.safe_start.then(|| CLEAR_PIPELINES.to_owned()));
+        if self.safe_start {
+            let settings = self.until_configured.iter();
+            files.extend(settings.map(|it| format!("env:MUSTER_SAFE_START:-{it}")));
+            files.push(CLEAR_PIPELINES.to_owned());
+        }
         files
     }
 
@@ -316,23 +366,6 @@ fn agent(args: &SupervisorArgs) -> String {
     text
 }
 
-/// Derives the OTLP metrics URL from the OpAMP URL. `None` if that has no scheme, such as `${env:OPAMP_URL}`.
-fn metrics_endpoint(opamp: &str) -> Option<String> {
-    let (scheme, rest) = opamp.split_once("://")?;
-    let scheme = match scheme.to_ascii_lowercase().as_str() {
-        "http" | "ws" => "http",
-        "https" | "wss" => "https",
-        _ => return None,
-    };
-    let rest = rest.split(['?', '#']).next()?.trim_end_matches('/');
-    let (authority, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-    // Credentials in the URL would show in the effective config.
-    let host = authority.rsplit('@').next()?;
-    // A proxy may serve Muster below a prefix.
-    let prefix = path.strip_suffix("/v1/opamp").unwrap_or_default();
-    Some(format!("{scheme}://{host}{prefix}/v1/metrics"))
-}
-
 fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
     let variables = [
         (ENDPOINT_VARIABLE, Some(endpoint.to_owned())),
@@ -388,7 +421,7 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-fn attribute(text: &str) -> Result<(String, String), &'static str> {
+pub(super) fn attribute(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').filter(|(key, _)| !key.is_empty());
     let (key, value) = pair.ok_or("expected KEY=VALUE, such as role=gateway")?;
     Ok((key.to_owned(), value.to_owned()))
@@ -410,131 +443,5 @@ fn variable(name: &str) -> Result<String, String> {
             "expected an environment variable name (letters, digits and _), not the token itself"
                 .to_owned(),
         )
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::Value;
-
-    use super::*;
-
-    fn args(release: &str) -> SupervisorArgs {
-        SupervisorArgs {
-            release: release.parse().unwrap(),
-            collector_version: None,
-            endpoint: "wss://muster:4320/v1/opamp".into(),
-            executable: Some("/opt/otel col".into()),
-            storage: "/var/lib/s".into(),
-            token_env: Some("TOKEN".into()),
-            ca_file: Some("/etc/ca.pem".into()),
-            client_cert: None,
-            client_key: None,
-            credential: None,
-            is_adopted: false,
-            attribute: vec![],
-            config_file: vec![],
-            safe_start: false,
-            collector_arg: vec![],
-            apply_timeout: Duration::from_secs(30),
-            validate_config: false,
-            no_automatic_rollback: false,
-        }
-    }
-
-    fn parsed(release: &str) -> Value {
-        serde_saphyr::from_str(&config(&args(release))).unwrap()
-    }
-
-    #[test]
-    fn a_collector_without_a_local_config_gets_the_gate_for_no_pipelines_if_it_has_it() {
-        assert_eq!(parsed("0.122")["agent"]["args"][0], ALLOW_NO_PIPELINES);
-        let (mut old, mut local) = (args("0.158"), args("0.158"));
-        old.collector_version = "0.121".parse().ok();
-        local.config_file.push("a.yaml".into());
-        for without in [args("0.121"), old, local] {
-            assert!(without.arguments().is_empty());
-        }
-    }
-
-    #[test]
-    fn automatic_rollback_is_enabled_where_supported() {
-        for (release, expected) in [("0.149", false), ("0.157", true), ("0.165.1", true)] {
-            let agent = &parsed(release)["agent"];
-            let rolls_back = agent.get("automatic_config_rollback") == Some(&Value::from(true));
-            assert_eq!(rolls_back, expected, "{release}");
-            assert_eq!(
-                agent.get("collector_crash_log_snippet_kib").is_some(),
-                expected,
-                "{release}"
-            );
-        }
-    }
-
-    #[test]
-    fn status_key_is_set_only_for_versions_that_need_it() {
-        for (release, expected) in [
-            ("0.158", true),
-            ("0.160", true),
-            ("0.161", false),
-            ("0.162.0", false),
-            ("0.163", false),
-            ("v0.165.1", false),
-        ] {
-            let capabilities = &parsed(release)["capabilities"];
-            assert_eq!(
-                capabilities.get("reports_remote_config").is_some(),
-                expected,
-                "{release}"
-            );
-            assert_eq!(capabilities["accepts_remote_config"], true, "{release}");
-        }
-    }
-
-    #[test]
-    fn fatal_keys_of_any_version_are_never_set() {
-        for release in ["0.158", "0.160", "0.161", "0.163", "0.165"] {
-            let capabilities = &parsed(release)["capabilities"];
-            assert!(capabilities.get("accepts_packages").is_none());
-            assert!(capabilities.get("reports_package_statuses").is_none());
-        }
-    }
-
-    #[test]
-    fn options_map_to_the_supervisors_keys() {
-        let config = parsed("0.165");
-        assert_eq!(config["server"]["endpoint"], "wss://muster:4320/v1/opamp");
-        assert_eq!(
-            config["server"]["headers"]["Authorization"][0],
-            "Bearer ${env:TOKEN}"
-        );
-        assert_eq!(config["server"]["tls"]["ca_file"], "/etc/ca.pem");
-        assert_eq!(config["agent"]["executable"], "/opt/otel col");
-        assert_eq!(config["storage"]["directory"], "/var/lib/s");
-    }
-
-    #[test]
-    fn the_collector_gets_the_endpoint_token_and_ca_for_its_own_metrics() {
-        let env = &parsed("0.165")["agent"]["env"];
-        assert_eq!(env["MUSTER_STORAGE_DIR"], "/var/lib/s");
-        assert_eq!(env[ENDPOINT_VARIABLE], "https://muster:4320/v1/metrics");
-        assert_eq!(env[AUTHORIZATION_VARIABLE], "Bearer ${env:TOKEN}");
-        assert_eq!(env[CA_FILE_VARIABLE], "/etc/ca.pem");
-        for (opamp, metrics) in [
-            (
-                "ws://[::1]:1/muster/v1/opamp/?a=b",
-                Some("http://[::1]:1/muster/v1/metrics"),
-            ),
-            ("https://user:secret@host", Some("https://host/v1/metrics")),
-            ("${env:OPAMP_URL}", None),
-        ] {
-            assert_eq!(metrics_endpoint(opamp).as_deref(), metrics);
-        }
-    }
-
-    #[test]
-    fn token_in_place_of_a_variable_is_refused() {
-        assert!(variable("MUSTER_TOKEN").is_ok());
-        assert!(variable("mst_abc-def").is_err());
     }
 }

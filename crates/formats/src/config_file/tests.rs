@@ -90,7 +90,11 @@ fn imported(file: &str, select: &str) -> Result<String, String> {
     let import = from_files(&[file.to_owned()], select, &[], 0)?;
     let family = proto::yaml::parse(&manifest("a", 1, "*", &import, &[])).unwrap();
     let path = Path::of(["spec", "roles"]).index(0).key("config");
-    Ok(family.get(&path).unwrap().as_str().unwrap().to_owned())
+    let text = family.get(&path).unwrap().as_str().unwrap();
+
+    // The digests for `families reimport` come first.
+    let (_, last_digests) = text.rsplit_once("# imported:").unwrap();
+    Ok(last_digests.split_once('\n').unwrap().1.to_owned())
 }
 
 #[test]

@@ -9,6 +9,7 @@ use otelconfig::value::Value;
 use primitives::wording::plural;
 use proto::api;
 
+use super::record::Record;
 use super::{replace_local_files, source, telemetry};
 use crate::config_file::{ConfigFile, Form};
 
@@ -47,6 +48,8 @@ pub fn from_files(
                 .to_owned(),
         );
     }
+    import.files[0] = Record::of(&import.config).written_into(&import.files[0]);
+
     let secrets = otelconfig::redact::literal_secrets(&import.config).into_iter();
     import.warnings.extend(secrets.map(|path| {
         format!("{path} looks like a literal secret: use a reference such as ${{env:NAME}}")

@@ -9,7 +9,7 @@ use proto::api::Manifest;
 
 use crate::yaml_file::YamlFile;
 
-pub(super) struct FamilyFile<'m> {
+pub(crate) struct FamilyFile<'m> {
     original: &'m Manifest,
     yaml: YamlFile,
     is_edited: bool,
@@ -213,6 +213,20 @@ impl<'m> FamilyFile<'m> {
             Some((place, file, _)) => self.write(place, emptied(&file, keys, &list(ids))?.text()),
             None => self.set_in_config(owner, keys, &list(ids)),
         }
+    }
+
+    /// The text of the first file of a role's or an add-on's config.
+    pub fn first_text(&self, owner: &Path) -> Result<&str, String> {
+        self.read(&self.first_place(owner)?)
+    }
+
+    pub fn set_first_text(&mut self, owner: &Path, text: &str) -> Result<(), String> {
+        self.write(self.first_place(owner)?, text)
+    }
+
+    fn first_place(&self, owner: &Path) -> Result<Place, String> {
+        let first = self.places(owner).into_iter().next();
+        first.ok_or_else(|| format!("{owner} has no config"))
     }
 
     /// The files of a config in merge order, each with its content.

@@ -1,6 +1,7 @@
 mod following;
 mod properties;
 mod removal;
+mod starter;
 
 use manifest::FamilySpec;
 use otelconfig::value::Path;

@@ -86,7 +86,7 @@ fn why_unverified(config: &Value, counts: Option<bool>) -> Option<&'static str> 
     match counts {
         Some(false) => Some("the config counts no matches"),
         None if !reports(config) => Some(
-            "the config does not report to Muster, so it counts no matches. If another file has the report-only settings, pass --counts",
+            "the config does not report to Muster, so it counts no matches. Pass --report-to, or --counts if another file has the report-only settings",
         ),
         _ => None,
     }

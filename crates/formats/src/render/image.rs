@@ -3,14 +3,59 @@
 use otelconfig::overlay::Overlay;
 use primitives::selector::Version;
 
-use super::workloads::{self, text};
+use super::workloads;
 use crate::config_file::{ConfigFile, Form};
+use crate::patch::text;
 
 /// In the names of the images whose tag is the collector's version, also behind a mirror.
 const UPSTREAM: [&str; 2] = [
     "/otel/opentelemetry-collector",
     "/opentelemetry-collector-releases/",
 ];
+
+/// The images that have the `opamp` extension, and all that counting needs.
+const REPORTING: [&str; 4] = [
+    "opentelemetry-collector-contrib",
+    "opentelemetry-collector-k8s",
+    "otelcol-muster",
+    "muster-collector",
+];
+
+/// The last part of an image's name, which a mirror keeps.
+pub fn base_name(image: &str) -> &str {
+    let last = image.rsplit('/').next().unwrap_or_default();
+    last.split([':', '@']).next().unwrap_or_default()
+}
+
+/// Why the config's image may be unable to run the result. Other programs, such as Jaeger, have configs of the same form.
+pub(super) fn why_unknown(file: &ConfigFile, must_report: bool) -> Option<String> {
+    let is_collector = |name: &str| {
+        let is_of_otel = name.contains("otel") || name.contains("opentelemetry");
+        name.contains("otelcol") || is_of_otel && name.contains("collector")
+    };
+
+    for image in images(file) {
+        match base_name(&image) {
+            name if REPORTING.contains(&name) => {}
+            "" if must_report => {
+                return Some(
+                    "it names no image, and the default may lack the opamp extension".to_owned(),
+                );
+            }
+            "" => {}
+            _ if must_report => {
+                return Some(format!("the image {image} may lack the opamp extension"));
+            }
+            name if is_collector(name) => {}
+            _ => {
+                return Some(format!(
+                    "the image {image} may lack the processors that overlays need"
+                ));
+            }
+        }
+    }
+    None
+}
 
 /// Refuses an image of upstream that is too old. Another image can have its own versions, so it gets a note.
 pub(super) fn check(file: &ConfigFile, overlay: &Overlay) -> Result<Option<String>, String> {
@@ -46,12 +91,15 @@ pub(super) fn check(file: &ConfigFile, overlay: &Overlay) -> Result<Option<Strin
     })
 }
 
-fn images(file: &ConfigFile) -> Vec<String> {
+pub(super) fn images(file: &ConfigFile) -> Vec<String> {
     let beside = file.siblings();
     match (file.form(), text(beside, &["image"])) {
         (Form::Plain | Form::ConfigMap, _) => {
-            let all = workloads::of(file).into_iter().flat_map(|it| it.images);
-            all.map(str::to_owned).collect()
+            let all = workloads::of(file);
+            all.iter()
+                .flat_map(|it| it.images())
+                .map(str::to_owned)
+                .collect()
         }
         // The chart ignores the tag then.
         _ if !text(beside, &["image", "digest"]).is_empty() => vec![],
@@ -64,8 +112,8 @@ fn images(file: &ConfigFile) -> Vec<String> {
     }
 }
 
-/// A tag's suffix, as in `0.156.0-amd64`, is no pre-release.
-fn version(image: &str) -> Option<Version> {
+/// The version in an image's tag. A suffix, as in `0.156.0-amd64`, is no pre-release.
+pub fn version(image: &str) -> Option<Version> {
     let (_, tag) = image.split('@').next()?.rsplit_once(':')?;
     Version::parse(tag.split('-').next().filter(|it| it.contains('.'))?)
 }

@@ -3,6 +3,7 @@
 mod files;
 mod judged;
 mod options;
+mod report;
 mod tools;
 
 use otelconfig::overlay::Overlay;
@@ -58,6 +59,13 @@ pub(crate) fn run(
             ("--remove", _) => request.remove = true,
             ("--prune", _) => request.prune = true,
             ("--flux", _) => request.flux = true,
+            ("--report-to", endpoint) => {
+                request.report = Some(proto::api::ReportSettings {
+                    endpoint: endpoint.into(),
+                    private_ca: true,
+                    attributes: [("k8s.cluster.name".into(), "prod".into())].into(),
+                });
+            }
             _ => unreachable!("{flag}"),
         }
     }

@@ -4,6 +4,7 @@ use otelconfig::value::{Map, Path, Value};
 use primitives::digest::Digest;
 
 use crate::config_file::{ConfigFile, Form};
+use crate::patch::{list, text};
 use crate::yaml_file::YamlFile;
 
 /// A chart's checksum and Kustomize's name suffix are computed before rendering, so they would restart no pod.
@@ -11,25 +12,36 @@ const CHECKSUM: &str = "checksum/muster-overlays";
 /// For one config. Each is an edit of the whole file.
 const WORKLOADS_MAX: usize = 8;
 
-pub(super) struct Workload<'f> {
-    document: usize,
+/// A DaemonSet, Deployment or StatefulSet.
+pub struct Workload<'f> {
+    pub(super) document: usize,
+    pub object: &'f Value,
+    /// The spec of its pod template.
+    pub pod: &'f Value,
+    /// Those that mount the config, each with its index.
+    pub containers: Vec<(usize, &'f Value)>,
+}
+
+impl<'f> Workload<'f> {
     /// Of the containers that mount the config.
-    pub images: Vec<&'f str>,
+    pub fn images(&self) -> impl Iterator<Item = &'f str> + '_ {
+        self.containers.iter().map(|(_, it)| text(it, &["image"]))
+    }
+
+    /// Whether its pods have a host path, a host port or the host's network. No Pod Security Standard that forbids a host
+    /// path allows the other two.
+    pub fn uses_host(&self) -> bool {
+        let has_host_port = |container| {
+            list(container, &["ports"])
+                .any(|it| matches!(it.at(&["hostPort"]), Some(Value::Int(1..))))
+        };
+        self.pod.at(&["hostNetwork"]) == Some(&Value::Bool(true))
+            || list(self.pod, &["volumes"]).any(|it| it.at(&["hostPath"]).is_some())
+            || list(self.pod, &["containers"]).any(has_host_port)
+    }
 }
 
-pub(super) fn text<'v>(value: &'v Value, keys: &[&str]) -> &'v str {
-    value.at(keys).and_then(Value::as_str).unwrap_or_default()
-}
-
-fn list<'v>(value: &'v Value, keys: &[&str]) -> std::slice::Iter<'v, Value> {
-    value
-        .at(keys)
-        .and_then(Value::as_list)
-        .unwrap_or_default()
-        .iter()
-}
-
-pub(super) fn of(file: &ConfigFile) -> Vec<Workload<'_>> {
+pub fn of(file: &ConfigFile) -> Vec<Workload<'_>> {
     let name = text(file.object(), &["metadata", "name"]);
     if file.form() != Form::ConfigMap || name.is_empty() {
         return vec![];
@@ -46,18 +58,35 @@ pub(super) fn of(file: &ConfigFile) -> Vec<Workload<'_>> {
             .filter(|_| is_workload)?;
         let volume = list(pod, &["volumes"])
             .find(|it| has_config(it) || list(it, &["projected", "sources"]).any(has_config))?;
-        let mounts = |it: &&Value| {
+        let mounts = |(_, it): &(usize, &Value)| {
             list(it, &["volumeMounts"]).any(|it| it.at(&["name"]) == volume.at(&["name"]))
         };
-        let images = list(pod, &["containers"])
-            .filter(mounts)
-            .map(|it| text(it, &["image"]));
+        let containers = list(pod, &["containers"]).enumerate().filter(mounts);
         Some(Workload {
             document,
-            images: images.collect(),
+            object,
+            pod,
+            containers: containers.collect(),
         })
     });
     found.collect()
+}
+
+/// The attribute that names the config's workload, such as `k8s.daemonset.name`. `None` unless it has exactly one.
+pub fn attribute(file: &ConfigFile) -> Option<(String, String)> {
+    let (kind, name) = match (file.form(), &of(file)[..]) {
+        (Form::Operator, _) => {
+            let mode = Some(text(file.object(), &["spec", "mode"])).filter(|it| !it.is_empty());
+            let name = text(file.object(), &["metadata", "name"]);
+            (mode.unwrap_or("deployment"), format!("{name}-collector"))
+        }
+        (_, [only]) => {
+            let name = text(only.object, &["metadata", "name"]);
+            (text(only.object, &["kind"]), name.to_owned())
+        }
+        _ => return None,
+    };
+    Some((format!("k8s.{}.name", kind.to_ascii_lowercase()), name))
 }
 
 /// Changes the pod templates in `edited`, which is `file` with a new config, so that their pods restart. `rendered` is that

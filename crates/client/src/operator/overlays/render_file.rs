@@ -7,16 +7,20 @@ use proto::api;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Client, Overlays};
 use crate::operator::files::{self, Replacement};
+use crate::operator::supervisor::attribute;
 use crate::output::{Output, notice};
 use crate::render::text::clean;
 
 const HELP: &str = "\
 For collectors that Helm, Argo CD, Flux or another tool configures. Render the output of Helm or
 Kustomize, because a values file does not show every pipeline. A rendered file remembers its options.
-The file is sent to the server, which stores nothing.
+The file is sent to the server, which stores nothing. A config whose image Muster does not know is
+left alone, unless you select it.
 
 Examples:
   helm template otel ./chart -f values.yaml | muster overlays render -f - > otel.yaml
+  helm template otel ./chart -f values.yaml | muster overlays render -f - \\
+    --report-to wss://muster.muster.svc:4320/v1/opamp --private-ca --attribute k8s.cluster.name=prod-1
   kustomize build prod | muster overlays render -f - --check
   muster overlays render -f configmap.yaml --write";
 
@@ -26,12 +30,21 @@ pub struct RenderArgs {
     /// Kubernetes manifests, a collector config or Helm values; - for stdin
     #[arg(long, short = 'f', value_name = "FILE")]
     file: PathBuf,
-    /// Name or key of the one config to render [default: all]
+    /// Name or key of the one config to render [default: all whose image is known]
     #[arg(long, value_name = "NAME")]
     select: Option<String>,
     /// Also add this overlay, which selects only some families or roles (repeatable)
     #[arg(long, value_name = "NAME")]
     overlay: Vec<String>,
+    /// Also add the report-only settings, for proof: Muster's OpAMP URL. Pods read the key token of the Secret muster
+    #[arg(long, value_name = "URL")]
+    report_to: Option<String>,
+    /// With --report-to: pods verify the URL with the key ca.crt of that Secret
+    #[arg(long, requires = "report_to")]
+    private_ca: bool,
+    /// With --report-to: attribute that the collectors report (repeatable)
+    #[arg(long, value_name = "KEY=VALUE", requires = "report_to", value_parser = attribute)]
+    attribute: Vec<(String, String)>,
     /// Count matches, for proof [default: as before, or if the config reports to Muster]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     counts: Option<bool>,
@@ -45,7 +58,7 @@ pub struct RenderArgs {
     #[arg(long)]
     prune: bool,
     /// Take an earlier rendering out, and add nothing
-    #[arg(long, conflicts_with_all = ["overlay", "counts", "native", "flux", "prune"])]
+    #[arg(long, conflicts_with_all = ["overlay", "counts", "native", "flux", "prune", "report_to"])]
     remove: bool,
     /// Print no file, and exit with 9 if rendering would change it
     #[arg(long, conflicts_with = "write")]
@@ -70,6 +83,11 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
         // A check writes nothing, and reports such a file as out of date.
         prune: args.prune || args.check,
         flux: args.flux,
+        report: args.report_to.map(|endpoint| api::ReportSettings {
+            endpoint,
+            private_ca: args.private_ca,
+            attributes: args.attribute.into_iter().collect(),
+        }),
     };
     let response = client
         .call(
@@ -78,6 +96,12 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
             &request,
         )
         .await?;
+    if request.report.is_some() && !response.reports {
+        return Err(
+            Failure::new(Code::Conflict, "the server is too old for --report-to")
+                .hint("upgrade it to 0.6.0, or add the settings with `muster supervisor-config`"),
+        );
+    }
     if args.write && response.changed {
         // Through a symbolic link, so that the link stays.
         let path = args.file.canonicalize()?;

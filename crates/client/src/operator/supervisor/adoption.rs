@@ -1,12 +1,14 @@
 //! `supervisor-config --for`: connects the collectors that a chart, the Operator or a package has installed.
 
 mod builder;
+pub mod connect;
 mod extension;
 mod helm;
 mod operator;
-mod patch;
 mod pod;
+mod readiness;
 mod scripts;
+mod state;
 #[cfg(test)]
 mod tests;
 mod upgrades;
@@ -15,12 +17,12 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 use formats::config_file::ConfigFile;
+use formats::reporting::pod::check_endpoint;
 use formats::yaml_file::YamlFile;
 use otelconfig::value::Value;
 
 use super::{STORAGE, SupervisorArgs, config};
 use crate::exit::{Code, Failure};
-use crate::operator::address::is_loopback;
 use crate::operator::files::read_text;
 use crate::render::text::clean;
 
@@ -50,6 +52,9 @@ pub struct ConfigArgs {
     /// With --for helm or operator: image that has the Supervisor and cp [default: upstream's]
     #[arg(long, value_name = "IMAGE", requires = "target")]
     supervisor_image: Option<String>,
+    /// With --for helm or operator: where a pod keeps its UID, config and queues [default: a host path or claim, if it has one]
+    #[arg(long, value_name = "PLACE", requires = "target", conflicts_with_all = ["report_only", "storage"])]
+    state: Option<state::State>,
     /// With --for systemd or windows: the collector's service
     #[arg(long, value_name = "NAME", default_value = SERVICE, value_parser = service)]
     service: String,
@@ -73,10 +78,6 @@ enum Target {
     Systemd,
     /// A PowerShell script for a Windows service
     Windows,
-}
-
-fn is_local(endpoint: &str) -> bool {
-    endpoint.parse().is_ok_and(|uri| is_loopback(&uri))
 }
 
 fn service(name: &str) -> Result<String, &'static str> {
@@ -105,11 +106,13 @@ pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
         return Err(Failure::usage("--safe-start needs a Supervisor")
             .hint("mask the config of a report-only collector with `muster overlays render`"));
     }
+    if matches!(target, Helm | Operator) {
+        check_endpoint(&supervisor.endpoint).map_err(Failure::usage)?;
+    } else if args.state.is_some() {
+        return Err(Failure::usage("--state needs --for helm or operator")
+            .hint("on a host, choose the directory with --storage"));
+    }
     match target {
-        Helm | Operator if is_local(&supervisor.endpoint) => Err(Failure::usage(
-            "a pod cannot reach Muster on a loopback address",
-        )
-        .hint("pass --endpoint, such as wss://muster.muster.svc:4320/v1/opamp")),
         Systemd | Windows if args.report_only => {
             Err(Failure::usage("--report-only needs --for helm or operator")
                 .hint("on a host, add what `--for extension` prints to the collector's config"))
@@ -145,6 +148,14 @@ pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
 }
 
 impl ConfigArgs {
+    fn pod_options(&self) -> pod::Options {
+        pod::Options {
+            supervisor: self.supervisor.clone(),
+            supervisor_image: self.supervisor_image.clone(),
+            state: self.state,
+        }
+    }
+
     fn read<T>(&self, parse: impl FnOnce(&str) -> Result<T, String>) -> Result<Option<T>, Failure> {
         let Some(path) = &self.file else {
             return Ok(None);

@@ -54,7 +54,7 @@ fn removal_restores_the_exact_text() {
             CONFIG_MAP.trim_end().replace('\n', "\n  ")
         ),
         VALUES.replace("[memory_limiter, batch]", "[]"),
-        deployment("ours"),
+        deployment("our-otelcol"),
         FLUX.to_owned(),
         ARGO.to_owned(),
         sources(),
@@ -131,10 +131,10 @@ fn an_image_that_is_too_old_is_refused_if_it_is_upstreams() {
             ),
         );
     }
-    for file in files("ours", "0.128.0") {
+    for file in files("our-otelcol", "0.128.0") {
         assert_has(
             &ok(&file, &email, "").notes.concat(),
-            "0.156.0 or newer, and the image is ours:0.128.0",
+            "0.156.0 or newer, and the image is our-otelcol:0.128.0",
         );
     }
     let native = overlay("sensitive: {action: mask, native: ['*'], patterns: [email]}");

@@ -1,66 +1,103 @@
 //! Values for upstream's `opentelemetry-collector` chart.
 
+use formats::patch::{self, text};
+use formats::reporting::pod::Additions;
 use otelconfig::merge;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
-use super::patch::{self, text};
-use super::pod::{self, Additions, CONFIG_ARGUMENT, Collector, SUPERVISOR};
+use super::pod::{self, CONFIG_ARGUMENT, Collector, Options, SUPERVISOR, Supervised};
+use super::readiness::{self, HEALTH_CHECK, HEALTH_PORT};
+use super::state::{self, Mode, Workload};
 use super::{ConfigArgs, extension};
 use crate::exit::Failure;
 
 const HEAD: &str = "# Values for the opentelemetry-collector chart. Pass them after your own. Helm replaces lists, so";
 
+/// The chart expands this, so that values which are used for another release get another host path.
+const WORKLOAD_ID: &str = "{{ .Release.Namespace }}/{{ .Release.Name }}-{{ .Chart.Name }}";
+
 /// `own` is null if the user's values are unknown.
 pub(super) fn values(args: &ConfigArgs, own: &Value) -> Result<String, Failure> {
-    let is_set = |key| {
-        own.at(&[key])
-            .and_then(Value::as_map)
-            .is_some_and(|it| !it.is_empty())
-    };
-    let key = if is_set("alternateConfig") {
-        "alternateConfig"
-    } else {
-        "config"
-    };
-    let config = own.at(&[key]).unwrap_or(&Value::Null);
-    let mut comment = match own.is_null() {
-        true => format!("{HEAD}\n# print them with -f values.yaml if yours set any list below."),
-        false => format!("{HEAD}\n# they repeat your entries: print them again when yours change."),
-    };
-    if args.report_only {
-        let mut values = lists(own, &pod::report_only(&args.supervisor)?);
-        let config = if key == "config" {
-            with_defaults(config)
-        } else {
-            config.clone()
-        };
-        values.insert(
-            key.to_owned(),
-            Value::Map(extension::settings(
-                &pod::with_attributes(&args.supervisor),
-                &config,
-            )?),
-        );
-        comment += if own.is_null() {
-            extension::OTHER_FORM
-        } else {
-            ""
-        };
-        return Ok(patch::printed(&comment, values));
+    if !args.report_only {
+        let supervised = supervised(&args.pod_options(), own, &collector(own)?)?;
+        return Ok(patch::printed(&comment(own), supervised.noted()));
     }
-    let mut values = lists(own, &pod::supervised(args, &collector(own, config)?)?);
-    // The chart's own --config comes first, and the last one counts.
-    values.insert(
-        "command".to_owned(),
-        patch::value(&json!({"name": &SUPERVISOR[1..], "extraArgs": [CONFIG_ARGUMENT]})),
-    );
-    if !is_set("startupProbe") && own.at(&["livenessProbe", "httpGet"]).is_none() {
-        // The collector starts a few seconds later than by itself.
-        let probe = json!({"httpGet": {"path": "/", "port": 13133}, "periodSeconds": 2, "failureThreshold": 60});
-        values.insert("startupProbe".to_owned(), patch::value(&probe));
+
+    let key = config_key(own);
+    let config = own.at(&[key]).unwrap_or(&Value::Null);
+    let config = match key {
+        "config" => with_defaults(config),
+        _ => config.clone(),
+    };
+    let (additions, settings) = pod::report_only(&args.supervisor, &config)?;
+    let mut values = lists(own, &additions);
+    values.insert(key.to_owned(), settings);
+
+    let mut comment = comment(own);
+    if own.is_null() {
+        comment += extension::OTHER_FORM;
     }
     Ok(patch::printed(&comment, values))
+}
+
+pub(super) fn comment(own: &Value) -> String {
+    match own.is_null() {
+        true => format!("{HEAD}\n# print them with -f values.yaml if yours set any list below."),
+        false => format!("{HEAD}\n# they repeat your entries: print them again when yours change."),
+    }
+}
+
+pub(super) fn supervised(
+    options: &Options,
+    own: &Value,
+    collector: &Collector,
+) -> Result<Supervised, Failure> {
+    let pod = pod::supervised(options, collector)?;
+    let mut values = lists(own, &pod.additions);
+    // The chart's own --config comes first, and the last one counts.
+    let command = json!({"name": &SUPERVISOR[1..], "extraArgs": [CONFIG_ARGUMENT]});
+    values.insert("command".to_owned(), patch::value(&command));
+    values.extend(startup_probe(own, pod.awaits_config).map(|it| ("startupProbe".to_owned(), it)));
+
+    if pod.needs_claim {
+        let claim = json!({"mode": "statefulset", "statefulset": {"volumeClaimTemplates": [state::claim_template()]}});
+        values.extend(patch::over(own, &claim));
+    }
+    Ok(pod.finish(own, values))
+}
+
+/// The collector starts a few seconds later than by itself, or only once it has a config.
+fn startup_probe(own: &Value, awaits_config: bool) -> Option<Value> {
+    let own_request = own
+        .at(&["livenessProbe", "httpGet"])
+        .and_then(Value::as_map);
+    let has_probe = is_set(own, "startupProbe");
+    let timing = match awaits_config {
+        true => readiness::patient_probe(),
+        false if has_probe || own_request.is_some() => return None,
+        false => json!({"periodSeconds": 2, "failureThreshold": 60}),
+    };
+
+    let mut probe = patch::over(&Value::Null, &timing);
+    if !has_probe {
+        let mut request = patch::over(&Value::Null, &json!({"path": "/", "port": HEALTH_PORT}));
+        request.extend(own_request.cloned().unwrap_or_default());
+        probe.insert("httpGet".to_owned(), Value::Map(request));
+    }
+    Some(Value::Map(probe))
+}
+
+fn is_set(own: &Value, key: &str) -> bool {
+    let map = own.at(&[key]).and_then(Value::as_map);
+    map.is_some_and(|it| !it.is_empty())
+}
+
+fn config_key(own: &Value) -> &'static str {
+    match is_set(own, "alternateConfig") {
+        true => "alternateConfig",
+        false => "config",
+    }
 }
 
 /// Adds the chart's defaults for the lists that the report-only settings replace.
@@ -80,7 +117,8 @@ fn with_defaults(config: &Value) -> Value {
     ))
 }
 
-fn collector<'a>(own: &Value, config: &'a Value) -> Result<Collector<'a>, Failure> {
+/// How the chart runs the collector with these values.
+pub(super) fn collector(own: &Value) -> Result<Collector, Failure> {
     let executable = match (
         text(own, &["command", "name"]),
         text(own, &["image", "repository"]),
@@ -110,9 +148,54 @@ fn collector<'a>(own: &Value, config: &'a Value) -> Result<Collector<'a>, Failur
     Ok(Collector {
         executable,
         arguments,
-        config,
+        config: own_config(own),
         registry,
+        workload: workload(own),
     })
+}
+
+/// The user's config, and the chart's default health check.
+fn own_config(own: &Value) -> Value {
+    let key = config_key(own);
+    let mut config = own
+        .at(&[key])
+        .and_then(Value::as_map)
+        .cloned()
+        .unwrap_or_default();
+    if key == "config" {
+        let default = json!({"extensions": {HEALTH_CHECK: {}}});
+        config = merge::over(patch::over(&Value::Null, &default), &config);
+    }
+    Value::Map(config)
+}
+
+fn workload(own: &Value) -> Workload {
+    let is_on = |preset, key| own.at(&["presets", preset, key]) == Some(&Value::Bool(true));
+
+    // Without a security context of the user's, the chart runs these two as root.
+    let is_root = !is_set(own, "securityContext")
+        && (is_on("logsCollection", "storeCheckpoints") || is_on("profiling", "enabled"));
+    let is_upstream = pod::executable_of(text(own, &["image", "repository"])).is_some();
+    let of_image = is_upstream.then_some(state::UPSTREAM_USER);
+
+    Workload {
+        mode: Mode::of(own),
+        id: WORKLOAD_ID.to_owned(),
+        uses_host: state::uses_host(own, "extraVolumes")
+            || is_on("logsCollection", "enabled")
+            || is_on("hostMetrics", "enabled"),
+        surges: state::surges(own, &["rollout", "rollingUpdate"]),
+        user: is_root
+            .then_some(0)
+            .or_else(|| state::user(own))
+            .or(of_image),
+        claim_path: state::claim_path(
+            own,
+            &["statefulset", "volumeClaimTemplates"],
+            "extraVolumeMounts",
+        )
+        .filter(|_| Mode::of(own) == Mode::StatefulSet),
+    }
 }
 
 fn lists(own: &Value, pod: &Additions) -> Map {

@@ -1,124 +1,215 @@
 //! What a collector's pod needs, whether the chart or the Operator creates it.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-
+use formats::patch;
+use formats::render::image::base_name;
+use formats::reporting::pod::{Additions, attributes};
 use otelconfig::host::PORTS_ATTRIBUTE;
-use otelconfig::import::REFERENCES_ATTRIBUTE;
-use otelconfig::value::Value;
-use serde_json::{Value as Json, json};
+use otelconfig::value::{Map, Value};
+use serde_json::json;
 
-use super::super::{SupervisorArgs, config};
-use super::extension::UID_VARIABLE;
-use super::{ConfigArgs, with_paths};
+use super::super::{STORAGE, SupervisorArgs, config};
+use super::state::{self, Mode, State, Workload};
+use super::{readiness, with_paths};
 use crate::exit::Failure;
+use crate::output::notice;
 
 pub(super) const SUPERVISOR: &str = "/supervisor/opampsupervisor";
 pub(super) const CONFIG_ARGUMENT: &str = "--config=env:SUPERVISOR_CONFIG";
 
-/// Holds the keys `token`, `ca.crt`, `tls.crt` and `tls.key`.
-const SECRET: &str = "muster";
-
-/// Each attribute with its variable and the pod's field. Older charts and the Operator set no such variables.
-const POD_ATTRIBUTES: [(&str, &str, &str); 5] = [
-    (
-        "k8s.namespace.name",
-        "MUSTER_NAMESPACE",
-        "metadata.namespace",
-    ),
-    ("k8s.node.ip", "MUSTER_NODE_IP", "status.hostIP"),
-    ("k8s.node.name", "MUSTER_NODE_NAME", "spec.nodeName"),
-    ("k8s.pod.ip", "MUSTER_POD_IP", "status.podIP"),
-    ("k8s.pod.name", "MUSTER_POD_NAME", "metadata.name"),
-];
-
 /// The health check, and OTLP.
-const PORTS: &str = "13133,4317,4318";
+pub(super) const PORTS: [u16; 3] = [readiness::HEALTH_PORT, 4317, 4318];
 
-/// Entries for the lists of a pod.
-#[derive(Default)]
-pub(super) struct Additions {
-    pub env: Vec<Json>,
-    pub volumes: Vec<Json>,
-    pub mounts: Vec<Json>,
-    pub init_containers: Vec<Json>,
+/// The `emptyDir` that has the Supervisor, and the init container that fills it.
+const SUPERVISOR_VOLUME: &str = "muster-supervisor";
+
+/// What the user chooses for a supervised pod.
+pub(super) struct Options {
+    pub supervisor: SupervisorArgs,
+    pub supervisor_image: Option<String>,
+    pub state: Option<State>,
 }
 
 /// How the collector runs today.
-pub(super) struct Collector<'a> {
+pub(super) struct Collector {
     /// `None` if neither its command nor its image tells.
     pub executable: Option<String>,
     pub arguments: Vec<String>,
-    pub config: &'a Value,
+    pub config: Value,
     /// Precedes the name of each image, with its slash.
     pub registry: String,
+    pub workload: Workload,
+}
+
+/// The settings that put a Supervisor in front of a collector: Helm values, or those of a resource's `spec`.
+pub(super) struct Supervised {
+    pub settings: Map,
+    pub state: State,
+    /// What the choice of state costs or requires.
+    pub note: Option<String>,
+}
+
+/// What a supervised pod needs, before it is written for the chart or the Operator.
+pub(super) struct SupervisedPod {
+    pub additions: Additions,
+    pub state: State,
+    /// Its StatefulSet needs [`state::claim_template`].
+    pub needs_claim: bool,
+    /// It is not ready until it has a config, so its startup probe must wait.
+    pub awaits_config: bool,
+    note: Option<String>,
+}
+
+impl SupervisedPod {
+    /// `own` are the user's settings, and `settings` those for the pod's lists and command.
+    pub fn finish(self, own: &Value, mut settings: Map) -> Supervised {
+        if self.needs_claim && own.at(&["podSecurityContext", "fsGroup"]).is_none() {
+            let context = json!({"fsGroup": state::UPSTREAM_USER});
+            settings.insert("podSecurityContext".to_owned(), patch::value(&context));
+        }
+        Supervised {
+            settings,
+            state: self.state,
+            note: self.note,
+        }
+    }
+}
+
+impl Supervised {
+    /// Prints the note, and returns the settings.
+    pub fn noted(self) -> Map {
+        if let Some(note) = self.note {
+            notice(note);
+        }
+        self.settings
+    }
 }
 
 /// The binary of an upstream image.
 pub(super) fn executable_of(image: &str) -> Option<String> {
-    let name = image.rsplit('/').next()?.split([':', '@']).next()?;
-    let distribution = name.strip_prefix("opentelemetry-collector-")?;
+    let distribution = base_name(image).strip_prefix("opentelemetry-collector-")?;
     ["contrib", "k8s"]
         .contains(&distribution)
         .then(|| format!("/otelcol-{distribution}"))
 }
 
-pub(super) fn report_only(args: &SupervisorArgs) -> Result<Additions, Failure> {
-    let mut pod = connection(args)?;
-    pod.env.push(from_field(UID_VARIABLE, "metadata.uid"));
-    Ok(pod)
+/// The additions to a pod without a Supervisor, and the settings to merge over its config.
+pub(super) fn report_only(
+    args: &SupervisorArgs,
+    config: &Value,
+) -> Result<(Additions, Value), Failure> {
+    let reporting = with_attributes(args).reporting();
+    let additions = Additions::report_only(&reporting).map_err(Failure::usage)?;
+    let settings = reporting.settings(config).map_err(Failure::usage)?;
+    Ok((additions, Value::Map(settings)))
 }
 
 pub(super) fn supervised(
-    args: &ConfigArgs,
-    collector: &Collector<'_>,
-) -> Result<Additions, Failure> {
-    check_local_file(collector.config)?;
-    let Some(executable) = args
-        .supervisor
-        .executable
-        .as_ref()
-        .or(collector.executable.as_ref())
-    else {
+    options: &Options,
+    collector: &Collector,
+) -> Result<SupervisedPod, Failure> {
+    check_local_file(&collector.config)?;
+    let workload = &collector.workload;
+    let has_own_storage = options.supervisor.storage != STORAGE;
+    let state = match has_own_storage {
+        true => State::Pod,
+        false => workload.choose(options.state)?,
+    };
+    let supervisor = supervisor_args(&options.supervisor, collector, state)?;
+
+    let mut additions = Additions::connection(&supervisor.reporting()).map_err(Failure::usage)?;
+    let text = formats::render::for_kubelet(&config(&supervisor));
+    additions
+        .env
+        .insert(0, json!({"name": "SUPERVISOR_CONFIG", "value": text}));
+
+    let release = supervisor.release;
+    let image = options.supervisor_image.clone().unwrap_or_else(|| {
+        let registry = &collector.registry;
+        format!(
+            "{registry}otel/opentelemetry-collector-opampsupervisor:{release}.{}",
+            release.patch
+        )
+    });
+    let amounts = json!({"cpu": "100m", "memory": "64Mi"});
+    let resources = json!({"requests": amounts, "limits": amounts});
+    add_supervisor(&mut additions, &image, &resources);
+
+    let needs_claim = state == State::Claim && workload.claim_path.is_none();
+    if state == State::HostPath {
+        additions.volumes.push(workload.host_volume());
+        additions
+            .init_containers
+            .extend(workload.chown_container(&image, &resources));
+    }
+    if state == State::HostPath || needs_claim {
+        additions
+            .mounts
+            .push(json!({"name": state::VOLUME, "mountPath": state::MOUNT_PATH}));
+    }
+
+    // Without a safe start, a pod that has lost its state still collects.
+    let needs_note = state != State::Pod || supervisor.safe_start && !has_own_storage;
+    Ok(SupervisedPod {
+        additions,
+        state,
+        needs_claim,
+        awaits_config: supervisor.until_configured.is_some(),
+        note: workload.note(state).filter(|_| needs_note),
+    })
+}
+
+fn supervisor_args(
+    given: &SupervisorArgs,
+    collector: &Collector,
+    state: State,
+) -> Result<SupervisorArgs, Failure> {
+    let Some(executable) = given.executable.as_ref().or(collector.executable.as_ref()) else {
         return Err(
             Failure::usage("the file does not say where the image has its collector")
                 .hint("pass --executable, such as /otelcol-k8s"),
         );
     };
-    let mut supervisor = with_paths(
-        &with_attributes(&args.supervisor),
-        executable,
-        "/supervisor/state",
-    );
+    let storage = match (state, &collector.workload.claim_path) {
+        (State::Pod, _) => "/supervisor/state".to_owned(),
+        (State::Claim, Some(path)) => format!("{path}/supervisor"),
+        _ => format!("{}/supervisor", state::MOUNT_PATH),
+    };
+
+    let mut supervisor = with_paths(&with_attributes(given), executable, &storage);
     carry_over(&collector.arguments, &mut supervisor)?;
-    let (release, name) = (supervisor.release, "muster-supervisor");
-    let upstream = format!(
-        "{}otel/opentelemetry-collector-opampsupervisor:{release}.{}",
-        collector.registry, release.patch
-    );
-    let (mount, resources) = (
-        json!({"name": name, "mountPath": "/supervisor"}),
-        json!({"cpu": "100m", "memory": "64Mi"}),
-    );
-    let mut pod = connection(&supervisor)?;
-    pod.env.insert(0, json!({"name": "SUPERVISOR_CONFIG", "value": formats::render::for_kubelet(&config(&supervisor))}));
-    pod.volumes.push(json!({"name": name, "emptyDir": {}}));
+
+    // A sidecar that is not ready would keep its application from starting.
+    if supervisor.safe_start && collector.workload.mode != Mode::Sidecar {
+        supervisor.until_configured = readiness::until_configured(&collector.config);
+        if supervisor.until_configured.is_none() {
+            notice(
+                "warning: the config has no health_check extension, so a pod is ready before it has a config. Add one, also to the family",
+            );
+        }
+    }
+    Ok(supervisor)
+}
+
+/// An init container copies the Supervisor into the pod, so that the collector's image stays as it is.
+fn add_supervisor(pod: &mut Additions, image: &str, resources: &serde_json::Value) {
+    let mount = json!({"name": SUPERVISOR_VOLUME, "mountPath": "/supervisor"});
+    pod.volumes
+        .push(json!({"name": SUPERVISOR_VOLUME, "emptyDir": {}}));
     pod.init_containers.push(json!({
-        "name": name,
-        "image": args.supervisor_image.clone().unwrap_or(upstream),
+        "name": SUPERVISOR_VOLUME,
+        "image": image,
         "command": ["cp", "/usr/local/bin/opampsupervisor", "/supervisor/"],
         "volumeMounts": [mount],
-        "resources": {"requests": resources, "limits": resources},
+        "resources": resources,
         "securityContext": {
             "runAsNonRoot": true,
-            "runAsUser": 10001,
+            "runAsUser": state::UPSTREAM_USER,
             "allowPrivilegeEscalation": false,
             "capabilities": {"drop": ["ALL"]},
             "seccompProfile": {"type": "RuntimeDefault"},
         },
     }));
     pod.mounts.push(mount);
-    Ok(pod)
 }
 
 fn check_local_file(config: &Value) -> Result<(), Failure> {
@@ -173,60 +264,18 @@ fn carry_over(arguments: &[String], supervisor: &mut SupervisorArgs) -> Result<(
     Ok(())
 }
 
+pub(super) fn ports_attribute(ports: impl Iterator<Item = u16>) -> (String, String) {
+    let ports = Vec::from_iter(ports.map(|it| it.to_string()));
+    (PORTS_ATTRIBUTE.to_owned(), ports.join(","))
+}
+
 /// Those of `--attribute` come last, and so replace these.
-pub(super) fn with_attributes(args: &SupervisorArgs) -> SupervisorArgs {
-    let references = POD_ATTRIBUTES.map(|(key, name, _)| format!("{key}={name}"));
-    let values = POD_ATTRIBUTES.map(|(key, name, _)| (key, format!("${{env:{name}}}")));
-    let own = values.into_iter().chain([
-        (REFERENCES_ATTRIBUTE, references.join(",")),
-        (PORTS_ATTRIBUTE, PORTS.to_owned()),
-    ]);
-    let own = own.map(|(key, value)| (key.to_owned(), value));
+fn with_attributes(args: &SupervisorArgs) -> SupervisorArgs {
+    let mut all = attributes();
+    all.push(ports_attribute(PORTS.into_iter()));
+    all.extend(args.attribute.clone());
     SupervisorArgs {
-        attribute: own.chain(args.attribute.clone()).collect(),
+        attribute: all,
         ..args.clone()
     }
-}
-
-fn from_field(name: &str, field: &str) -> Json {
-    json!({"name": name, "valueFrom": {"fieldRef": {"fieldPath": field}}})
-}
-
-/// The pod's attributes, its token and its certificates.
-fn connection(args: &SupervisorArgs) -> Result<Additions, Failure> {
-    let mut pod = Additions::default();
-    pod.env
-        .extend(POD_ATTRIBUTES.map(|(_, name, field)| from_field(name, field)));
-    let token = |name| json!({"name": name, "valueFrom": {"secretKeyRef": {"name": SECRET, "key": "token"}}});
-    pod.env.extend(args.token_env.as_ref().map(token));
-    let mut directories: BTreeMap<&Path, Vec<Json>> = BTreeMap::new();
-    for (option, key, path) in [
-        ("--ca-file", "ca.crt", &args.ca_file),
-        ("--client-cert", "tls.crt", &args.client_cert),
-        ("--client-key", "tls.key", &args.client_key),
-    ] {
-        let Some(path) = path else { continue };
-        let directory = path
-            .parent()
-            .filter(|it| it.has_root() && it.parent().is_some());
-        let Some((directory, name)) = directory.zip(path.file_name()) else {
-            return Err(
-                Failure::usage(format!("{option} is the path in the pod")).hint(format!(
-                    "use a directory of its own, as in /etc/muster/{key}"
-                )),
-            );
-        };
-        directories
-            .entry(directory)
-            .or_default()
-            .push(json!({"key": key, "path": name.to_string_lossy()}));
-    }
-    for (name, (directory, items)) in ["muster", "muster-2", "muster-3"].iter().zip(directories) {
-        pod.volumes
-            .push(json!({"name": name, "secret": {"secretName": SECRET, "items": items}}));
-        pod.mounts.push(
-            json!({"name": name, "mountPath": directory.to_string_lossy(), "readOnly": true}),
-        );
-    }
-    Ok(pod)
 }

@@ -4,6 +4,9 @@ use serde_json::{Value, json};
 use super::super::{ALLOW_NO_PIPELINES, CLEAR_PIPELINES};
 use super::*;
 
+const HIDE_HEALTH_CHECK: &str =
+    r#"env:MUSTER_SAFE_START:-{"extensions":{"health_check":{"endpoint":"localhost:0"}}}"#;
+
 #[derive(Parser)]
 #[command(args_override_self = true)]
 struct Cli {
@@ -131,7 +134,7 @@ fn the_operators_patch_keeps_arguments_and_lists_and_can_be_printed_again() {
 }
 
 #[test]
-fn a_safe_start_clears_the_pipelines_after_a_pods_files_and_changes_nothing_else() {
+fn a_safe_start_clears_a_pods_pipelines_and_keeps_it_from_being_ready() {
     let own = "{mode: daemonset, presets: {logsCollection: {enabled: true}}}";
     let (mut safe, mut plain) = (
         yaml("--for=helm --safe-start", own),
@@ -139,10 +142,13 @@ fn a_safe_start_clears_the_pipelines_after_a_pods_files_and_changes_nothing_else
     );
     assert_eq!(
         agent(&safe["extraEnvs"])["config_files"],
-        json!(["/conf/relay.yaml", CLEAR_PIPELINES])
+        json!(["/conf/relay.yaml", HIDE_HEALTH_CHECK, CLEAR_PIPELINES])
     );
-    safe["extraEnvs"][0].take();
-    plain["extraEnvs"][0].take();
+    assert_eq!(safe["startupProbe"]["failureThreshold"], 999_999);
+    for values in [&mut safe, &mut plain] {
+        values["extraEnvs"][0].take();
+        values["startupProbe"]["failureThreshold"].take();
+    }
     assert_eq!(safe, plain);
     let patch = yaml(
         "--for=operator --safe-start --executable=/otelcol",
@@ -152,6 +158,90 @@ fn a_safe_start_clears_the_pipelines_after_a_pods_files_and_changes_nothing_else
         agent(&patch["spec"]["env"])["config_files"],
         json!(["env:OTEL_CONFIG", CLEAR_PIPELINES])
     );
+}
+
+#[test]
+fn a_pods_state_outlives_it_where_its_workload_allows_that() {
+    let (in_pod, outside) = ("/supervisor/state", "/muster-state/supervisor");
+    let logs = "mode: daemonset, presets: {logsCollection: {enabled: true}}";
+    let claim =
+        "mode: statefulset, statefulset: {volumeClaimTemplates: [{metadata: {name: data}}]},
+        extraVolumeMounts: [{name: data, mountPath: /data/}]";
+    for (options, own, storage, chown) in [
+        ("", "mode: daemonset", in_pod, None),
+        ("", logs, outside, Some("10001")),
+        (
+            "",
+            &logs.replace("true", "true, storeCheckpoints: true"),
+            outside,
+            None,
+        ),
+        (
+            "",
+            &format!("{logs}, podSecurityContext: {{runAsUser: 7}}"),
+            outside,
+            Some("7"),
+        ),
+        (
+            "",
+            &format!("{logs}, rollout: {{rollingUpdate: {{maxSurge: 1}}}}"),
+            in_pod,
+            None,
+        ),
+        (" --state=pod", logs, in_pod, None),
+        (" --storage=/own", logs, "/own", None),
+        (
+            " --state=host-path",
+            "mode: daemonset",
+            outside,
+            Some("10001"),
+        ),
+        ("", "mode: deployment", in_pod, None),
+        (" --state=claim", "mode: deployment", outside, None),
+        ("", claim, "/data/supervisor", None),
+    ] {
+        let own = format!("{{image: {{repository: otel/opentelemetry-collector-k8s}}, {own}}}");
+        let values = yaml(&format!("--for=helm{options}"), &own);
+        let variables = agent(&values["extraEnvs"])["env"].take();
+        assert_eq!(variables["MUSTER_STORAGE_DIR"], storage, "{options} {own}");
+        assert_eq!(
+            values["initContainers"][1]["command"][1].as_str(),
+            chown,
+            "{own}"
+        );
+        assert_eq!(values["mode"] == "statefulset", options.contains("claim"));
+    }
+}
+
+#[test]
+fn state_that_two_pods_could_share_is_refused() {
+    let surging = "{mode: daemonset, rollout: {rollingUpdate: {maxSurge: 10%}}}";
+    for (options, file, said) in [
+        (
+            "--for=helm --state=host-path",
+            "mode: deployment",
+            "share a node",
+        ),
+        ("--for=helm --state=host-path", surging, "maxSurge"),
+        (
+            "--for=helm --state=claim",
+            "mode: daemonset",
+            "needs a Deployment",
+        ),
+        (
+            "--for=operator --state=host-path",
+            &resource("mode: daemonset"),
+            "namespace",
+        ),
+        (
+            "--for=operator --state=claim",
+            &resource("mode: deployment"),
+            "mode: statefulset",
+        ),
+    ] {
+        let failure = format!("{:?}", attempt(options, file).unwrap_err());
+        assert!(failure.contains(said), "{failure}");
+    }
 }
 
 #[test]

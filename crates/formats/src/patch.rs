@@ -4,7 +4,7 @@ use otelconfig::value::{Map, Value};
 use serde_json::Value as Json;
 
 /// `additions` is an object. Its empty lists are left out.
-pub(super) fn over(existing: &Value, additions: &Json) -> Map {
+pub fn over(existing: &Value, additions: &Json) -> Map {
     let mut patch = Map::new();
     for (key, added) in additions.as_object().into_iter().flatten() {
         let theirs = existing.at(&[key]).unwrap_or(&Value::Null);
@@ -24,7 +24,7 @@ pub(super) fn over(existing: &Value, additions: &Json) -> Map {
     patch
 }
 
-pub(super) fn value(json: &Json) -> Value {
+pub fn value(json: &Json) -> Value {
     match json {
         Json::Null => Value::Null,
         Json::Bool(it) => Value::Bool(*it),
@@ -42,23 +42,29 @@ pub(super) fn value(json: &Json) -> Value {
 }
 
 /// The string at these keys, or an empty one.
-pub(super) fn text<'v>(existing: &'v Value, keys: &[&str]) -> &'v str {
+pub fn text<'v>(existing: &'v Value, keys: &[&str]) -> &'v str {
     existing
         .at(keys)
         .and_then(Value::as_str)
         .unwrap_or_default()
 }
 
+/// The items of the list at these keys, or none.
+pub fn list<'v>(existing: &'v Value, keys: &[&str]) -> std::slice::Iter<'v, Value> {
+    let list = existing.at(keys).and_then(Value::as_list);
+    list.unwrap_or_default().iter()
+}
+
 /// A scalar as a command line has it.
-pub(super) fn word(scalar: &Value) -> String {
+pub fn word(scalar: &Value) -> String {
     scalar
         .as_str()
         .map_or_else(|| scalar.to_string(), str::to_owned)
 }
 
-pub(super) fn printed(comment: &str, patch: Map) -> String {
+pub fn printed(comment: &str, patch: Map) -> String {
     format!(
         "{comment}\n{}",
-        formats::yaml_file::write::document(&Value::Map(patch))
+        crate::yaml_file::write::document(&Value::Map(patch))
     )
 }

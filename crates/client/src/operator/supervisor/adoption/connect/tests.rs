@@ -1,0 +1,152 @@
+use clap::Parser;
+use serde_json::Value as Json;
+
+use super::*;
+
+const CONFIG: &str = r#"{
+    "receivers": {"otlp": {"protocols": {"http": {"endpoint": "0.0.0.0:4318"}}}},
+    "exporters": {"otlp_http": {"endpoint": "http://backend"}},
+    "service": {"pipelines": {"logs": {"receivers": ["otlp"], "exporters": ["otlp_http"]}}}
+}"#;
+const IMAGE: &str = "otel/opentelemetry-collector-k8s:0.160.1";
+
+#[derive(Parser)]
+struct Cli {
+    #[command(flatten)]
+    args: ConnectArgs,
+}
+
+fn args() -> ConnectArgs {
+    let line = "muster -f- --cluster=Prod_1 --endpoint=wss://muster:4320/v1/opamp";
+    Cli::parse_from(line.split(' ')).args
+}
+
+fn helm_status(values: &Json) -> String {
+    let mut config: Json = serde_json::from_str(CONFIG).unwrap();
+    config["extensions"] = json!({"health_check": {"endpoint": "${env:MY_POD_IP}:13133"}});
+    config["service"]["extensions"] = json!(["health_check"]);
+
+    let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"relay": config.to_string()}});
+    let container =
+        json!({"image": IMAGE, "ports": [{"hostPort": 4318}], "volumeMounts": [{"name": "c"}]});
+    let daemon_set = json!({
+        "kind": "DaemonSet",
+        "metadata": {"name": "otel-agent", "labels": {"helm.sh/chart": "opentelemetry-collector-0.170.0"}},
+        "spec": {"template": {"spec": {"containers": [container], "volumes": [{"name": "c", "configMap": {"name": "c"}}]}}},
+    });
+    let manifest = format!("---\n{config_map}\n---\n{daemon_set}\n");
+    json!({"name": "otel", "namespace": "obs", "config": values, "manifest": manifest}).to_string()
+}
+
+fn resource() -> Json {
+    let config: Json = serde_json::from_str(CONFIG).unwrap();
+    json!({
+        "apiVersion": "opentelemetry.io/v1beta1",
+        "kind": "OpenTelemetryCollector",
+        "metadata": {"name": "otel", "namespace": "obs", "uid": "1"},
+        "spec": {"image": IMAGE, "config": config},
+    })
+}
+
+/// The family's spec, the values or patch, and the last command.
+fn connected(input: &str) -> (manifest::FamilySpec, Json, String) {
+    let (args, release) = (args(), Release::read(input, "").unwrap());
+    let name = family_name(&args, &release).unwrap();
+    let files = connect(&args, &release, &name, Some(10), true).unwrap();
+
+    let family = api::Manifest {
+        yaml: files.family.unwrap(),
+        ..Default::default()
+    };
+    (
+        formats::recipe::family_in(&family, "prod-1-otel").unwrap(),
+        serde_saphyr::from_str(&files.settings).unwrap(),
+        release.upgrade_command(&args.chart, "f"),
+    )
+}
+
+fn supervisor_config(variables: &Json) -> Json {
+    let text = variables[0]["value"].as_str().unwrap();
+    serde_saphyr::from_str(text).unwrap()
+}
+
+#[test]
+fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
+    let own =
+        json!({"mode": "daemonset", "image": {"repository": "otel/opentelemetry-collector-k8s"}});
+    let (family, values, command) = connected(&helm_status(&own));
+    let selector = family.roles[0].selector.to_string();
+    assert!(
+        selector.contains("Prod_1") && selector.contains("obs/otel"),
+        "{selector}"
+    );
+
+    let supervisor = supervisor_config(&values["extraEnvs"]);
+    let attributes = &supervisor["agent"]["description"]["non_identifying_attributes"];
+    assert_eq!(attributes[RELEASE_ATTRIBUTE], "obs/otel");
+    assert_eq!(attributes["k8s.daemonset.name"], "otel-agent");
+    assert_eq!(attributes["muster.ports"], "13133,4318");
+    assert_eq!(attributes["role"], Json::Null);
+
+    // Its host port shows that the namespace allows a host path.
+    assert_eq!(
+        supervisor["storage"]["directory"],
+        "/muster-state/supervisor"
+    );
+    assert!(
+        family.roles[0]
+            .config
+            .contains_key("~muster-durability.yaml")
+    );
+    assert_eq!(
+        values["initContainers"][0]["image"],
+        "otel/opentelemetry-collector-opampsupervisor:0.160.1"
+    );
+    assert_eq!(
+        command,
+        "helm upgrade otel open-telemetry/opentelemetry-collector --version 0.170.0 -n obs --reset-then-reuse-values -f f --wait"
+    );
+}
+
+#[test]
+fn a_resource_without_probes_gets_a_health_check_in_both_files() {
+    let (family, patch, command) = connected(&resource().to_string());
+    let spec = &patch["spec"];
+    assert_eq!(
+        spec["config"]["service"]["extensions"],
+        json!(["health_check"])
+    );
+    assert_eq!(spec["startupProbe"]["failureThreshold"], 999_999);
+
+    let files = &family.roles[0].config;
+    assert!(files.values().any(|it| it.body.contains("0.0.0.0:13133")));
+    assert!(!files.contains_key("~muster-durability.yaml"));
+    assert!(command.starts_with("kubectl -n obs patch opentelemetrycollector otel "));
+}
+
+#[test]
+fn an_input_that_would_give_wrong_files_is_refused() {
+    let mut from_git = resource();
+    from_git["metadata"]["uid"].take();
+    let with_command = |command| helm_status(&json!({"mode": "daemonset", "command": command}));
+
+    for (input, said) in [
+        (CONFIG.to_owned(), "neither a Helm release"),
+        (from_git.to_string(), "not from the cluster"),
+        (
+            helm_status(&json!({"sub": {"mode": "daemonset"}})),
+            "subchart",
+        ),
+        (
+            with_command(json!({"name": "supervisor/opampsupervisor"})),
+            "a Supervisor already",
+        ),
+        (
+            with_command(json!({"extraArgs": ["--config=/more.yaml"]})),
+            "another --config",
+        ),
+    ] {
+        let failure = format!("{:?}", Release::read(&input, "").err());
+        assert!(failure.contains(said), "{failure}");
+    }
+}
