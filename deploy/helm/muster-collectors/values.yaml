@@ -37,9 +37,19 @@ attributes: {}
 # One pod on each node. Its Service routes to the pod on the sender's node.
 agent:
   enabled: true
-  # Default: start the new pod before stopping the old one, so that the node's senders are never refused.
+  # Mounts /var/log/pods, which the starter family then reads. The namespace must allow host paths.
+  podLogs: false
+  # Lets the pods read their kubelet's metrics, which the starter family then collects.
+  kubeletMetrics: false
+  # Keeps each pod's uid, config and queues on its node, below /var/lib/muster-collectors, so that they outlive the pod.
+  persistence:
+    # auto: an install has it if Helm sees that the cluster allows it, and an upgrade keeps what the release has.
+    # `helm template` and Argo CD see no cluster, so set true there. podLogs turns it on too.
+    enabled: auto
+  # Default: with persistence, stop a node's old pod first, because two must not share their state.
+  # Without it, start the new pod first, so that the node's senders are never refused.
   updateStrategy: {}
-  # A whole collector config for a pod that starts while Muster is down. It has no overlays. Default: the pod waits.
+  # A whole collector config for a pod that has none and cannot reach Muster. It has no overlays. Default: the pod waits.
   fallbackConfig: ""
   # A pod is ready once it accepts TCP connections on the first port. Muster refuses a config that closes a TCP port of this list.
   ports:
@@ -69,6 +79,13 @@ agent:
 gateway:
   enabled: true
   replicas: 2
+  # Keeps each pod's uid, config and queues on a claim of its own. The role is then a StatefulSet.
+  persistence:
+    # auto: as for the agents. An install has it if the cluster has a default StorageClass, or className is set.
+    enabled: auto
+    className: ""
+    # The starter gives each exporter a queue of 1 GiB for each signal, whose file can be larger.
+    size: 10Gi
   fallbackConfig: ""
   ports:
     - {name: otlp-http, port: 4318}
@@ -93,6 +110,10 @@ gateway:
 # A single pod for cluster-wide receivers, which would report twice if there were two.
 cluster:
   enabled: true
+  persistence:
+    enabled: auto
+    className: ""
+    size: 2Gi
   fallbackConfig: ""
   ports: []
   # For the k8s_cluster receiver.

@@ -3,6 +3,8 @@ receivers:
   k8s_cluster: {collection_interval: 30s}
 processors:
   memory_limiter: {check_interval: 1s, limit_percentage: 75, spike_limit_percentage: 20}
+  resource/cluster:
+    attributes: [{key: k8s.cluster.name, value: "${env:K8S_CLUSTER_NAME}", action: insert}]
 exporters:
   otlp_http:
     endpoint: "http://${env:GATEWAY_HOST}:4318"
@@ -10,4 +12,4 @@ exporters:
       batch: {sizer: bytes, flush_timeout: 200ms, min_size: 500000}
 service:
   pipelines:
-    metrics: {receivers: [k8s_cluster], processors: [memory_limiter], exporters: [otlp_http]}
+    metrics: {receivers: [k8s_cluster], processors: [memory_limiter, resource/cluster], exporters: [otlp_http]}

@@ -5,19 +5,32 @@ spec:
   precedence: 100
   identity: [workload.id]
   telemetry: {interval: 15s, errors: true, bytes: true}
-  # The chart's emptyDir: queues outlive a rollout, but not their pod.
-  durability: {directory: /var/lib/otelcol/durability}
+  # Beside the agent's uid, so the queues last as long as the chart's `persistence` keeps that.
+  durability: {directory: "${env:MUSTER_STORAGE_DIR}/durability"}
+  # A pod that keeps its uid gets the add-ons of its new values.
+  ownerChange: auto
+  # Only the chart reports workload.id, so these roles leave other collectors alone.
   roles:
     - name: gateway
-      selector: "role = gateway, k8s.cluster.name"
+      selector: "role = gateway, k8s.cluster.name, workload.id"
       configFile: gateway.yaml
     - name: agent
       after: [gateway]
-      selector: "role = agent, k8s.cluster.name"
+      selector: "role = agent, k8s.cluster.name, workload.id"
       configFile: agent.yaml
+      # For the chart's values agent.podLogs and agent.kubeletMetrics.
+      addons:
+        - name: pods
+          selector: "muster.pod_logs = true"
+          follows: logs
+          configFile: pod-logs.yaml
+        - name: kubelet
+          selector: "muster.kubelet_metrics = true"
+          follows: metrics
+          configFile: kubelet-metrics.yaml
     - name: cluster
       after: [gateway]
-      selector: "role = cluster, k8s.cluster.name"
+      selector: "role = cluster, k8s.cluster.name, workload.id"
       configFile: cluster.yaml
 ---
 # For the first rollout, when the collectors carry no data yet.

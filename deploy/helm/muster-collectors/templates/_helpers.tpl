@@ -6,7 +6,11 @@
 {{- define "collectors.roles" -}}
 {{- $enabled := dict }}
 {{- range $role, $values := pick .Values "agent" "gateway" "cluster" }}
-{{- if $values.enabled }}{{ $_ := set $enabled $role $values }}{{ end }}
+{{- if $values.enabled }}{{ $_ := set $enabled $role (deepCopy $values) }}{{ end }}
+{{- end }}
+{{- if and .Values.agent.enabled .Values.agent.kubeletMetrics }}
+{{- $stats := dict "apiGroups" (list "") "resources" (list "nodes/stats") "verbs" (list "get") }}
+{{- $_ := set $enabled.agent "rules" (append ($enabled.agent.rules | default list) $stats) }}
 {{- end }}
 {{- toJson $enabled }}
 {{- end }}
@@ -32,4 +36,16 @@ app.kubernetes.io/managed-by: {{ (first .).Release.Service }}
 name: {{ include "collectors.name" . }}
 namespace: {{ (first .).Release.Namespace | quote }}
 labels: {{- include "collectors.labels" . | nindent 2 }}
+{{- end }}
+
+{{/* YAML: the role's pod security context. */}}
+{{- define "collectors.securityContext" -}}
+{{- $root := first . }}
+{{- $values := get $root.Values (last .) }}
+{{- $context := deepCopy ($values.podSecurityContext | default $root.Values.podSecurityContext | default dict) }}
+{{- if $values.podLogs }}
+{{- /* Only root and its group may read /var/log/pods. */}}
+{{- $_ := set $context "supplementalGroups" (append ($context.supplementalGroups | default list) 0 | uniq) }}
+{{- end }}
+{{- toYaml $context }}
 {{- end }}

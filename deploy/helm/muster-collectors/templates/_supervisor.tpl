@@ -25,8 +25,15 @@
 {{- if eq $role "agent" }}
 {{- $_ := set $attributes "k8s.daemonset.name" $name }}
 {{- $_ := set $attributes "workload.id" (printf "%s/${env:K8S_NODE_NAME}" $workload) }}
+{{- range $value, $key := dict "podLogs" "muster.pod_logs" "kubeletMetrics" "muster.kubelet_metrics" }}
+{{- if get $values.agent $value }}{{ $_ := set $attributes $key "true" }}{{ end }}
+{{- end }}
 {{- else }}
+{{- /* A StatefulSet reports it too, because families may select by it. */}}
 {{- $_ := set $attributes "k8s.deployment.name" $name }}
+{{- if and (include "collectors.persists" .) (not (hasKey $values.attributes "k8s.statefulset.name")) }}
+{{- $_ := set $attributes "k8s.statefulset.name" $name }}
+{{- end }}
 {{- end }}
 {{- range $key, $value := $values.attributes }}
 {{- /* Values may have set k8s.pod.ip before the chart did. */}}

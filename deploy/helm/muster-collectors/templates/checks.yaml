@@ -22,6 +22,15 @@
 {{- fail (printf "%s.fallbackConfig needs Supervisor 0.158 or newer" $role) }}
 {{- end }}
 {{- end }}
+{{- $agent := list . "agent" }}
+{{- if and .Values.agent.enabled (include "collectors.persists" $agent) }}
+{{- if include "collectors.surges" $agent }}
+{{- fail "agent.updateStrategy has a maxSurge, so two pods would share their state: set it to 0, or agent.persistence.enabled to false" }}
+{{- end }}
+{{- if not (include "collectors.user" $agent) }}
+{{- fail "agent.persistence needs the user who is to own the host path: set runAsUser in podSecurityContext" }}
+{{- end }}
+{{- end }}
 {{- $name := include "collectors.name" (list . "gateway") }}
 {{- if not (regexMatch "^[a-z][-a-z0-9]{0,62}$" $name) }}
 {{- fail (printf "the name %q is not a DNS label: set fullnameOverride" $name) }}

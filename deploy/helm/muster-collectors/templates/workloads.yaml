@@ -5,12 +5,16 @@
 {{- with $.Values.supervisor.extraConfig }}
 {{- $config = mergeOverwrite (fromYaml $config) . | toYaml }}
 {{- end }}
-{{- $kind := eq $role "agent" | ternary "DaemonSet" "Deployment" }}
+{{- $persists := not (empty (include "collectors.persists" $this)) }}
+{{- $kind := eq $role "agent" | ternary "DaemonSet" ($persists | ternary "StatefulSet" "Deployment") }}
 {{- /* An upgrade must not move a release that runs on Arm hosts to amd64. */}}
 {{- $architecture := "amd64" }}
-{{- with lookup "apps/v1" $kind $.Release.Namespace $name }}
+{{- range eq $role "agent" | ternary (list "DaemonSet") (list "Deployment" "StatefulSet") }}
+{{- with lookup "apps/v1" . $.Release.Namespace $name }}
 {{- $architecture = dig "spec" "template" "spec" "nodeSelector" "kubernetes.io/arch" "any" . }}
 {{- end }}
+{{- end }}
+{{- $image := printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) }}
 {{- $architecture = $.Values.image.architecture | default $architecture }}
 {{- $platform := dict "kubernetes.io/os" "linux" }}
 {{- if ne $architecture "any" }}
@@ -30,7 +34,22 @@ apiVersion: apps/v1
 kind: {{ $kind }}
 metadata: {{- include "collectors.metadata" $this | nindent 2 }}
 spec:
-  {{- if eq $role "gateway" }}
+  {{- if eq $kind "StatefulSet" }}
+  replicas: {{ $values.replicas | default 1 }}
+  serviceName: {{ $name }}
+  # Pods that wait for their first config must not hold the others back. An update still replaces one at a time.
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with dig "persistence" "className" "" $values }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: {storage: {{ dig "persistence" "size" (eq $role "gateway" | ternary "10Gi" "2Gi") $values }}}
+  {{- else if eq $role "gateway" }}
   replicas: {{ $values.replicas }}
   strategy:
     rollingUpdate: {maxUnavailable: 0, maxSurge: 1}
@@ -38,7 +57,8 @@ spec:
   replicas: 1
   strategy: {type: Recreate}
   {{- else }}
-  updateStrategy: {{- $values.updateStrategy | default (dict "type" "RollingUpdate" "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0)) | toYaml | nindent 4 }}
+  {{- $order := dict "maxSurge" ($persists | ternary 0 1) "maxUnavailable" ($persists | ternary 1 0) }}
+  updateStrategy: {{- $values.updateStrategy | default (dict "type" "RollingUpdate" "rollingUpdate" $order) | toYaml | nindent 4 }}
   {{- end }}
   selector:
     matchLabels: {{- include "collectors.selector" $this | nindent 6 }}
@@ -50,7 +70,7 @@ spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: {{ not (empty $values.rules) }}
       enableServiceLinks: false
-      securityContext: {{- $values.podSecurityContext | default $.Values.podSecurityContext | toYaml | nindent 8 }}
+      securityContext: {{- include "collectors.securityContext" $this | nindent 8 }}
       {{- with $.Values.image.pullSecrets }}
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -70,9 +90,26 @@ spec:
             matchLabels: {{- include "collectors.selector" $this | nindent 14 }}
         {{- end }}
       {{- end }}
+      {{- if and $persists (eq $role "agent") }}
+      # The kubelet creates a host path for root, and applies no fsGroup to it.
+      initContainers:
+        - name: chown
+          image: {{ quote $image }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [/bin/chown, {{ include "collectors.user" $this | quote }}, /var/lib/otelcol]
+          securityContext:
+            runAsUser: 0
+            runAsNonRoot: false
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL], add: [CHOWN]}
+          resources: {{- toYaml $values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: state, mountPath: /var/lib/otelcol}
+      {{- end }}
       containers:
         - name: collector
-          image: {{ printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) | quote }}
+          image: {{ quote $image }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
@@ -89,6 +126,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: K8S_POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            {{- if $values.kubeletMetrics }}
+            - name: K8S_NODE_IP
+              valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+            {{- end }}
             - {name: K8S_CLUSTER_NAME, value: {{ quote $.Values.clusterName }}}
             {{- if $.Values.gateway.enabled }}
             - {name: GATEWAY_HOST, value: {{ include "collectors.name" (list $ "gateway") }}.{{ $.Release.Namespace }}.svc}
@@ -129,6 +170,9 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/otelcol, readOnly: true}
             - {name: state, mountPath: /var/lib/otelcol}
+            {{- if $values.podLogs }}
+            - {name: pod-logs, mountPath: /var/log/pods, readOnly: true}
+            {{- end }}
             {{- if $.Values.muster.caSecret }}
             - {name: muster-ca, mountPath: /etc/muster, readOnly: true}
             {{- end }}
@@ -137,7 +181,15 @@ spec:
             {{- end }}
       volumes:
         - {name: config, configMap: {name: {{ $name }}}}
+        {{- if not $persists }}
         - {name: state, emptyDir: {}}
+        {{- else if eq $role "agent" }}
+        - name: state
+          hostPath: {path: /var/lib/muster-collectors/{{ $.Release.Namespace }}/{{ $name }}, type: DirectoryOrCreate}
+        {{- end }}
+        {{- if $values.podLogs }}
+        - {name: pod-logs, hostPath: {path: /var/log/pods}}
+        {{- end }}
         {{- with $.Values.muster.caSecret }}
         - name: muster-ca
           secret:
