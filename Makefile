@@ -141,7 +141,7 @@ processor: ## lint and test the collector processor
 	@scripts/tool golangci-lint
 	@cd processor && export CGO_ENABLED=0 GOWORK=off GOFLAGS='-buildvcs=false -trimpath' && golangci-lint run && go test ./...
 
-kubernetes: test-server ## test the images, the Compose file and the Helm charts on real nodes; needs root
+kubernetes: test-server collector ## test the images, the Compose file and the Helm charts on real nodes; needs root
 	@scripts/setup kubernetes
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/kubernetes $(TESTS)
 

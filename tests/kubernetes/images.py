@@ -6,6 +6,9 @@ from pathlib import Path
 
 from common import DEPLOY, MUSTER, run
 
+# The tag of the images that have otelcol-muster.
+COMPLETE = "0.165.0"
+
 
 def build(directory: Path) -> Path:
     """Returns the directory of the archives. Their tags are those that the charts and the Compose file expect."""
@@ -25,10 +28,22 @@ def build(directory: Path) -> Path:
     run(DEPLOY / "images/build", "collector", "localhost/collector", supervisor, collector, env=env)
     save("collector", "muster-collector:0.158.0")
 
-    # The last three stand in for upstream's images, whose paths and users they have.
+    # These have the Kubernetes components and the native engine.
+    newest, complete = Path(os.environ["NEWEST_SUPERVISOR"]), Path(os.environ["MUSTER_COLLECTOR"])
+    run(DEPLOY / "images/build", "collector", "localhost/complete", newest, complete, env=env)
+    save("complete", f"muster-collector:{COMPLETE}")
+
+    # All but the first stand in for upstream's images, whose paths and users they have.
     busybox = Path(str(shutil.which("busybox")))
+    tools = {"/bin/cp": busybox, "/bin/chown": busybox}
     for tag, files, entrypoint in [
-        ("localhost/pause:1", {"/bin/sleep": busybox}, '["/bin/sleep", "86400"]'),
+        ("localhost/pause:1", {"/bin/sleep": busybox, "/bin/sh": busybox}, '["/bin/sleep", "86400"]'),
+        (f"otel/opentelemetry-collector-contrib:{COMPLETE}", {"/otelcol-contrib": complete}, '["/otelcol-contrib"]'),
+        (
+            f"otel/opentelemetry-collector-opampsupervisor:{COMPLETE}",
+            {"/usr/local/bin/opampsupervisor": newest, **tools},
+            '["opampsupervisor"]',
+        ),
         ("otel/opentelemetry-collector-contrib:0.158.0", {"/otelcol-contrib": collector}, '["/otelcol-contrib"]'),
         (
             "otel/opentelemetry-collector-k8s:0.158.0",
@@ -37,7 +52,7 @@ def build(directory: Path) -> Path:
         ),
         (
             "otel/opentelemetry-collector-opampsupervisor:0.158.0",
-            {"/usr/local/bin/opampsupervisor": supervisor, "/bin/cp": busybox},
+            {"/usr/local/bin/opampsupervisor": supervisor, **tools},
             '["opampsupervisor"]',
         ),
     ]:
@@ -45,7 +60,8 @@ def build(directory: Path) -> Path:
         for path, source in files.items():
             run("buildah", "copy", "--chmod=755", container, source, path, env=env)
         run("buildah", "config", "--user=10001:10001", f"--entrypoint={entrypoint}", container, env=env)
-        run("buildah", "commit", container, f"localhost/{container}", env=env)
-        save(container, tag)
+        name = tag.rsplit("/")[-1].replace(":", "-")
+        run("buildah", "commit", container, f"localhost/{name}", env=env)
+        save(name, tag)
     shutil.rmtree(directory / "store")
     return archives

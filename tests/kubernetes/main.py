@@ -18,10 +18,12 @@ import test_adoption
 import test_bridge
 import test_collectors
 import test_compose
+import test_connect
 import test_images
 import test_muster
 import test_rendering
 import test_routes
+import test_state
 import test_systemd
 from pods import Pods
 from world import World
@@ -63,6 +65,8 @@ def main(arguments: list[str]) -> int:
         start()
         return subprocess.call(arguments[1:])
     modules = (
+        test_state,
+        test_connect,
         test_adoption,
         test_collectors,
         test_muster,

@@ -5,13 +5,15 @@ import os
 import subprocess
 from pathlib import Path
 
-from common import Json, eventually, run
+from common import Json, attempt, eventually, run
 from network import HOST, PODS, ip
 
 NODES = ("node-a", "node-b", "node-c", "node-d")
 # The last node takes only pods that tolerate this.
 SPARE_TAINT = {"key": "spare", "value": "true", "effect": "NoExecute"}
-VOLUMES_PER_NODE = 12
+VOLUMES_PER_NODE = 20
+# With those that join later.
+NODES_MAX = 9
 
 START = """
 containerd --config containerd.toml &
@@ -61,8 +63,8 @@ KUBELET = {
 def start(directory: Path, archives: Path) -> None:
     """Every node imports the images in `archives`."""
     for number, name in enumerate(NODES, 1):
-        start_node(directory / name, number, archives)
-    eventually("the nodes", lambda: run("kubectl", "get", "nodes").count(" Ready ") == len(NODES), 180)
+        start_node(directory / name, number, archives, [SPARE_TAINT] if name == NODES[-1] else [])
+    eventually("the nodes", lambda: run("kubectl", "get", "nodes").count(" Ready ") == len(NODES), 300)
     # No kubelet runs this one. It is there for the scheduler.
     arm = {
         "apiVersion": "v1",
@@ -83,7 +85,23 @@ def start(directory: Path, archives: Path) -> None:
     run("kubectl", "create", "-f", "-", stdin=json.dumps(objects))
 
 
-def start_node(directory: Path, number: int, archives: Path) -> None:
+def join(directory: Path, letter: str, taint: Json) -> str:
+    """Adds a node for the pods that tolerate `taint`. Of the collectors' images, it has only the complete one."""
+    name, archives = f"node-{letter}", directory / f"images-{letter}"
+    archives.mkdir()
+    for archive in (directory / "images").iterdir():
+        if archive.stem in ("complete", "pause-1"):
+            (archives / archive.name).symlink_to(archive)
+
+    start_node(directory / name, ord(letter) - ord("a") + 1, archives, [taint])
+    eventually(name, lambda: " Ready " in attempt("kubectl", "get", "node", name).stdout, 180)
+    volumes = [volume(directory / f"volumes/{name}-{at}", name) for at in range(4)]
+    run("kubectl", "create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": volumes}))
+    run("kubectl", "label", "node", name, f"{taint['key']}={taint['value']}")
+    return name
+
+
+def start_node(directory: Path, number: int, archives: Path, taints: list[Json]) -> None:
     name, address = directory.name, f"10.41.0.{number}"
     directory.mkdir()
     in_network = []
@@ -91,7 +109,7 @@ def start_node(directory: Path, number: int, archives: Path) -> None:
     if address != HOST:
         ip(f"netns add {name}", f"link add {name} up master lan type veth peer name eth0 netns {name}")
         ip(f"route add 10.42.{number}.0/24 via {address}")
-        others = [f"route add 10.42.{it}.0/24 via 10.41.0.{it}" for it in range(1, len(NODES) + 1) if it != number]
+        others = [f"route add 10.42.{it}.0/24 via 10.41.0.{it}" for it in range(1, NODES_MAX + 1) if it != number]
         own = [f"addr add {address}/24 dev eth0", f"route add default via {HOST}"]
         ip("link set lo up", "link set eth0 up", *own, *others, namespace=name)
         in_network = ["nsenter", f"--net=/run/netns/{name}"]
@@ -103,7 +121,6 @@ def start_node(directory: Path, number: int, archives: Path) -> None:
     (directory / "containerd.toml").write_text(
         CONTAINERD.format(plugins=os.environ["CNI_PLUGINS"], directory=directory)
     )
-    taints = [SPARE_TAINT] if name == NODES[-1] else []
     (directory / "kubelet.config").write_text(json.dumps({**KUBELET, "registerWithTaints": taints}))
     isolate = [*in_network, str(Path(__file__).with_name("isolate")), "node", str(directory)]
     with (directory / "node.log").open("wb") as log:

@@ -31,6 +31,11 @@ class Pod:
         return "deletionTimestamp" in self.manifest["metadata"]
 
     @property
+    def ready(self) -> bool:
+        conditions = self.manifest["status"].get("conditions", [])
+        return not self.deleted and any((it["type"], it["status"]) == ("Ready", "True") for it in conditions)
+
+    @property
     def restarts(self) -> int:
         return sum(it["restartCount"] for it in self._containers)
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from common import eventually, run
 from network import Sender, offer_log
+from records import EMAIL
 from world import Namespace, World
 
 # Each release's workload, and its number of pods.
 RELEASES = {"agent": ("daemonset", 3), "gateway": ("deployment", 2)}
-EMAIL = "jane@example.com"
 
 MANIFESTS = """
 apiVersion: muster/v1

@@ -24,10 +24,12 @@ spec:
 
 
 def copy_starter(directory: Path) -> Path:
-    """Removes memory_limiter, k8s_attributes and k8s_cluster. A short telemetry interval keeps gates quick."""
+    """Without the components that otelcol-test lacks. A short telemetry interval keeps gates quick."""
     shutil.copytree(DEPLOY / "helm/muster-collectors/starter", directory)
     manifest = directory / "family.yaml"
-    manifest.write_text(manifest.read_text().replace("interval: 15s", "interval: 1s"))
+    family, plan = yaml.safe_load_all(manifest.read_text().replace("interval: 15s", "interval: 1s"))
+    del family["spec"]["roles"][1]["addons"]
+    manifest.write_text(yaml.safe_dump_all([family, plan]))
     for role in ROLES:
         path = directory / f"{role}.yaml"
         config = yaml.safe_load(path.read_text())
@@ -67,7 +69,8 @@ def test_a_rollout_completes_through_a_rolling_restart(world: World) -> None:
     namespace = Namespace(world, "fleet")
     namespace.install("muster", {"mode": "cluster"}, "--wait")
     admin = namespace.admin()
-    namespace.install("muster-collectors", namespace.connect(admin))
+    in_pod = {role: {"persistence": {"enabled": False}} for role in ("gateway", "cluster")}
+    namespace.install("muster-collectors", namespace.connect(admin) | in_pod)
     eventually("six collectors", lambda: len(admin.agents("k8s.cluster.name = test")) == 6)
     assert "readyReplicas" not in namespace.get("deployment", "muster-collectors-gateway")["status"]
     for role, verb, answer in [("cluster", "list", "yes"), ("cluster", "delete", "no"), ("gateway", "list", "no")]:

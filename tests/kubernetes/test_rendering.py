@@ -52,6 +52,10 @@ REFUSED = {
         ("muster.endpoint=muster:4320", "/muster/endpoint"),
         ("muster.tokenSecret=", "muster.tokenSecret is not set"),
         ("muster.endpoint=ws://a/v1/opamp,muster.caSecret=a", "without TLS"),
+        ("agent.persistence.enabled=yes", "/agent/persistence/enabled"),
+        ("gateway.podLogs=true", "'podLogs' not allowed"),
+        ("agent.persistence.enabled=true,agent.updateStrategy.rollingUpdate.maxSurge=1", "would share their state"),
+        ("agent.persistence.enabled=true,podSecurityContext.runAsUser=null", "set runAsUser"),
         ("attributes.role=a", "attributes.role is set by the chart"),
     ],
 }

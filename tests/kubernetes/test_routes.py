@@ -10,17 +10,12 @@ import yaml
 
 from common import Json, eventually, run
 from network import offer_log
-from test_adoption import EMAIL, MANIFESTS, Company
+from records import EMAIL, RESTRICTED
+from test_adoption import MANIFESTS, Company
 from world import World
 
 IMAGE = "otel/opentelemetry-collector-k8s:0.158.0"
 ROLES = {"chart": 3, "statefulset": 1, "sidecar": 1, "rendered": 1}
-RESTRICTED = {
-    "runAsNonRoot": True,
-    "allowPrivilegeEscalation": False,
-    "capabilities": {"drop": ["ALL"]},
-    "seccompProfile": {"type": "RuntimeDefault"},
-}
 CONFIG = """
 receivers: {otlp: {protocols: {http: {endpoint: "0.0.0.0:4318"}}}}
 processors: {resource: {attributes: [{key: team, value: "${env:TEAM}", action: upsert}]}}

@@ -1,8 +1,11 @@
 """What a test works with: the shared parts, and a Kubernetes namespace of its own."""
 
 import base64
+import contextlib
 import json
 import subprocess
+import time
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -32,15 +35,16 @@ class World:
 
 
 class Namespace:
-    """Enforces the restricted Pod Security Standard. Each release is named after its chart."""
+    """Enforces a Pod Security Standard. Each release is named after its chart."""
 
-    def __init__(self, world: World, name: str) -> None:
+    def __init__(self, world: World, name: str, standard: str = "restricted") -> None:
         self.name = name
         self.directory = world.directory / name
+        self.charts = DEPLOY / "helm"
         self._pods = world.pods
         self.directory.mkdir()
         self.kubectl("create", "namespace", name)
-        self.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
+        self.kubectl("label", "namespace", name, f"pod-security.kubernetes.io/enforce={standard}")
         eventually("the default service account", lambda: self.kubectl("get", "serviceaccounts", "-o", "name"))
 
     def kubectl(self, *arguments: str) -> str:
@@ -68,13 +72,39 @@ class Namespace:
         return attempt(*self._helm("upgrade", chart), "--reuse-values", "--set", settings)
 
     def _helm(self, verb: str, chart: str) -> list[str | Path]:
-        return ["helm", "-n", self.name, verb, chart, DEPLOY / "helm" / chart, "--timeout=5m"]
+        return ["helm", "-n", self.name, verb, chart, self.charts / chart, "--timeout=5m"]
 
     def pods(self, chart: str, *components: str) -> list[Pod]:
         """Includes deleted pods."""
         return [
             it for it in self._pods.of(self.name) if it.label("name") == chart and it.label("component") in components
         ]
+
+    def release_pods(self, release: str) -> list[Pod]:
+        """Includes deleted pods."""
+        return [it for it in self._pods.of(self.name) if it.label("instance") == release]
+
+    def wait_for(self, workload: str) -> None:
+        self.kubectl("rollout", "status", workload, "--timeout=5m")
+
+    @contextlib.contextmanager
+    def muster_down(self, admin: "Cli") -> Iterator[None]:
+        """In cluster mode the gateways stay up, with no node behind them."""
+        replicas = self.get("statefulset", "muster")["spec"]["replicas"]
+        self.kubectl("scale", "statefulset/muster", "--replicas=0")
+        servers = (
+            "get",
+            "pods",
+            "-l",
+            "app.kubernetes.io/name=muster,app.kubernetes.io/component=server",
+            "-o",
+            "name",
+        )
+        eventually("Muster to stop", lambda: not self.kubectl(*servers), 180)
+        yield
+        self.kubectl("scale", "statefulset/muster", f"--replicas={replicas}")
+        self.wait_for("statefulset/muster")
+        admin.wait_until_healthy()
 
     def claim(self, name: str) -> Path:
         return Path(self.get("pv", self.get("pvc", name)["spec"]["volumeName"])["spec"]["local"]["path"])
@@ -134,6 +164,14 @@ class Cli:
         """The connected agents that match."""
         agents = self.json("agents", "list", "-l", selector)["agents"]
         return [agent for agent in agents if agent["link"] == "connected"]
+
+    def assert_protected(self, *options: str) -> str:
+        """Waits for the counts that are still on their way, and returns the verdict's line."""
+        deadline = time.monotonic() + 180
+        while (result := self.attempt("leaks", *options)).returncode == 10 and time.monotonic() < deadline:
+            time.sleep(3)
+        assert result.returncode == 0 and result.stdout.startswith("Protected"), result.stdout + result.stderr
+        return result.stdout.splitlines()[0]
 
     def wait_until_healthy(self) -> Json:
         eventually("the API", lambda: attempt(MUSTER, "tokens", "list", env=self.env).returncode == 0)

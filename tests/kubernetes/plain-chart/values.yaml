@@ -1,4 +1,8 @@
-image: {repository: otel/opentelemetry-collector-contrib}
+image: {repository: otel/opentelemetry-collector-contrib, tag: 0.158.0}
+replicaCount: 2
+presets:
+  kubernetesAttributes: {enabled: false}
+  logsCollection: {enabled: false}
 command: {name: "", extraArgs: []}
 config:
   extensions:

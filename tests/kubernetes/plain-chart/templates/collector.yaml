@@ -1,9 +1,37 @@
 {{- $isAgent := eq .Values.mode "daemonset" }}
-{{- $labels := dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/component" .Release.Name | toJson }}
+{{- $labels := dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/component" .Release.Name "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- $config := deepCopy .Values.config }}
+{{- range $section := list $config.receivers $config.service.pipelines }}
+{{- range $key, $value := $section }}{{ if kindIs "invalid" $value }}{{ $_ := unset $section $key }}{{ end }}{{ end }}
+{{- end }}
+{{- $logs := $config.service.pipelines.logs }}
+{{- $volumes := list (dict "name" "config" "configMap" (dict "name" .Release.Name)) }}
+{{- $mounts := list (dict "name" "config" "mountPath" "/conf") }}
+{{- if .Values.presets.logsCollection.enabled }}
+{{- $_ := set $config.receivers "file_log" (merge (dict "include_file_path" true "operators" (list (dict "type" "container"))) $config.receivers.file_log) }}
+{{- $_ := set $logs "receivers" (append $logs.receivers "file_log") }}
+{{- $volumes = append $volumes (dict "name" "pods" "hostPath" (dict "path" "/var/log/pods")) }}
+{{- $mounts = append $mounts (dict "name" "pods" "mountPath" "/var/log/pods" "readOnly" true) }}
+{{- end }}
+{{- if .Values.presets.kubernetesAttributes.enabled }}
+{{- $_ := set $config.processors "k8s_attributes" (fromYaml "pod_association: [{sources: [{from: resource_attribute, name: k8s.pod.uid}]}]") }}
+{{- $_ := set $logs "processors" (prepend $logs.processors "k8s_attributes") }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: {{ .Values.fullnameOverride }}}
+rules: [{apiGroups: ["", apps], resources: [pods, namespaces, replicasets], verbs: [get, list, watch]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: {{ .Values.fullnameOverride }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ .Values.fullnameOverride }}}
+subjects: [{kind: ServiceAccount, name: default, namespace: {{ .Release.Namespace }}}]
+---
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {name: {{ .Release.Name }}}
-data: {relay.yaml: {{ toYaml .Values.config | toJson }}}
+data: {relay.yaml: {{ toYaml $config | toJson }}}
 ---
 apiVersion: v1
 kind: Service
@@ -15,10 +43,10 @@ spec:
 ---
 apiVersion: apps/v1
 kind: {{ $isAgent | ternary "DaemonSet" "Deployment" }}
-metadata: {name: {{ .Release.Name }}}
+metadata: {name: {{ .Release.Name }}, labels: {{ $labels }}}
 spec:
   {{- if not $isAgent }}
-  replicas: 2
+  replicas: {{ .Values.replicaCount }}
   {{- end }}
   selector: {matchLabels: {{ $labels }}}
   template:
@@ -27,10 +55,11 @@ spec:
       annotations: {checksum: {{ toJson .Values.config | sha256sum }}}
     spec:
       nodeSelector: {kubernetes.io/arch: amd64}
+      securityContext: {{ toJson .Values.podSecurityContext }}
       initContainers: {{ toJson .Values.initContainers }}
       containers:
         - name: collector
-          image: {{ .Values.image.repository }}:0.158.0
+          image: {{ .Values.image.repository }}:{{ .Values.image.tag }}
           {{- with .Values.command.name }}
           command: [/{{ . }}]
           {{- end }}
@@ -49,5 +78,5 @@ spec:
           {{- end }}
           livenessProbe: {httpGet: {path: /, port: 13133}}
           readinessProbe: {httpGet: {path: /, port: 13133}}
-          volumeMounts: {{ concat (list (dict "name" "config" "mountPath" "/conf")) (.Values.extraVolumeMounts | default list) | toJson }}
-      volumes: {{ concat (list (dict "name" "config" "configMap" (dict "name" .Release.Name))) (.Values.extraVolumes | default list) | toJson }}
+          volumeMounts: {{ concat $mounts (.Values.extraVolumeMounts | default list) | toJson }}
+      volumes: {{ tpl (concat $volumes (.Values.extraVolumes | default list) | toJson) . }}
