@@ -74,7 +74,7 @@ class Company:
     def connect(self, release: str, options: str = "") -> list[str]:
         status = f"helm status {release} -n {self.namespace.name} -o yaml"
         connect = f"muster connect -f - --cluster prod --endpoint {self.endpoint} --chart {CHART} {options}"
-        return self.type(f"{status} | {connect}").splitlines()
+        return self.type(f"{status} | {connect}").strip().split(" &&\n")
 
     def pods(self, release: str) -> list[Pod]:
         return [it for it in self.namespace.release_pods(release) if not it.deleted]
@@ -283,9 +283,7 @@ def assert_a_loop_is_not_flowing(company: Company) -> None:
 
     states = set()
     with Application("loop", lambda: company.pods("after")):
-        watched = attempt(MUSTER, "rollout", "watch", "loop", "--timeout=90s", env=admin.env)
-        print(watched.returncode, watched.stdout)
-        for _ in range(20):
+        for _ in range(40):
             states |= {it["delivery_status"]["state"] for it in admin.agents("release = after")}
             time.sleep(0.5)
     assert "DELIVERY_STATE_LOSING" in states and "DELIVERY_STATE_FLOWING" not in states, states

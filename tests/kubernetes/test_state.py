@@ -162,7 +162,7 @@ def test_no_record_is_lost_when_pods_are_replaced_during_an_outage(world: World)
 
 
 def test_an_upgrade_from_the_released_charts_keeps_the_collectors_running(world: World) -> None:
-    namespace, backend = Namespace(world, "released", "privileged"), Backend()
+    namespace, backend = Namespace(world, "upgraded", "privileged"), Backend()
     namespace.charts = world.directory / "released"
     namespace.install("muster", {"image": {"tag": run(MUSTER, "--version").split()[1]}}, "--wait")
     admin = namespace.admin()

@@ -10,6 +10,7 @@ mod budgets;
 mod clock;
 mod cluster;
 mod compliance;
+mod connect;
 mod coverage;
 mod delivery_status;
 mod diagnosis;

@@ -327,7 +327,7 @@ async fn who_has_written_a_revision_cannot_approve_it_by_calling_himself_otherwi
     assert!(said.contains("bob") && !said.contains("somebody"), "{said}");
 }
 
-fn admin_token(server: &Server) -> String {
+pub(crate) fn admin_token(server: &Server) -> String {
     std::fs::read_to_string(server.data.join("admin.token"))
         .unwrap()
         .trim()

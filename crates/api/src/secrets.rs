@@ -207,7 +207,8 @@ pub(super) fn hide_in_manifest(manifest: &mut Manifest) -> bool {
                 .flat_map(|role| [&mut role.config, &mut role.baseline]);
             for file in configs.flat_map(|config| config.values_mut()) {
                 if has_secrets(&file.body) {
-                    file.body = without_secrets(&file.body);
+                    file.body =
+                        formats::import::keep_record(&file.body, without_secrets(&file.body));
                 }
             }
         }

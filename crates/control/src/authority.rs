@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use fleet::governance::freeze;
 use fleet::reasons::Waiting;
+use fleet::rollout::{Observed, Rollout, State};
 use partition::control::overlays::{uses, version_in};
 use partition::control::{Documents, plan_spec};
 use partition::ledger::now_ms;
@@ -62,6 +63,19 @@ pub fn missing(documents: &Documents, change: &Change<'_>) -> Vec<Waiting> {
         missing.extend(freeze::blocks(&freezes, families, exempt.returns, now_ms));
     }
     missing
+}
+
+/// What a rollout without members waits for. It opens no wave, so it takes effect by completing: the next agents get its revision.
+pub(crate) fn awaited_without_waves(
+    stored: &store::Rollout,
+    rollout: &Rollout,
+    observed: &Observed,
+) -> Option<Waiting> {
+    let has_no_waves = rollout.roles.iter().all(|it| it.wave_ends.is_empty());
+    // A rollback needs no authority, and a family without agents must not hold up an overlay.
+    let is_own_change = !stored.back && stored.parent.is_empty();
+    let waits = rollout.state == State::Running && has_no_waves && is_own_change;
+    observed.unauthorised.clone().filter(|_| waits)
 }
 
 /// A family's own revision must have the stable versions of its overlays. Another family's may have any version, since an

@@ -18,6 +18,7 @@ use primitives::selector::Selector;
 use proto::api;
 
 pub use self::file::from_files;
+pub use self::record::keep_record;
 use crate::yaml_file::write;
 
 const OVERLAYS_LEFT_OUT: &str = "generated masking and other recognised parts of overlays are left out: check in the preview that the family gets its overlays";
@@ -239,22 +240,44 @@ pub fn manifest(
     import: &Import,
     notes: &[String],
 ) -> String {
-    manifest_with(name, precedence, selector, import, notes, &Map::new())
+    manifest_with(
+        name,
+        precedence,
+        selector,
+        import,
+        notes,
+        &Settings::default(),
+    )
 }
 
-/// As [`manifest`], with more `settings` in its `spec`.
+/// What a family has beside its import.
+#[derive(Default)]
+pub struct Settings {
+    pub owner: Option<String>,
+    pub spec: Map,
+}
+
+/// As [`manifest`], with more settings.
 pub fn manifest_with(
     name: &str,
     precedence: i64,
     selector: &str,
     import: &Import,
     notes: &[String],
-    settings: &Map,
+    settings: &Settings,
 ) -> String {
     let mut lines: Vec<String> = notes.iter().map(|note| format!("# {note}")).collect();
     let telemetry = import.telemetry.as_ref().map(telemetry::line);
     let telemetry = telemetry.unwrap_or_default();
-    let settings = settings.iter().map(|(key, it)| format!("\n  {key}: {it}"));
+    let owner = settings
+        .owner
+        .as_deref()
+        .map(|it| format!("\n  owner: {}", Value::from(it)));
+    let owner = owner.unwrap_or_default();
+    let settings = settings
+        .spec
+        .iter()
+        .map(|(key, it)| format!("\n  {key}: {it}"));
     let settings = String::from_iter(settings);
     let local = if import.replaces_local {
         "\n      localConfig: replace"
@@ -265,7 +288,7 @@ pub fn manifest_with(
         "apiVersion: muster/v1
 kind: Family
 metadata:
-  name: {}
+  name: {}{owner}
 spec:
   precedence: {precedence}{telemetry}{settings}
   roles:

@@ -12,6 +12,7 @@ use super::memory::Memory;
 use super::pass::{Open, Seen, is_active};
 use super::steps::apply;
 use super::{missed, run_blocking, tally};
+use crate::authority;
 use crate::overlays::reconcile;
 use crate::{Context, regions};
 
@@ -30,6 +31,9 @@ pub(super) async fn advance(
     let mut next = memory
         .churn
         .draft(rollout, &mut observed, elapsed_ms, seen.has_churn);
+    if let Some(reason) = authority::awaited_without_waves(&stored, rollout, &observed) {
+        (next.steps, next.waiting) = (vec![], vec![reason.into()]);
+    }
     memory.has_step = !next.steps.is_empty();
     memory.completes = next.steps.contains(&Step::Complete);
     let is_current = seen.is_sampled && partition::millis(seen.at.elapsed()) <= EVIDENCE_AGE_MS_MAX;

@@ -47,6 +47,14 @@ pub(super) fn name(keys: &[String]) -> String {
     keys.join(".").replace(char::is_whitespace, "_")
 }
 
+/// Gives `redacted`, which has lost its comments, the record of the `original` text. A record has no secret.
+pub fn keep_record(original: &str, redacted: String) -> String {
+    match Record::read(original) {
+        Some(record) => record.written_into(&redacted),
+        None => redacted,
+    }
+}
+
 impl Record {
     /// Secrets are left out, because every reader of the config could test guesses against a digest.
     pub fn of(config: &Value) -> Record {
@@ -63,7 +71,10 @@ impl Record {
         let lines = text.lines().filter_map(|it| it.strip_prefix(LINE));
         let pairs = lines
             .flat_map(str::split_whitespace)
-            .filter_map(|it| it.rsplit_once('='));
+            .filter_map(|it| it.rsplit_once('='))
+            .filter(|(_, digest)| {
+                digest.len() == DIGEST_DIGITS && digest.bytes().all(|it| it.is_ascii_hexdigit())
+            });
         let digests = BTreeMap::from_iter(pairs.map(|(name, it)| (name.to_owned(), it.to_owned())));
         (!digests.is_empty()).then_some(Record(digests))
     }

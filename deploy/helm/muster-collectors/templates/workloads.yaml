@@ -14,6 +14,11 @@
 {{- $architecture = dig "spec" "template" "spec" "nodeSelector" "kubernetes.io/arch" "any" . }}
 {{- end }}
 {{- end }}
+{{- /* Values may have mounted the logs before the chart could. */}}
+{{- $mountsLogs := $values.podLogs }}
+{{- range $values.extraVolumeMounts }}
+{{- if eq (trimSuffix "/" .mountPath) "/var/log/pods" }}{{ $mountsLogs = false }}{{ end }}
+{{- end }}
 {{- $image := printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) }}
 {{- $architecture = $.Values.image.architecture | default $architecture }}
 {{- $platform := dict "kubernetes.io/os" "linux" }}
@@ -170,7 +175,7 @@ spec:
           volumeMounts:
             - {name: config, mountPath: /etc/otelcol, readOnly: true}
             - {name: state, mountPath: /var/lib/otelcol}
-            {{- if $values.podLogs }}
+            {{- if $mountsLogs }}
             - {name: pod-logs, mountPath: /var/log/pods, readOnly: true}
             {{- end }}
             {{- if $.Values.muster.caSecret }}
@@ -187,7 +192,7 @@ spec:
         - name: state
           hostPath: {path: /var/lib/muster-collectors/{{ $.Release.Namespace }}/{{ $name }}, type: DirectoryOrCreate}
         {{- end }}
-        {{- if $values.podLogs }}
+        {{- if $mountsLogs }}
         - {name: pod-logs, hostPath: {path: /var/log/pods}}
         {{- end }}
         {{- with $.Values.muster.caSecret }}

@@ -2,34 +2,30 @@
 //!
 //! It changes nothing. The family is activated before the pods change, so they roll once and never run unmasked.
 
+mod files;
 mod release;
+mod server;
 #[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
 
-use clap::ValueEnum;
 use formats::import;
-use formats::reporting::pod::{CA_FILE, SECRET, TOKEN_VARIABLE, check_endpoint};
-use otelconfig::value::{Map, Value};
-use primitives::selector::Selector;
-use proto::api::{self, get_manifest_request::Object};
+use formats::reporting::metrics_endpoint;
+use formats::reporting::pod::{SECRET, check_endpoint};
 use serde_json::json;
 
+use self::files::{Files, Target};
 use self::release::Release;
-use super::super::{Release as Version, SupervisorArgs, attribute};
-use super::pod::{self, Options};
-use super::state::{Mode, State};
+use self::server::Stored;
+use super::super::{Release as Version, attribute};
+use super::state::State;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
-use crate::operator::client::{Client, Families, Overlays};
+use crate::operator::client::Client;
 use crate::operator::files::read_text;
 use crate::output::{Output, notice};
 use crate::render::text::{clean, shell_quote};
-
-/// `NAMESPACE/NAME` of the Helm release or the Operator's resource. No other installation reports it by chance.
-const RELEASE_ATTRIBUTE: &str = "muster.release";
-const CLUSTER_ATTRIBUTE: &str = "k8s.cluster.name";
 
 const EXAMPLES: &str = "\
 Reads a release of upstream's opentelemetry-collector chart, or a resource of the Operator. It writes a
@@ -66,6 +62,9 @@ pub struct ConnectArgs {
     /// Name of the family [default: CLUSTER-RELEASE]
     #[arg(long, value_parser = import::family_name)]
     name: Option<String>,
+    /// Team that owns the family [default: your own, if your role is limited to one]
+    #[arg(long, value_name = "TEAM")]
+    owner: Option<String>,
     /// Directory for the two files [default: the family's name]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
@@ -89,15 +88,6 @@ pub struct ConnectArgs {
     chart: String,
 }
 
-/// The two files, and what the user must know about them.
-struct Connected {
-    /// `None` if the server has it already.
-    family: Option<String>,
-    /// Helm values, or a patch for the Operator's resource.
-    settings: String,
-    notes: Vec<String>,
-}
-
 fn cluster_name(name: &str) -> Result<String, &'static str> {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if name.starts_with(|c: char| c.is_ascii_alphanumeric()) && name.chars().all(is_allowed) {
@@ -108,51 +98,73 @@ fn cluster_name(name: &str) -> Result<String, &'static str> {
 
 pub async fn run(args: ConnectArgs, connection: &Connection, out: Output) -> Result<(), Failure> {
     check_endpoint(&args.endpoint).map_err(Failure::usage)?;
+    if metrics_endpoint(&args.endpoint).is_none() {
+        return Err(Failure::usage(
+            "--endpoint must be a URL, such as wss://muster.muster.svc:4320/v1/opamp",
+        ));
+    }
     let release = Release::read(
         &read_text(&args.file)?,
         args.select.as_deref().unwrap_or_default(),
     )?;
-    let name = family_name(&args, &release)?;
     let ca_file = ca_file(&args, connection)?;
 
     let client = Client::connect(connection).await?;
-    let precedence = free_precedence(&name, &selector(&args, &release)?, &client).await?;
-    let mut connected = connect(&args, &release, &name, precedence, ca_file.is_some())?;
-    let directory = args.dir.clone().unwrap_or_else(|| PathBuf::from(&name));
-    let [family_file, settings_file] =
-        ["family.yaml", release.file_name()].map(|it| directory.join(it));
+    let name = family_name(&args, &release)?;
+    let stored = server::family(&name, &files::selector(&args, &release)?, &client).await?;
+    let own_team = server::own_team(&client).await?;
+    let target = Target {
+        precedence: stored.free_precedence(),
+        owner: args.owner.clone().or_else(|| own_team.clone()),
+        has_private_ca: ca_file.is_some(),
+        name,
+    };
+    let files = files::generate(&args, &release, &target)?;
 
-    let (mut files, mut commands) = (Vec::new(), Vec::new());
-    if let Some(family) = &connected.family {
-        // The family's file may have been edited. The other one holds nothing that cannot be written again.
-        if family_file.exists() {
-            return Err(Failure::new(
-                Code::Conflict,
-                format!("{} exists already", family_file.display()),
-            )
-            .hint("remove it, or pass another --dir"));
+    let directory = args
+        .dir
+        .clone()
+        .unwrap_or_else(|| PathBuf::from(&target.name));
+    let paths = ["family.yaml", release.file_name()].map(|it| directory.join(it));
+    let written = write_all(&files, &paths)?;
+
+    let mut notes = files.notes.clone();
+    notes.extend(stored.notes(&target.name, files.state));
+    let mut commands = Vec::new();
+    if !matches!(
+        stored,
+        Stored::Family {
+            is_active: true,
+            ..
         }
-        files.push(write(&family_file, family)?);
-        commands = first_commands(&release, &name, &family_file, ca_file.as_deref());
-        commands.push(release.upgrade_command(&args.chart, &quoted(&settings_file)));
-        if !has_stable_overlay(&client).await {
-            connected.notes.push("no overlay is stable, so nothing is masked yet. Roll one out before the family, and the pods start masked".to_owned());
-        }
-    } else {
-        connected.notes.push(format!("family {name} manages this release already, and is unchanged. Deploy the new file with your own"));
+    ) {
+        commands.push(secret_command(&release, &target, ca_file.as_deref()));
+        commands.extend(rollout_commands(
+            &args,
+            &release,
+            &target.name,
+            &files,
+            &paths,
+        ));
+        notes.extend(
+            own_team.map(|_| "only an admin can create the token of the first command".to_owned()),
+        );
+        notes.extend(server::masking_note(&client).await);
     }
-    files.push(write(&settings_file, &connected.settings)?);
 
     if out.is_machine_readable() {
-        let notes = connected.notes;
-        return out
-            .item(&json!({"family": name, "files": files, "commands": commands, "notes": notes}));
+        return out.item(
+            &json!({"family": target.name, "files": written, "commands": commands, "notes": notes}),
+        );
     }
-    notice(format_args!("wrote {}", files.join(" and ")));
-    connected.notes.iter().for_each(|it| notice(clean(it)));
+    notice(format_args!("wrote {}", written.join(" and ")));
+    notes.iter().for_each(|it| notice(clean(it)));
     if !commands.is_empty() {
-        notice("read them, and then run:");
-        out.text(&(commands.join("\n") + "\n"))?;
+        notice(format_args!(
+            "then run these, without the first if the namespace has the Secret {SECRET}:"
+        ));
+        // Pods that rolled after a failed step would have no config.
+        out.text(&(commands.join(" &&\n") + "\n"))?;
     }
     Ok(())
 }
@@ -176,173 +188,24 @@ fn ca_file(args: &ConnectArgs, connection: &Connection) -> Result<Option<PathBuf
     Ok(is_private.then(|| own.unwrap_or_else(|| PathBuf::from("ca.crt"))))
 }
 
-/// `None` if this release has its family already. Another one of the same name would be overwritten, so that is refused.
-async fn free_precedence(
-    name: &str,
-    selector: &str,
-    client: &Client,
-) -> Result<Option<i64>, Failure> {
-    let request = api::ListFamiliesRequest::default();
-    let listed = client.call("list families", Families::list_families, &request);
-    let families = listed.await?.families;
-    if families.iter().all(|it| it.name != name) {
-        return Ok(Some(import::next_precedence(
-            families.iter().map(|it| it.precedence),
-        )));
+/// The family's file may have been edited, so it is never replaced. The other can always be written again.
+fn write_all(
+    files: &Files,
+    [family_file, settings_file]: &[PathBuf; 2],
+) -> Result<Vec<String>, Failure> {
+    let mut written = Vec::new();
+    if let Some(family) = &files.family {
+        if family_file.exists() {
+            return Err(Failure::new(
+                Code::Conflict,
+                format!("{} exists already", family_file.display()),
+            )
+            .hint("remove it, or pass another --dir"));
+        }
+        written.push(write(family_file, family)?);
     }
-
-    let request = api::GetManifestRequest {
-        object: Some(Object::Family(name.to_owned())),
-        revision: 0,
-    };
-    let stored = client
-        .call("read the family", Families::get_manifest, &request)
-        .await?;
-    match stored.yaml.contains(&Value::from(selector).to_string()) {
-        true => Ok(None),
-        false => Err(Failure::new(
-            Code::Conflict,
-            format!("family {name} exists already, and selects other agents"),
-        )
-        .hint("pass another --name")),
-    }
-}
-
-fn selector(args: &ConnectArgs, release: &Release) -> Result<String, Failure> {
-    let (cluster, id) = (json!(args.cluster), json!(release.id()));
-    let parsed = Selector::parse(&format!(
-        "{CLUSTER_ATTRIBUTE} = {cluster}, {RELEASE_ATTRIBUTE} = {id}"
-    ));
-    Ok(parsed
-        .map_err(|why| Failure::usage(clean(&why.to_string())))?
-        .to_string())
-}
-
-/// True if the caller may not know, since this only decides about a note.
-async fn has_stable_overlay(client: &Client) -> bool {
-    let request = api::ListOverlaysRequest::default();
-    let listed = client
-        .call("list overlays", Overlays::list_overlays, &request)
-        .await;
-    listed.map_or(true, |it| it.overlays.iter().any(|it| it.stable > 0))
-}
-
-fn connect(
-    args: &ConnectArgs,
-    release: &Release,
-    name: &str,
-    precedence: Option<i64>,
-    has_private_ca: bool,
-) -> Result<Connected, Failure> {
-    let options = Options {
-        supervisor: supervisor(args, release, has_private_ca)?,
-        supervisor_image: args.supervisor_image.clone(),
-        state: args.state,
-    };
-    options.supervisor.check()?;
-    let (settings, supervised) = release.supervised(&options)?;
-
-    let settings = format!(
-        "# Written by: {}\n{settings}",
-        repeat_command(args, name, has_private_ca, supervised.state)
-    );
-    let Some(precedence) = precedence else {
-        return Ok(Connected {
-            family: None,
-            settings,
-            notes: Vec::from_iter(supervised.note),
-        });
-    };
-
-    let mut imported = release.import()?;
-    imported.origin = format!("Imported from {}.", release.description());
-    let header = import::notes(&imported, clean);
-    let (selector, spec) = (
-        selector(args, release)?,
-        family_settings(release.mode, supervised.state),
-    );
-    let family = import::manifest_with(name, precedence, &selector, &imported, &header, &spec);
-
-    let mut notes = Vec::from_iter(header.into_iter().skip(1));
-    notes.extend(supervised.note);
-    Ok(Connected {
-        family: Some(family),
-        settings,
-        notes,
-    })
-}
-
-/// With the defaults spelled out, so that another user or a changed release gets the same pods.
-fn repeat_command(args: &ConnectArgs, name: &str, has_private_ca: bool, state: State) -> String {
-    let state = state.to_possible_value().map(|it| it.get_name().to_owned());
-    let mut options = vec![
-        ("cluster", Some(args.cluster.clone())),
-        ("endpoint", Some(args.endpoint.clone())),
-        ("name", Some(name.to_owned())),
-        ("state", state),
-        ("select", args.select.clone()),
-        (
-            "version",
-            args.version.map(|it| format!("{it}.{}", it.patch)),
-        ),
-        ("executable", args.executable.clone()),
-        ("supervisor-image", args.supervisor_image.clone()),
-    ];
-    for (key, value) in &args.attribute {
-        options.push(("attribute", Some(format!("{key}={value}"))));
-    }
-
-    let mut command = format!("muster connect -f - --private-ca={has_private_ca}");
-    for (option, value) in options {
-        command.extend(value.map(|it| format!(" --{option} {}", shell_quote(&it))));
-    }
-    command
-}
-
-fn supervisor(
-    args: &ConnectArgs,
-    release: &Release,
-    has_private_ca: bool,
-) -> Result<SupervisorArgs, Failure> {
-    let Some(version) = args.version.or_else(|| release.version()) else {
-        return Err(
-            Failure::usage("the image's tag does not tell the collector's version")
-                .hint("pass --version, such as 0.158"),
-        );
-    };
-
-    let listened = pod::PORTS
-        .into_iter()
-        .filter(|port| release.listens_on(*port));
-    let mut attributes = vec![pod::ports_attribute(listened)];
-    attributes.extend(release.workload_attribute(args.state));
-    attributes.extend(args.attribute.clone());
-    attributes.push((CLUSTER_ATTRIBUTE.to_owned(), args.cluster.clone()));
-    attributes.push((RELEASE_ATTRIBUTE.to_owned(), release.id()));
-
-    Ok(SupervisorArgs {
-        executable: args.executable.clone(),
-        token_env: Some(TOKEN_VARIABLE.to_owned()),
-        ca_file: has_private_ca.then(|| CA_FILE.into()),
-        attribute: attributes,
-        safe_start: true,
-        ..SupervisorArgs::new(version, args.endpoint.clone())
-    })
-}
-
-/// What the family's `spec` needs for this kind of pods.
-fn family_settings(mode: Mode, state: State) -> Map {
-    let mut spec = Map::new();
-    // The default identity is the node, which suits only a DaemonSet.
-    if mode != Mode::DaemonSet {
-        let identity = [CLUSTER_ATTRIBUTE, RELEASE_ATTRIBUTE].map(Value::from);
-        spec.insert("identity".to_owned(), Value::List(identity.into()));
-    }
-    if state != State::Pod {
-        let durability = json!({"directory": "${env:MUSTER_STORAGE_DIR}/durability"});
-        spec.insert("durability".to_owned(), formats::patch::value(&durability));
-    }
-    spec
+    written.push(write(settings_file, &files.settings)?);
+    Ok(written)
 }
 
 /// Returns the file's name, for display.
@@ -362,24 +225,40 @@ fn quoted(path: &Path) -> String {
     shell_quote(&path.display().to_string())
 }
 
-/// The commands that must run before the pods roll.
-fn first_commands(
-    release: &Release,
-    name: &str,
-    family_file: &Path,
-    ca_file: Option<&Path>,
-) -> Vec<String> {
-    let mut secret = format!(
-        "kubectl -n {} create secret generic {SECRET} --from-literal=token=\"$(muster tokens create {name})\"",
-        shell_quote(&release.pod_namespace)
-    );
-    if let Some(path) = ca_file {
-        secret += &format!(" --from-file=ca.crt={}", quoted(path));
+fn secret_command(release: &Release, target: &Target, ca_file: Option<&Path>) -> String {
+    let mut command = format!("token=$(muster tokens create {}", target.name);
+    // A team sees only the agents that have its label.
+    if let Some(team) = &target.owner {
+        command += &format!(" --label team={}", shell_quote(team));
     }
 
-    vec![
-        secret,
-        format!("muster apply -f {}", quoted(family_file)),
-        format!("muster rollout start {name} --without-agents --yes --wait"),
-    ]
+    let namespace = shell_quote(&release.pod_namespace);
+    command += &format!(
+        ") && kubectl -n {namespace} create secret generic {SECRET} --from-literal=token=\"$token\""
+    );
+    if let Some(path) = ca_file {
+        command += &format!(" --from-file=ca.crt={}", quoted(path));
+    }
+    command
+}
+
+/// These activate the family, and then roll the pods.
+fn rollout_commands(
+    args: &ConnectArgs,
+    release: &Release,
+    name: &str,
+    files: &Files,
+    [family_file, settings_file]: &[PathBuf; 2],
+) -> Vec<String> {
+    let mut commands = Vec::new();
+    if files.family.is_some() {
+        commands.push(format!("muster apply -f {}", quoted(family_file)));
+    }
+    commands.push(format!(
+        "muster rollout start {name} --without-agents --yes --wait"
+    ));
+
+    commands.extend(release.orphan_command().filter(|_| files.adds_claim));
+    commands.push(release.upgrade_command(&args.chart, &quoted(settings_file)));
+    commands
 }

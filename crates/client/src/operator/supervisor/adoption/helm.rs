@@ -58,34 +58,29 @@ pub(super) fn supervised(
     // The chart's own --config comes first, and the last one counts.
     let command = json!({"name": &SUPERVISOR[1..], "extraArgs": [CONFIG_ARGUMENT]});
     values.insert("command".to_owned(), patch::value(&command));
-    values.extend(startup_probe(own, pod.awaits_config).map(|it| ("startupProbe".to_owned(), it)));
+    let probe = match pod.awaits_config {
+        true => Some(readiness::startup_probe(&collector.config)),
+        false => default_startup_probe(own),
+    };
+    values.extend(probe.map(|it| ("startupProbe".to_owned(), patch::value(&it))));
 
     if pod.needs_claim {
         let claim = json!({"mode": "statefulset", "statefulset": {"volumeClaimTemplates": [state::claim_template()]}});
         values.extend(patch::over(own, &claim));
     }
+    // A StatefulSet has neither `Recreate` nor `maxSurge`. Helm would fail after it has moved the Service.
+    if pod.needs_claim && Mode::of(own) == Mode::Deployment && is_set(own, "rollout") {
+        let strategy = json!({"strategy": "RollingUpdate", "rollingUpdate": null});
+        values.insert("rollout".to_owned(), patch::value(&strategy));
+    }
     Ok(pod.finish(own, values))
 }
 
-/// The collector starts a few seconds later than by itself, or only once it has a config.
-fn startup_probe(own: &Value, awaits_config: bool) -> Option<Value> {
-    let own_request = own
-        .at(&["livenessProbe", "httpGet"])
-        .and_then(Value::as_map);
-    let has_probe = is_set(own, "startupProbe");
-    let timing = match awaits_config {
-        true => readiness::patient_probe(),
-        false if has_probe || own_request.is_some() => return None,
-        false => json!({"periodSeconds": 2, "failureThreshold": 60}),
-    };
-
-    let mut probe = patch::over(&Value::Null, &timing);
-    if !has_probe {
-        let mut request = patch::over(&Value::Null, &json!({"path": "/", "port": HEALTH_PORT}));
-        request.extend(own_request.cloned().unwrap_or_default());
-        probe.insert("httpGet".to_owned(), Value::Map(request));
-    }
-    Some(Value::Map(probe))
+/// The collector starts a few seconds later than by itself.
+fn default_startup_probe(own: &Value) -> Option<serde_json::Value> {
+    let has_own = is_set(own, "startupProbe") || own.at(&["livenessProbe", "httpGet"]).is_some();
+    let request = json!({"path": "/", "port": HEALTH_PORT});
+    (!has_own).then(|| json!({"httpGet": request, "periodSeconds": 2, "failureThreshold": 60}))
 }
 
 fn is_set(own: &Value, key: &str) -> bool {

@@ -7,7 +7,7 @@ use otelconfig::host::PORTS_ATTRIBUTE;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
-use super::super::{STORAGE, SupervisorArgs, config};
+use super::super::{Release, STORAGE, SupervisorArgs, config};
 use super::state::{self, Mode, State, Workload};
 use super::{readiness, with_paths};
 use crate::exit::Failure;
@@ -44,6 +44,8 @@ pub(super) struct Collector {
 pub(super) struct Supervised {
     pub settings: Map,
     pub state: State,
+    /// Its StatefulSet gets a claim that it did not have.
+    pub adds_claim: bool,
     /// What the choice of state costs or requires.
     pub note: Option<String>,
 }
@@ -69,6 +71,7 @@ impl SupervisedPod {
         Supervised {
             settings,
             state: self.state,
+            adds_claim: self.needs_claim,
             note: self.note,
         }
     }
@@ -82,6 +85,14 @@ impl Supervised {
         }
         self.settings
     }
+}
+
+/// Of the Supervisor. `registry` is empty, or ends with a slash.
+pub(super) fn upstream_image(registry: &str, release: Release) -> String {
+    format!(
+        "{registry}otel/opentelemetry-collector-opampsupervisor:{release}.{}",
+        release.patch
+    )
 }
 
 /// The binary of an upstream image.
@@ -122,14 +133,8 @@ pub(super) fn supervised(
         .env
         .insert(0, json!({"name": "SUPERVISOR_CONFIG", "value": text}));
 
-    let release = supervisor.release;
-    let image = options.supervisor_image.clone().unwrap_or_else(|| {
-        let registry = &collector.registry;
-        format!(
-            "{registry}otel/opentelemetry-collector-opampsupervisor:{release}.{}",
-            release.patch
-        )
-    });
+    let upstream = upstream_image(&collector.registry, supervisor.release);
+    let image = options.supervisor_image.clone().unwrap_or(upstream);
     let amounts = json!({"cpu": "100m", "memory": "64Mi"});
     let resources = json!({"requests": amounts, "limits": amounts});
     add_supervisor(&mut additions, &image, &resources);

@@ -1,8 +1,9 @@
 //! Keeps a safely started pod from being ready until it has a config, without restarting it.
 //!
-//! The chart and the Operator send every probe to the collector's `health_check`. The local config moves that to loopback,
+//! The chart and the Operator send their probes to the collector's `health_check`. The local config moves that to loopback,
 //! and the delivered one moves it back. Until then the startup probe fails, which also holds back the liveness probe.
 
+use formats::patch::text;
 use otelconfig::model::{Config, Kind, type_of};
 use otelconfig::value::Value;
 use serde_json::{Map, Value as Json, json};
@@ -17,6 +18,30 @@ const UNREACHABLE: &str = "localhost:0";
 /// The settings of a startup probe that waits for 23 days. Helm would write a million as `1e+06`.
 pub(super) fn patient_probe() -> Json {
     json!({"periodSeconds": 2, "failureThreshold": 999_999})
+}
+
+/// The whole probe, for the chart. It asks the health check, whatever the user's other probes ask.
+pub(super) fn startup_probe(config: &Value) -> Json {
+    let id = health_checks(config).next().unwrap_or(HEALTH_CHECK);
+    let settings = config.at(&["extensions", id]).unwrap_or(&Value::Null);
+    let server = settings.at(&["http"]).unwrap_or(settings);
+
+    let port = text(server, &["endpoint"]).rsplit(':').next();
+    let port = port.and_then(|it| it.parse().ok()).unwrap_or(HEALTH_PORT);
+    let paths = [text(server, &["path"]), text(server, &["status", "path"])];
+    let default = if settings.at(&["http"]).is_some() {
+        "/status"
+    } else {
+        "/"
+    };
+    let path = paths
+        .into_iter()
+        .find(|it| !it.is_empty())
+        .unwrap_or(default);
+
+    let mut probe = patient_probe();
+    probe["httpGet"] = json!({"path": path, "port": port});
+    probe
 }
 
 pub(super) fn health_checks(config: &Value) -> impl Iterator<Item = &str> {

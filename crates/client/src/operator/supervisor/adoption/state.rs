@@ -139,7 +139,7 @@ impl Workload {
             (State::Pod, _) => format!("{lost}. To keep its state, pass --state claim"),
             (State::HostPath, _) => format!("pods keep their state below {HOST_ROOT} on each node. If the cluster forbids that, pass --state pod"),
             (State::Claim, Mode::Deployment) => "a StatefulSet replaces the Deployment, so senders are refused until its first pod is ready. It needs a default StorageClass".to_owned(),
-            (State::Claim, _) if self.claim_path.is_none() => "the claim needs a default StorageClass. A StatefulSet cannot gain a claim, so under Helm first run `kubectl delete statefulset NAME --cascade=orphan`".to_owned(),
+            (State::Claim, _) if self.claim_path.is_none() => "the claim needs a default StorageClass. Helm cannot add or remove one until you delete the StatefulSet with --cascade=orphan".to_owned(),
             (State::Claim, _) => return None,
         })
     }

@@ -214,6 +214,26 @@ fn a_pods_state_outlives_it_where_its_workload_allows_that() {
 }
 
 #[test]
+fn a_deployment_that_gets_a_claim_loses_the_strategy_that_a_statefulset_lacks() {
+    let own = "{mode: deployment, rollout: {rollingUpdate: {maxSurge: 1}}}";
+    let values = yaml("--for=helm --state=claim", own);
+    assert_eq!(
+        values["rollout"],
+        json!({"strategy": "RollingUpdate", "rollingUpdate": null})
+    );
+}
+
+#[test]
+fn a_safe_start_waits_for_the_health_check_whatever_the_other_probes_ask() {
+    let own = "{config: {extensions: {health_check: {endpoint: ':9000', path: /up}}}, startupProbe: {httpGet: {port: 8888}}}";
+    let values = yaml("--for=helm --safe-start", own);
+    assert_eq!(
+        values["startupProbe"]["httpGet"],
+        json!({"path": "/up", "port": 9000})
+    );
+}
+
+#[test]
 fn state_that_two_pods_could_share_is_refused() {
     let surging = "{mode: daemonset, rollout: {rollingUpdate: {maxSurge: 10%}}}";
     for (options, file, said) in [

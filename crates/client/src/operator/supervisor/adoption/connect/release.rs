@@ -5,12 +5,14 @@ use formats::import::{Import, from_files};
 use formats::patch::{self, list, text};
 use formats::render::workloads;
 use formats::yaml_file::YamlFile;
+use otelconfig::import::remove_reporting;
 use otelconfig::merge;
+use otelconfig::sensitive::masks;
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
 use super::super::super::Release as Version;
-use super::super::pod::{Options, SUPERVISOR, Supervised};
+use super::super::pod::{self, Options, SUPERVISOR, Supervised};
 use super::super::readiness::{self, HEALTH_CHECK, HEALTH_PORT};
 use super::super::state::{Mode, State};
 use super::super::{helm, operator};
@@ -18,6 +20,8 @@ use crate::exit::{Code, Failure};
 use crate::render::text::{clean, shell_quote};
 
 const INPUTS: &str = "pass what `helm status RELEASE -o yaml` or `kubectl get opentelemetrycollector NAME -o yaml` prints";
+const DRY_RUN: &str =
+    "pass what `helm upgrade RELEASE CHART -f YOUR_VALUES --dry-run=client -o yaml` prints";
 const STEPS: &str = "take the steps of `muster supervisor-config --for helm` one by one instead";
 
 pub(super) struct Release {
@@ -72,7 +76,7 @@ impl Release {
         if text(values, &["command", "name"]) == &SUPERVISOR[1..] {
             return Err(
                 Failure::new(Code::Conflict, "the release runs a Supervisor already").hint(
-                    "to write its values again, pass `helm upgrade RELEASE CHART -f YOUR_VALUES --dry-run=client -o yaml`\nto import a change of its config: muster families reimport FAMILY --from FILE",
+                    format!("to write its values again, {DRY_RUN}\nto import a change of its config: muster families reimport FAMILY --from FILE"),
                 ),
             );
         }
@@ -83,6 +87,13 @@ impl Release {
         }
 
         let file = ConfigFile::read(manifest, select).map_err(|why| unusable(&why))?;
+        let is_rendered = !masks::generated(file.config()).is_empty();
+        if is_rendered || remove_reporting(&mut file.config().clone()) {
+            return Err(
+                unusable("the release has rendered overlays or report-only settings")
+                    .hint(format!("{DRY_RUN}, without them")),
+            );
+        }
         let all = workloads::of(&file);
         let [workload] = &all[..] else {
             return Err(
@@ -183,6 +194,22 @@ impl Release {
         (version.major == 0).then_some(version)
     }
 
+    /// Upstream's Supervisor in the mirror that has the collector. `None` unless the image is from a mirror of Docker Hub.
+    pub fn mirrored_supervisor(&self, version: Version) -> Option<String> {
+        let (mirror, _) = self.image.split_once("/otel/opentelemetry-collector")?;
+        Some(pod::upstream_image(&format!("{mirror}/"), version))
+    }
+
+    /// Kubernetes refuses a new claim in a StatefulSet. The Operator creates that again by itself, and Helm does not.
+    pub fn orphan_command(&self) -> Option<String> {
+        let (_, name) = workloads::attribute(&self.file)?;
+        let is_needed =
+            self.mode == Mode::StatefulSet && matches!(self.installer, Installer::Helm { .. });
+        let (namespace, name) = (shell_quote(&self.pod_namespace), shell_quote(&name));
+        is_needed
+            .then(|| format!("kubectl -n {namespace} delete statefulset {name} --cascade=orphan"))
+    }
+
     pub fn listens_on(&self, port: u16) -> bool {
         otelconfig::diff::listens_on(self.file.config(), port)
     }
@@ -254,8 +281,9 @@ fn missing_health_check(file: &ConfigFile) -> Option<Map> {
     if file.form() == Form::Sidecar || readiness::health_checks(file.config()).next().is_some() {
         return None;
     }
+    // The Operator would fill in the path, and the resource would then differ from the family.
     let added = json!({
-        "extensions": {HEALTH_CHECK: {"endpoint": format!("0.0.0.0:{HEALTH_PORT}")}},
+        "extensions": {HEALTH_CHECK: {"endpoint": format!("0.0.0.0:{HEALTH_PORT}"), "path": "/"}},
         "service": {"extensions": [HEALTH_CHECK]},
     });
     Some(patch::over(file.config(), &added))

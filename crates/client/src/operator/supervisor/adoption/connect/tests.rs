@@ -1,6 +1,7 @@
 use clap::Parser;
 use serde_json::Value as Json;
 
+use super::files::RELEASE_ATTRIBUTE;
 use super::*;
 
 const CONFIG: &str = r#"{
@@ -8,7 +9,7 @@ const CONFIG: &str = r#"{
     "exporters": {"otlp_http": {"endpoint": "http://backend"}},
     "service": {"pipelines": {"logs": {"receivers": ["otlp"], "exporters": ["otlp_http"]}}}
 }"#;
-const IMAGE: &str = "otel/opentelemetry-collector-k8s:0.160.1";
+const IMAGE: &str = "mirror.example/otel/opentelemetry-collector-k8s:0.160.1";
 
 #[derive(Parser)]
 struct Cli {
@@ -51,10 +52,15 @@ fn resource() -> Json {
 /// The family's spec, the values or patch, and the last command.
 fn connected(input: &str) -> (manifest::FamilySpec, Json, String) {
     let (args, release) = (args(), Release::read(input, "").unwrap());
-    let name = family_name(&args, &release).unwrap();
-    let files = connect(&args, &release, &name, Some(10), true).unwrap();
+    let target = Target {
+        name: family_name(&args, &release).unwrap(),
+        precedence: Some(10),
+        owner: Some("payments".to_owned()),
+        has_private_ca: true,
+    };
+    let files = files::generate(&args, &release, &target).unwrap();
 
-    let family = api::Manifest {
+    let family = proto::api::Manifest {
         yaml: files.family.unwrap(),
         ..Default::default()
     };
@@ -75,6 +81,7 @@ fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
     let own =
         json!({"mode": "daemonset", "image": {"repository": "otel/opentelemetry-collector-k8s"}});
     let (family, values, command) = connected(&helm_status(&own));
+    assert_eq!(family.owner, "payments");
     let selector = family.roles[0].selector.to_string();
     assert!(
         selector.contains("Prod_1") && selector.contains("obs/otel"),
@@ -100,7 +107,7 @@ fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
     );
     assert_eq!(
         values["initContainers"][0]["image"],
-        "otel/opentelemetry-collector-opampsupervisor:0.160.1"
+        "mirror.example/otel/opentelemetry-collector-opampsupervisor:0.160.1"
     );
     assert_eq!(
         command,
