@@ -1,4 +1,4 @@
-"""Builds the images, starts the cluster and runs the tests side by side. scripts/kubernetes starts this."""
+"""Builds the images, starts the cluster and runs the tests of one suite side by side. scripts/kubernetes starts this."""
 
 import os
 import subprocess
@@ -29,6 +29,22 @@ from pods import Pods
 from world import World
 
 TESTS_AT_ONCE = 2 * (os.cpu_count() or 1)
+SUITES = {
+    "charts": (
+        test_adoption,
+        test_collectors,
+        test_muster,
+        test_bridge,
+        test_routes,
+        test_systemd,
+        test_compose,
+        test_images,
+        test_rendering,
+    ),
+    "outages": (test_state, test_connect),
+}
+# The exit code if the suite has no test of the given names.
+NO_MATCH = 3
 
 
 def passes(test: Callable[[World], None], world: World) -> bool:
@@ -64,26 +80,14 @@ def main(arguments: list[str]) -> int:
     if arguments[:1] == ["--run"]:
         start()
         return subprocess.call(arguments[1:])
-    modules = (
-        test_state,
-        test_connect,
-        test_adoption,
-        test_collectors,
-        test_muster,
-        test_bridge,
-        test_routes,
-        test_systemd,
-        test_compose,
-        test_images,
-        test_rendering,
-    )
     tests = [
         test
-        for module in modules
+        for module in SUITES[os.environ["SUITE"]]
         for name, test in vars(module).items()
         if name.startswith("test_") and any(part in name for part in arguments or [""])
     ]
-    assert tests, f"no test matches {arguments}"
+    if not tests:
+        return NO_MATCH
     world = start()
     with ThreadPoolExecutor(TESTS_AT_ONCE) as pool:
         return 0 if all(list(pool.map(lambda test: passes(test, world), tests))) else 1
