@@ -1,4 +1,4 @@
-"""Builds the images, starts the cluster and runs the tests of one suite side by side. scripts/kubernetes starts this."""
+"""Builds the images, starts the cluster and runs one suite of tests side by side. scripts/kubernetes starts this."""
 
 import os
 import subprocess

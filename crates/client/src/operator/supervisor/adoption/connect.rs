@@ -38,8 +38,8 @@ their first line on `helm upgrade RELEASE CHART -f YOUR_VALUES --dry-run=client 
 Examples:
   helm status otel -n otel -o yaml |
     muster connect -f - --cluster prod-1 --endpoint wss://muster.muster.svc:4320/v1/opamp
-  kubectl get opentelemetrycollector otel -n otel -o yaml |
-    muster connect -f - --cluster prod-1 --endpoint wss://muster.muster.svc:4320/v1/opamp";
+  kubectl get opentelemetrycollector otel -n otel -o yaml > collector.yaml
+  muster connect -f collector.yaml --cluster prod-1 --endpoint wss://muster.muster.svc:4320/v1/opamp";
 
 #[derive(clap::Args)]
 #[command(after_help = EXAMPLES)]
