@@ -1,6 +1,7 @@
 //! The family and the values or patch for one release.
 
 use clap::ValueEnum;
+use fleet::governance::grants::team_term;
 use formats::import;
 use formats::reporting::pod::{CA_FILE, TOKEN_VARIABLE};
 use otelconfig::value::{Map, Value};
@@ -74,7 +75,11 @@ pub(super) fn generate(
         owner: target.owner.clone(),
         spec: family_settings(release.mode, files.state),
     };
-    let selector = selector(args, release)?;
+    // A team's role may only store a family that is confined to its own agents.
+    let mut selector = selector(args, release)?;
+    if let Some(team) = &target.owner {
+        selector = format!("{selector}, {}", team_term([team.as_str()]));
+    }
 
     files.family = Some(import::manifest_with(
         &target.name,

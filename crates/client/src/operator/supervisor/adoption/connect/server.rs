@@ -74,7 +74,11 @@ pub(super) async fn family(name: &str, selector: &str, client: &Client) -> Resul
     let stored = client
         .call("read the family", Families::get_manifest, &request)
         .await?;
-    if !stored.yaml.contains(&Value::from(selector).to_string()) {
+
+    // The stored selector may go on with a term for its team.
+    let quoted = Value::from(selector).to_string();
+    let continued = format!("{}, ", quoted.strip_suffix('"').unwrap_or(&quoted));
+    if !stored.yaml.contains(&quoted) && !stored.yaml.contains(&continued) {
         return Err(Failure::new(
             Code::Conflict,
             format!("family {name} exists already, and selects other agents"),

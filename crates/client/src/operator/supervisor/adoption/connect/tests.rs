@@ -87,6 +87,7 @@ fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
         selector.contains("Prod_1") && selector.contains("obs/otel"),
         "{selector}"
     );
+    assert!(selector.ends_with("label:team = payments"), "{selector}");
 
     let supervisor = supervisor_config(&values["extraEnvs"]);
     let attributes = &supervisor["agent"]["description"]["non_identifying_attributes"];
