@@ -199,7 +199,7 @@ impl SimAgent {
             Timer::Retry => self.retry(out),
             Timer::Apply => self.apply_timeout(now, out),
             Timer::Install => self.finish_install(now, out),
-            Timer::CollectorUp => self.collector_up(),
+            Timer::CollectorUp => self.collector_up(now, out),
             Timer::CollectorExit => self.collector_exit(1, now, out),
             Timer::CollectorFails => {
                 self.collector_fails("component is failing: connection refused")

@@ -40,6 +40,7 @@ mod sample_lines;
 mod samples;
 mod secure;
 mod sensitive;
+mod simulator;
 mod startup;
 mod stopped;
 mod trouble;

@@ -160,7 +160,7 @@ impl SimAgent {
             agent_description: due.description.then(|| self.identity.description(uid)),
             health: capable(due.health, capability::REPORTS_HEALTH).then(|| self.health(now)),
             effective_config: capable(due.effective, capability::REPORTS_EFFECTIVE_CONFIG)
-                .then(|| effective(self.effective_config())),
+                .then(|| effective(self.collector.effective.reported(uid, &self.identity))),
             remote_config_status: capable(due.status, capability::REPORTS_REMOTE_CONFIG)
                 .then(|| self.disk.report()),
             package_statuses: capable(due.packages, capability::PACKAGES)

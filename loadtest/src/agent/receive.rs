@@ -81,7 +81,6 @@ impl SimAgent {
                 self.disk.uid = uid;
                 out.push(Effect::Log(Note::UidAdopted(uid)));
                 self.client.due.description = true;
-                self.client.due.effective = true;
                 self.launch(now, out);
             }
             Err(_) => out.push(Effect::Log(Note::Ignored("new_instance_uid"))),

@@ -8,10 +8,17 @@ use proto::opamp::{AgentRemoteConfig, RemoteConfigStatuses as Status};
 use super::{ConfigStatus, Effect, Note, SimAgent, Timer};
 use crate::collector::{Composed, Health};
 
+/// Health trees that a real collector sends while its components stop, and while they start. The interop test
+/// `simulator` compares a restart with the real one.
+const STOPPING_REPORTS: usize = 2;
+const STARTING_REPORTS: usize = 4;
+
 /// The collector's process.
 #[derive(Debug)]
 pub(super) struct Collector {
     pub config: Arc<Composed>,
+    /// What the Supervisor has as the effective config: that of the last process that came up.
+    pub effective: Arc<Composed>,
     pub health: Health,
     /// On the clock of `now`.
     pub started: Duration,
@@ -34,6 +41,7 @@ struct Applying {
 impl Collector {
     pub fn new(config: Arc<Composed>) -> Self {
         Collector {
+            effective: config.clone(),
             config,
             health: Health::Starting,
             started: Duration::ZERO,
@@ -99,6 +107,7 @@ impl SimAgent {
 
     /// An empty config map: the collector is stopped on purpose and called healthy.
     fn stop_collector(&mut self, hash: Vec<u8>, config: Arc<Composed>, out: &mut Vec<Effect>) {
+        self.collector.effective = config.clone();
         self.collector.config = config;
         self.collector.applying = None;
         self.cancel_collector_timers(out);
@@ -117,7 +126,6 @@ impl SimAgent {
     ) {
         self.collector.config = config;
         self.collector.applying = Some(applying);
-        self.client.due.effective = true;
         out.push(Effect::SetTimer(Timer::Apply, self.options.apply_timeout));
         self.launch(now, out);
     }
@@ -184,9 +192,16 @@ impl SimAgent {
         if self.collector.config.stopped {
             return self.set_health(Health::Stopped);
         }
+
+        let has_ended = matches!(self.collector.health, Health::Exited(_) | Health::Stopped);
+        if self.collector.starts == 0 || has_ended {
+            self.set_health(Health::Starting);
+        } else {
+            self.report_stop(now, out);
+        }
         self.collector.started = now;
         self.collector.starts += 1;
-        self.set_health(Health::Starting);
+
         out.push(Effect::SetTimer(Timer::CollectorUp, self.options.startup));
         if self.collector.config.remote && self.script.concerns(self.collector.config.bodies()) {
             if let Some(after) = self.script.crashes_after() {
@@ -213,11 +228,52 @@ impl SimAgent {
         }
     }
 
-    /// The first health after a start. A component that has failed in the meantime stays failed.
-    pub(super) fn collector_up(&mut self) {
-        if matches!(self.collector.health, Health::Starting | Health::Unknown) {
-            self.set_health(Health::Ok);
+    /// The Supervisor repeats the old config, and then passes on the old collector's last reports.
+    fn report_stop(&mut self, now: Duration, out: &mut Vec<Effect>) {
+        self.flush(now, out);
+        self.client.due.effective = true;
+        self.flush(now, out);
+
+        self.report_health(Health::Unknown, now, out);
+        for _ in 0..STOPPING_REPORTS {
+            self.report_health(Health::Stopping, now, out);
         }
+    }
+
+    /// The new process has connected to its Supervisor. A component that has failed in the meantime stays failed.
+    pub(super) fn collector_up(&mut self, now: Duration, out: &mut Vec<Effect>) {
+        let has_failed = !matches!(
+            self.collector.health,
+            Health::Starting | Health::Stopping | Health::Unknown
+        );
+        // The first process was described by the Supervisor's first message.
+        let is_restart = self.collector.starts > 1;
+        if is_restart && !has_failed {
+            self.client.due.description = true;
+            self.report_health(Health::Starting, now, out);
+        }
+
+        self.collector.effective = self.collector.config.clone();
+        self.client.due.effective |= is_restart;
+        if has_failed {
+            return;
+        }
+
+        if is_restart {
+            self.flush(now, out);
+            for _ in 0..STARTING_REPORTS {
+                self.report_health(Health::Starting, now, out);
+            }
+            self.report_health(Health::Ready, now, out);
+        }
+        self.set_health(Health::Ok);
+    }
+
+    /// Sends a message of its own, unless the transport is busy. Over HTTP, such reports therefore merge.
+    fn report_health(&mut self, health: Health, now: Duration, out: &mut Vec<Effect>) {
+        self.collector.health = health;
+        self.client.due.health = true;
+        self.flush(now, out);
     }
 
     pub(super) fn collector_recovers(&mut self) {

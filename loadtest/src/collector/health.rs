@@ -12,7 +12,11 @@ use super::Composed;
 pub enum Health {
     /// The process runs, its components have not reported yet.
     Starting,
+    /// All components have started. It is healthy, and reports its tree next.
+    Ready,
     Ok,
+    /// The components shut down for a restart.
+    Stopping,
     /// Runs, with a component in trouble.
     Failing(String),
     /// Runs, and only this component (`exporter:otlp`) and the pipelines that contain it are unhealthy.
@@ -24,7 +28,7 @@ pub enum Health {
     Exited(String),
     /// An empty config was taken: nothing runs, on purpose, and a supervisor calls that healthy.
     Stopped,
-    /// A new OpAMP client has not heard from the collector yet.
+    /// The Supervisor has no report: its OpAMP client is new, or it is about to stop the collector.
     Unknown,
 }
 
@@ -32,15 +36,16 @@ pub enum Health {
 
 impl Health {
     pub fn healthy(&self) -> bool {
-        matches!(self, Health::Ok | Health::Stopped)
+        matches!(self, Health::Ready | Health::Ok | Health::Stopped)
     }
 
     fn status(&self) -> &'static str {
         match self {
             Health::Starting => "StatusStarting",
             Health::Ok => "StatusOK",
+            Health::Stopping => "StatusStopping",
             Health::Failing(_) | Health::ComponentFailing { .. } => "StatusRecoverableError",
-            Health::Exited(_) | Health::Stopped | Health::Unknown => "",
+            Health::Ready | Health::Exited(_) | Health::Stopped | Health::Unknown => "",
         }
     }
 
@@ -83,7 +88,7 @@ pub fn tree(health: &Health, config: &Composed, started: u64, now: u64) -> Compo
         component_health_map: children,
         attributes: Vec::new(),
     };
-    if !runs {
+    if !runs && *health != Health::Stopping {
         return node(BTreeMap::new());
     }
     let leaf = |name: String| {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use proto::opamp::RemoteConfigStatuses::{Applied, Applying, Failed, Unset};
-use proto::opamp::{AgentRemoteConfig, ServerToAgent};
+use proto::opamp::{AgentRemoteConfig, AgentToServer, ServerToAgent};
 
 use super::rig::{BAD, GOOD, Rig};
 use crate::agent::{Event, Order};
@@ -13,6 +13,15 @@ const CRASH_AFTER: Duration = Duration::from_secs(2);
 
 fn crashing() -> Script {
     Script::crashing("broken", CRASH_AFTER)
+}
+
+/// For each effective config, whether it is [`GOOD`].
+fn runs_debug(messages: &[AgentToServer]) -> Vec<bool> {
+    let maps = messages
+        .iter()
+        .filter_map(|it| it.effective_config.as_ref()?.config_map.as_ref());
+    maps.map(|it| String::from_utf8_lossy(&it.config_map[""].body).contains("debug"))
+        .collect()
 }
 
 #[test]
@@ -25,15 +34,11 @@ fn a_changed_config_is_applying_then_applied_when_the_timer_ends() {
         first.remote_config_status.as_ref().unwrap().status(),
         Applying
     );
-    let effective = first
-        .effective_config
-        .as_ref()
-        .unwrap()
-        .config_map
-        .as_ref()
-        .unwrap();
-    assert!(String::from_utf8_lossy(&effective.config_map[""].body).contains("debug"));
-    rig.advance(Duration::from_millis(4900));
+    assert_eq!(runs_debug(&messages), [false], "it repeats the old config");
+
+    rig.advance(Duration::from_millis(200));
+    assert_eq!(runs_debug(&rig.new_messages()), [true]);
+    rig.advance(Duration::from_millis(4700));
     assert_eq!(rig.new_statuses(), []);
     rig.advance(Duration::from_millis(200));
     assert_eq!(rig.new_statuses(), [(Applied, "a".to_owned())]);

@@ -90,11 +90,12 @@ fn a_restart_command_turns_health_false_then_true_and_hides_the_rest_of_its_mess
     rig.reply(message);
     rig.settle();
     rig.advance_secs(1);
-    let health: Vec<_> = rig
+    let mut health: Vec<_> = rig
         .new_messages()
         .into_iter()
-        .map(|message| message.health.unwrap().healthy)
+        .filter_map(|message| Some(message.health?.healthy))
         .collect();
+    health.dedup();
     assert_eq!(health, [false, true]);
     assert!(
         !rig.notes
