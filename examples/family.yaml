@@ -4,7 +4,7 @@ kind: Family
 metadata: {name: logs, owner: platform}
 spec:
   precedence: 100
-  telemetry: {errors: true, bytes: true}
+  telemetry: {interval: 10s, errors: true, bytes: true}
   durability: {directory: "${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability"}
   roles:
     - name: agent

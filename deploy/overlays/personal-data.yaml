@@ -16,6 +16,8 @@ spec:
     action: mask
     # Covers brief unknown time, as while a queue from before masking drains. Exposure has no tolerance.
     tolerance: 0.1%
+    # How often collectors send their counts, in families without `telemetry`. Each gate waits for one export.
+    interval: 10s
     patterns:
       - email
       - card

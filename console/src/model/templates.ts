@@ -21,7 +21,7 @@ metadata:
 spec:
   precedence: ${precedence}
   # Collectors send their own metrics and errors, for usage charts and the flow check.
-  telemetry: {errors: true, bytes: true}
+  telemetry: {interval: 10s, errors: true, bytes: true}
   # Queues and file positions survive a restart. Needs the file_storage extension.
   durability:
     directory: \${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability

@@ -11,10 +11,10 @@ use otelconfig::sensitive::{
 use otelconfig::value::{Map, Value};
 use primitives::selector::Version;
 
-use super::Manifest;
 use super::fields::{map, text, texts};
 use super::overlay::min_version;
 use super::reader::Reader;
+use super::{Manifest, duration_text};
 
 const AT: &str = "spec.sensitive";
 
@@ -44,6 +44,7 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
             "patterns",
             "sample",
             "tolerance",
+            "interval",
             "native",
             "keys",
             "allow",
@@ -76,6 +77,7 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         masks,
         sample_percent: sample(fields, reader),
         rules: rules::read(fields, reader),
+        interval_ms: super::telemetry::interval(fields, AT, reader),
         ..Sensitive::default()
     };
     if reader.mistakes.len() == mistakes {
@@ -186,6 +188,11 @@ fn generate(overlay: &mut Overlay, written: Sensitive, oldest: Version) {
     overlay.tests = [&generated.tests, overlay.written_tests()].concat();
     let yaml = |components: Option<Value>| components.iter().map(proto::yaml::to_yaml).collect();
     overlay.config = yaml(generated.stock);
+    if !overlay.config.is_empty() {
+        overlay
+            .config
+            .insert_str(0, otelconfig::overlay::signals::TRIMMED);
+    }
     overlay.insert = generated.insert;
     overlay.min_version = Some(oldest);
     overlay.sensitive = Some(Sensitive {
@@ -253,6 +260,8 @@ pub(super) fn write(sensitive: &Sensitive, overlay: &Overlay) -> Value {
     fields.extend(rules::write(&sensitive.rules));
     let sample = Some(sensitive.sample_percent).filter(|it| *it < 100);
     fields.extend(sample.map(|it| ("sample".to_owned(), format!("{it}%").into())));
+    let interval = sensitive.interval_ms.map(duration_text);
+    fields.extend(interval.map(|it| ("interval".to_owned(), it.into())));
     fields.extend(
         overlay
             .tolerance()

@@ -2,7 +2,7 @@
 
 use otelconfig::drops::Shares;
 use otelconfig::family::{ConfigFile, Role};
-use otelconfig::telemetry::{FILE, INTERVALS_MS, Telemetry};
+use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, FILE, INTERVALS_MS, Telemetry};
 use otelconfig::value::{Map, Value};
 
 use super::config_files::CONTENT_TYPE;
@@ -59,7 +59,7 @@ pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
         ca_file: text("caFile", is_path, path),
         cert_file: text("certFile", is_path, path),
         key_file: text("keyFile", is_path, path),
-        interval_ms: interval(map, reader),
+        interval_ms: interval(map, AT, reader).unwrap_or(DEFAULT_INTERVAL_MS),
         may_drop: drops::of_telemetry(map, spec, reader),
         errors: flag(map, "errors", reader),
         bytes: flag(map, "bytes", reader),
@@ -107,25 +107,21 @@ fn is_path(path: &str) -> bool {
     !path.trim().is_empty() && !path.contains(char::is_control)
 }
 
-fn interval(map: &Map, reader: &mut Reader) -> u64 {
-    let default = Telemetry::default().interval_ms;
-    let Some(text) = reader.optional(map, AT, "interval") else {
-        return default;
-    };
+/// The key `interval` of the map at `at`.
+pub(super) fn interval(map: &Map, at: &str, reader: &mut Reader) -> Option<u64> {
+    let text = reader.optional(map, at, "interval")?;
     let ms = proto::duration::parse(&text).map(state::partition::millis);
-    ms.ok()
-        .filter(|ms| INTERVALS_MS.contains(ms))
-        .unwrap_or_else(|| {
-            reader.mistake(
-                format!("{AT}.interval"),
-                format!(
-                    "is `{text}`: use a duration from {} to {}",
-                    duration_text(*INTERVALS_MS.start()),
-                    duration_text(*INTERVALS_MS.end())
-                ),
-            );
-            default
-        })
+    let ms = ms.ok().filter(|ms| INTERVALS_MS.contains(ms));
+
+    if ms.is_none() {
+        let (least, most) = (*INTERVALS_MS.start(), *INTERVALS_MS.end());
+        let (least, most) = (duration_text(least), duration_text(most));
+        reader.mistake(
+            format!("{at}.interval"),
+            format!("is `{text}`: use a duration from {least} to {most}"),
+        );
+    }
+    ms
 }
 
 fn flag(map: &Map, key: &str, reader: &mut Reader) -> bool {

@@ -104,6 +104,11 @@ impl Overlay {
         self.sensitive.as_ref().filter(|it| it.masks)
     }
 
+    /// `sensitive.interval`.
+    pub fn interval_ms(&self) -> Option<u64> {
+        self.sensitive.as_ref()?.interval_ms
+    }
+
     /// As in the manifest, such as `0.1%`.
     pub fn tolerance(&self) -> Option<String> {
         (self.tolerance_ppm != 0).then(|| format!("{}%", f64::from(self.tolerance_ppm) / 10_000.0))
@@ -205,11 +210,15 @@ impl Overlay {
             return;
         };
         if (own.written(), &self.min_version) == (other.written(), &stored.min_version) {
+            let interval_ms = own.interval_ms;
             let generated = stored.tests.iter().take(other.generated_tests);
             self.tests = generated.chain(self.written_tests()).cloned().collect();
             self.config.clone_from(&stored.config);
             self.insert.clone_from(&stored.insert);
-            self.sensitive.clone_from(&stored.sensitive);
+            self.sensitive = Some(Sensitive {
+                interval_ms,
+                ..other.clone()
+            });
         }
     }
 
@@ -269,6 +278,7 @@ impl Overlay {
         all.extend((self.tolerance_ppm != 0).then(|| Value::Int(self.tolerance_ppm.into())));
         let share = |(signal, share)| Value::from(format!("may drop {signal} {share}"));
         all.extend(self.may_drop.iter().map(share));
+        all.extend(self.interval_ms().map(|it| format!("interval {it}").into()));
         Digest::of("muster.overlay.v1", &[&Value::List(all).canonical_bytes()])
     }
 }

@@ -65,6 +65,9 @@ pub struct Sensitive {
     /// The native engine's components, as YAML. Empty if no family gets it.
     #[serde(default)]
     pub native_config: String,
+    /// How often collectors send their counts in a family without `telemetry`. `None` for the default.
+    #[serde(default)]
+    pub interval_ms: Option<u64>,
 }
 
 /// `native`, `keys`, `allow` and `hash`.
@@ -128,7 +131,7 @@ impl Sensitive {
         if self.masks { "mask" } else { "count" }
     }
 
-    /// What its author wrote, without what was generated.
+    /// What its author wrote and the components are generated from.
     pub fn written(&self) -> (&[Pattern], bool, u32, &Rules) {
         (&self.patterns, self.masks, self.sample_percent, &self.rules)
     }

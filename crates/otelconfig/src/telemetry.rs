@@ -61,6 +61,9 @@ const EXPORT_TIMEOUT_MS: i64 = 3_000;
 
 pub const DEFAULT_INTERVAL_MS: u64 = 60_000;
 
+/// What new manifests state. Gates wait for exports, so they pass sooner than with the default.
+pub const RECOMMENDED_INTERVAL_MS: u64 = 10_000;
+
 /// Gates wait up to six intervals for samples, which has to end before an undecided gate pauses its rollout.
 pub const INTERVALS_MS: RangeInclusive<u64> = 1_000..=120_000;
 

@@ -54,6 +54,12 @@ const LISTS: [(&str, &str, &[&str]); 5] = [
     ),
 ];
 
+/// The hash of the built-in plan `urgent` before 0.6.0 shortened its soaks, and since. It is not stored.
+const URGENT_PLAN: [&str; 2] = [
+    "2b80769dee54e7816f3066be26490967fed01feb8e71c83a569926bc9add90ef",
+    "21fa3c502743324169d79b833c30fb5e10ff349795eb6c137270fa9ebd84901b",
+];
+
 /// A stopped server, and the unpacked fixture of this commit.
 fn unpack(commit: &str) -> (Server, tempfile::TempDir) {
     let fixture = tempfile::tempdir().unwrap();
@@ -86,7 +92,10 @@ fn assert_whole(cli: &Cli, lists: &Path) {
             &[]
         };
         let now = items(cli.json(&[&[noun, "list"], limit].concat()));
-        for item in recorded {
+        for mut item in recorded {
+            if noun == "plans" && item == ["urgent", URGENT_PLAN[0]] {
+                item[1] = URGENT_PLAN[1].into();
+            }
             assert!(now.contains(&item), "{noun}: {item:?} is not in {now:?}");
         }
     }

@@ -13,7 +13,7 @@ use crate::operator::client::{Authoring, Client, Families, Rollouts, idempotency
 use crate::operator::files::Replacement;
 use crate::operator::moment::revision;
 use crate::operator::rollout::{self, Until};
-use crate::operator::{manifests, names, preview, start, watch};
+use crate::operator::{manifests, names, preview, result, start, watch};
 use crate::output::{Output, can_ask, confirm, notice, spinner};
 use crate::render::text::{clean, clean_patch, shell_quote};
 use crate::render::{self, frame};
@@ -80,7 +80,10 @@ pub async fn roll_out(
     let id = started.id.clone();
     match args.no_wait {
         true => out.show(&started, frame::detail)?,
-        false => Box::pin(watch::run(started, args.until, client, out)).await?,
+        false => {
+            let rates = async |notes| result::print_first_rates(&id, client, notes).await;
+            Box::pin(watch::run_beside(started, args.until, client, out, rates)).await?;
+        }
     }
     Ok(Some(id))
 }

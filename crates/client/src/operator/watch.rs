@@ -36,7 +36,18 @@ pub async fn run(
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    let last = to_end(watched, until, client, out).await?;
+    run_beside(watched, until, client, out, async |_| {}).await
+}
+
+/// As [`run`]. Meanwhile `beside` runs, and can print lines between the updates.
+pub async fn run_beside(
+    watched: Rollout,
+    until: Until,
+    client: &Client,
+    out: Output,
+    beside: impl AsyncFnOnce(Notes),
+) -> Result<(), Failure> {
+    let last = to_end(watched, until, client, out, beside).await?;
     verdict(&last)?;
     super::leaks::check_completed(&last, client, out).await?;
     check_returned(&last, client, out).await
@@ -49,7 +60,7 @@ pub async fn rollback(
     client: &Client,
     out: Output,
 ) -> Result<(), Failure> {
-    let last = to_end(watched, until, client, out).await?;
+    let last = to_end(watched, until, client, out, async |_| {}).await?;
     if !matches!(
         rollout_state(&last),
         RolloutState::RolledBack | RolloutState::Aborted
@@ -77,11 +88,18 @@ async fn to_end(
     until: Until,
     client: &Client,
     out: Output,
+    beside: impl AsyncFnOnce(Notes),
 ) -> Result<Rollout, Failure> {
     let id = watched.id.clone();
     let mut screen = Screen::new(out);
     let timeout = until.timeout.filter(|_| !is_over(&watched, until.follow));
+    let notes = screen.notes();
+    let beside = async {
+        beside(notes).await;
+        std::future::pending().await
+    };
     let followed = tokio::select! {
+        never = beside => never,
         ended = follow(watched, until.follow, client, &mut screen) => ended,
         () = after(timeout) => Err(left(&id, Code::NotCompleted, "did not end before the timeout")),
         _ = tokio::signal::ctrl_c() => Err(left(&id, Code::Interrupted, "is no longer watched")),
@@ -128,7 +146,9 @@ async fn follow(
             Err(status) => status,
         };
         match retries.after(&ended, Instant::now()) {
-            Next::Reopen { first: true } => screen.note("connection to the server lost, retrying"),
+            Next::Reopen { first: true } => screen
+                .notes()
+                .print("connection to the server lost, retrying"),
             Next::Reopen { first: false } => {}
             Next::Renew if client.await_renewal(&token).await? => {}
             Next::Renew | Next::Stop => return Err(stopped(&now.id, &ended, client)),
@@ -216,6 +236,18 @@ enum Screen {
     Items(Output),
 }
 
+/// Prints lines to stderr, above a display that is redrawn in place.
+pub struct Notes(Option<ProgressBar>);
+
+impl Notes {
+    pub fn print(&self, note: &str) {
+        match &self.0 {
+            Some(bar) => bar.println(note),
+            None => notice(note),
+        }
+    }
+}
+
 // === impl Screen ===
 
 impl Screen {
@@ -284,10 +316,10 @@ impl Screen {
         matches!(self, Screen::Lines { printed, .. } if printed.elapsed() >= REPORT_EVERY)
     }
 
-    fn note(&self, note: &str) {
+    fn notes(&self) -> Notes {
         match self {
-            Screen::Live(bar, _) => bar.println(note),
-            Screen::Lines { .. } | Screen::Items(_) => notice(note),
+            Screen::Live(bar, _) => Notes(Some(bar.clone())),
+            Screen::Lines { .. } | Screen::Items(_) => Notes(None),
         }
     }
 

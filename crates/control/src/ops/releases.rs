@@ -42,7 +42,13 @@ pub(super) fn check_supported(
     let mut used = FEATURES
         .iter()
         .filter(|it| objects::families(manifests).any(it.is_used_by));
-    used.try_for_each(|it| check_release(documents, it.first_release, it.name))
+    used.try_for_each(|it| check_release(documents, it.first_release, it.name))?;
+
+    let has_interval = |it: &Manifest| matches!(it, Manifest::Overlay { spec, .. } if spec.interval_ms().is_some());
+    if manifests.iter().any(has_interval) {
+        check_release(documents, "0.6.0", "an overlay's `sensitive.interval`")?;
+    }
+    Ok(())
 }
 
 pub(super) fn check_release(

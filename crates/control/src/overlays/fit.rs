@@ -142,8 +142,12 @@ pub(super) fn warnings(
     if let Some(sensitive) = &overlay.sensitive {
         messages.extend(unreadable_sources(revisions));
         messages.extend(cost(sensitive, reach));
+        let interval_ms = sensitive
+            .interval_ms
+            .unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
+        let interval = manifest::duration_text(interval_ms);
         messages.extend(named(without.map(|(name, _)| name)).map(|families| {
-            format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every minute")
+            format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every {interval}")
         }));
         messages.extend(unverified(reach));
     }

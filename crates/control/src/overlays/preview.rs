@@ -64,7 +64,7 @@ pub(crate) fn compute(
     }
     check_plan(cx, documents, &plan, request.back, &mut families);
     let first = Vec::from_iter(families.iter().flat_map(Candidate::before_canary));
-    sort_into_stages(&mut families);
+    sort_into_stages(&mut families, plan.urgent);
     let duration = |it: &Candidate| it.duration_ms(documents, &reach, &plan, request);
     let durations = Vec::from_iter(families.iter().filter_map(duration));
     findings.extend(fit::only_exceptions(&unchanged));
@@ -196,15 +196,22 @@ fn check_plan(
     }
 }
 
-fn sort_into_stages(families: &mut [Candidate]) {
+fn sort_into_stages(families: &mut [Candidate], is_urgent: bool) {
     // After a preview during an outage, the agents may be back by the start. They still need stages.
     if families.iter().all(|it| !it.stored.changes) {
         for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
             family.stored.changes = !family.shown.roles.is_empty();
         }
     }
-    // The smallest family that changes is the canary.
-    families.sort_by_key(|it| (!it.stored.changes, it.stored.agents));
+
+    // The smallest family that changes is the canary. All others wait for its first export, so in an emergency the
+    // shortest interval counts first.
+    families.sort_by_cached_key(|it| {
+        let revision = it.revision.as_ref().filter(|_| is_urgent);
+        let interval_ms = revision.and_then(metrics_interval_ms);
+        let interval_ms = interval_ms.unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
+        (!it.stored.changes, interval_ms, it.stored.agents)
+    });
 }
 
 /// Each stage takes as long as its slowest family. `durations_ms` has the families that change, in stage order.
@@ -212,6 +219,7 @@ fn staged_ms(durations_ms: &[u64], urgent: bool) -> u64 {
     let family = stages::Family {
         status: stages::Status::Pending,
         changes: true,
+        has_passed_canary: false,
     };
     let sizes = stages::sizes(&vec![family; durations_ms.len()], urgent);
     let mut left = durations_ms.iter().copied();

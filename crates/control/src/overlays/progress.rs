@@ -222,9 +222,18 @@ impl<'d> Progress<'d> {
             changes: it.changes
                 && self.parent.roll_back.is_none()
                 && !self.child(it).is_some_and(proved_nothing),
+            has_passed_canary: self.child(it).is_some_and(has_passed_canary),
         };
         families.iter().map(family).collect()
     }
+}
+
+/// A role without waves is done at once, and proves nothing.
+fn has_passed_canary(child: &store::Rollout) -> bool {
+    let has_passed = |role: &store::RoleProgress| {
+        !role.wave_ends.is_empty() && (role.done && !role.accepted_untested || role.open_waves > 1)
+    };
+    rollout_state(child.state()) == State::Running && child.roles.iter().any(has_passed)
 }
 
 /// Whether a child completed without updating any agent, because all were away, pinned or left out.

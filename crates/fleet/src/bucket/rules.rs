@@ -111,6 +111,8 @@ pub struct Report {
     pub stopping_for_ms: Option<u64>,
     /// The rollout changes its role's collector version, and it reports another one.
     pub is_not_upgraded: bool,
+    /// Its effective config has components or pipelines that it was not sent.
+    pub has_additions: bool,
 }
 
 pub fn bucket(member: &Member<'_>) -> Bucket {
@@ -158,6 +160,18 @@ pub fn buckets(member: &Member<'_>) -> (Bucket, Bucket) {
 }
 
 impl<'a> Member<'a> {
+    /// Whether a member that is [applying](Bucket::Applying) already runs the target. Its Supervisor then only waits for
+    /// the end of its apply timeout, so gates count it like a converged member.
+    ///
+    /// What a local file adds is judged only after APPLIED, so a member with additions has to wait for that.
+    pub fn is_running(&self) -> bool {
+        let offer = self.offer.filter(|_| self.has_target());
+        offer.is_some_and(|it| it.effective == Consistency::Agrees)
+            && self.report.healthy
+            && !self.report.is_not_upgraded
+            && !self.report.has_additions
+    }
+
     fn rolling_back(&self) -> Option<Bucket> {
         let is_due = self.rollback == RollbackPhase::Reached && self.was_offered;
         is_due.then(|| match self.progress(self.goal_offer()) {

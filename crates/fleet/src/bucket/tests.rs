@@ -43,6 +43,7 @@ fn converged() -> Member<'static> {
             health_age_ms: 1000,
             stopping_for_ms: None,
             is_not_upgraded: false,
+            has_additions: false,
         },
     }
 }
@@ -268,4 +269,13 @@ fn a_leftover_fails_a_member_once_it_has_lasted_and_until_an_operator_accepts_it
     assert_eq!(leftover(10, 4_999), Bucket::Soaking);
     assert_eq!(leftover(10, 5_000), Bucket::Failed(Failure::Rejected));
     assert_eq!(leftover(9, 5_000), Bucket::Converged);
+}
+
+#[test]
+fn a_member_runs_its_config_early_only_if_its_host_adds_nothing() {
+    let mut member = converged();
+    assert!(member.is_running());
+
+    member.report.has_additions = true;
+    assert!(!member.is_running());
 }

@@ -192,15 +192,15 @@ impl<'a> Pass<'a> {
     }
 
     fn soak(&mut self, role: &'a Role, wave: u32, clock: Clock, needs_promotion: bool) {
-        let spec = self.rollout.wave(role, wave);
+        let soak_ms = self.rollout.soak_ms(role, wave, self.observed);
         let soaked = role.soaked_ms + self.elapsed_ms;
         let counts = self.observed.waves(&role.name).get(wave as usize);
         // A last wave of unreachable agents soaks too, which gives them time to return.
         let has_changes =
             counts.is_some_and(|counts| counts.members() > counts.of(Bucket::Unchanged));
-        if soaked < spec.soak_ms && has_changes {
+        if soaked < soak_ms && has_changes {
             self.plan.soaked_ms.insert(role.name.clone(), soaked);
-            let duration_ms = spec.soak_ms - soaked;
+            let duration_ms = soak_ms - soaked;
             self.wait(Located::wave(
                 &role.name,
                 wave,
@@ -212,7 +212,7 @@ impl<'a> Pass<'a> {
             return;
         }
         // Kept, so that the wave does not soak again after a freeze or a wait for another role.
-        let soaked = soaked.min(spec.soak_ms);
+        let soaked = soaked.min(soak_ms);
         self.plan.soaked_ms.insert(role.name.clone(), soaked);
         let churn = self.observed.churn.get(&(role.name.clone(), wave));
         if churn.is_some_and(|churn| churn.unconfirmed) {

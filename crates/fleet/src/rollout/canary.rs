@@ -58,7 +58,7 @@ impl Rollout {
             return Progress::Passed;
         }
         let counts = observed.waves(&role.name).first();
-        let has_soaked = role.soaked_ms >= self.wave(role, 0).soak_ms
+        let has_soaked = role.soaked_ms >= self.soak_ms(role, 0, observed)
             || counts.is_none_or(|it| it.members() == it.of(Bucket::Unchanged));
         let churn = observed.churn.get(&(role.name.clone(), 0));
         if role.open_waves == 0 || !has_soaked || churn.is_some_and(|it| it.unconfirmed) {

@@ -73,6 +73,9 @@ pub struct HealthCounts {
     pub unhealthy: u64,
     /// Members in a restart loop: see [`loops_until`].
     pub restart_loops: u64,
+    /// Those of `unhealthy` that only lack APPLIED: see [`crate::bucket::Member::is_running`].
+    #[serde(default)]
+    pub running: u64,
 }
 
 impl HealthCounts {
@@ -80,6 +83,7 @@ impl HealthCounts {
     pub fn merge(&mut self, other: &HealthCounts) {
         self.unhealthy += other.unhealthy;
         self.restart_loops += other.restart_loops;
+        self.running += other.running;
     }
 
     /// Counts one member. `healthy` is what it reports, and `loops` is whether it is in a restart loop.

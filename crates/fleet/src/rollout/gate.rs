@@ -302,6 +302,17 @@ impl WaveSpec {
 // === impl WaveView ===
 
 impl WaveView<'_> {
+    /// The wave with its running members counted as converged, so that it soaks while their apply timeouts run.
+    pub(super) fn with_running(mut self) -> Self {
+        if let Some(health) = &mut self.health {
+            let running = std::mem::take(&mut health.running);
+            health.unhealthy = health.unhealthy.saturating_sub(running);
+            self.counts
+                .transfer(Bucket::Applying, Bucket::Converged, running);
+        }
+        self
+    }
+
     /// The wave without the failures that shared silence or Muster's own load explains.
     fn excused(&self) -> Self {
         let is_outage = self.churn.is_some_and(|churn| churn.outage.is_some());

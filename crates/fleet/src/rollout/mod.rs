@@ -3,8 +3,8 @@
 //! Everything here is pure. The controller observes the members, calls [`plan`] and commits the steps that it returns.
 //! A rollout that cannot advance reports what it waits for, and no gate passes without fresh evidence.
 //!
-//! A *wave* passes when enough of its members have converged. The *rollout* completes only when every member has
-//! converged, is unchanged or is a named exception: see [`Outstanding`].
+//! A *wave* passes when enough of its members have run the config for its soak. The *rollout* completes only when every
+//! member has converged, is unchanged or is a named exception: see [`Outstanding`].
 
 mod advance;
 mod canary;
@@ -62,6 +62,9 @@ pub const INCONCLUSIVE_MS_MAX: u64 = 15 * 60_000;
 
 /// Gates ignore older evidence. The controller reconciles twice a second, so this allows for ten failed passes.
 pub const EVIDENCE_AGE_MS_MAX: u64 = 5_000;
+
+/// The least soak of a wave whose members run the config, but have not reported APPLIED yet.
+pub const RUNNING_SOAK_MS: u64 = 10_000;
 
 /// A rollout's plan and its progress so far.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,6 +233,17 @@ impl Rollout {
         spec.cloned().unwrap_or_default()
     }
 
+    /// How long a wave must soak now. A member that lacks APPLIED has not been watched by its Supervisor, so a wave passes
+    /// with such members only after [`RUNNING_SOAK_MS`].
+    fn soak_ms(&self, role: &Role, wave: u32, observed: &Observed) -> u64 {
+        let planned_ms = self.wave(role, wave).soak_ms;
+        let health = |wave: u32| observed.health.get(&role.name)?.get(wave as usize);
+        match role.judged().filter_map(health).any(|it| it.running > 0) {
+            true => planned_ms.max(RUNNING_SOAK_MS),
+            false => planned_ms,
+        }
+    }
+
     /// Whether its gates still run although it is halted or paused. They do if a gate stopped it, because agents that
     /// have the revision may still fail.
     pub fn is_watched(&self) -> bool {
@@ -275,13 +289,14 @@ impl Rollout {
         let visible = observed.visible.as_ref()?;
         let key = (role.name.clone(), wave);
         let (counts, health) = visible.get(&key).copied().unwrap_or_default();
-        Some(WaveView {
+        let view = WaveView {
             counts,
             health: Some(health),
             evidence_age_ms: Some(0),
             unseen: role.wave_size(wave).saturating_sub(counts.members()),
             ..self.view(role, wave, observed)
-        })
+        };
+        Some(view.with_running())
     }
 
     /// Each check of a wave's gate with its verdict, for display.
@@ -370,6 +385,7 @@ impl Rollout {
             quiet: role.clock.quiet_ms > observed.offer_open_ms,
             open_ms: role.clock.open_ms,
         }
+        .with_running()
     }
 
     /// The first earlier role with too many members that lack the revision, and so cannot take this wave's data.

@@ -1,5 +1,6 @@
 //! A rollout plan: its waves, their gates and what happens when a gate fails.
 
+use super::RUNNING_SOAK_MS;
 use super::checks::{Check, CheckSpec};
 use super::gate::Gate;
 use crate::desired_state::Scope;
@@ -130,8 +131,7 @@ pub fn default_plan() -> PlanSpec {
     ])
 }
 
-/// One canary, then all other agents. The soak is the shortest that is safe: a Supervisor reports `APPLIED` after 5 s
-/// at the earliest, and a later crash takes a moment to show.
+/// One canary, then all other agents. The soak is as long as the apply timeout that `muster supervisor-config` sets.
 pub fn quick_plan() -> PlanSpec {
     PlanSpec::of(vec![
         WaveSpec::of(Size::Count(1), 30_000),
@@ -139,11 +139,16 @@ pub fn quick_plan() -> PlanSpec {
     ])
 }
 
-/// For a fix that cannot wait for a freeze or a backlog.
+/// For a fix that cannot wait for a freeze or a backlog. A crash after its short soak still rolls it back, but no longer
+/// stops at the canary.
 pub fn urgent_plan() -> PlanSpec {
+    let waves = vec![
+        WaveSpec::of(Size::Count(1), RUNNING_SOAK_MS),
+        WaveSpec::of(Size::Percent(WHOLE), RUNNING_SOAK_MS),
+    ];
     PlanSpec {
         urgent: true,
-        ..quick_plan()
+        ..PlanSpec::of(waves)
     }
 }
 

@@ -39,7 +39,10 @@ pub(super) fn turn_on<'a>(import: &mut Import, agents: impl Iterator<Item = &'a 
     let quoted = telemetry::quoted_data(&import.config).pop();
     let quoted = quoted.map(|it| format!("{} writes data to the collector's log", it.path));
     let no_errors = obstacle(true, false, FIRST_RELEASE).or(quoted);
-    let options = import.telemetry.get_or_insert_default();
+    let options = import.telemetry.get_or_insert_with(|| Telemetry {
+        interval_ms: telemetry::RECOMMENDED_INTERVAL_MS,
+        ..Telemetry::default()
+    });
     options.errors = no_errors.is_none();
     options.bytes = obstacle(false, true, FIRST_WITH_BYTES).is_none()
         && telemetry::hidden_bytes(&import.config).is_empty();
@@ -82,7 +85,7 @@ mod tests {
                 ..Import::default()
             };
             turn_on(&mut import, [&agent].into_iter());
-            let expected = options.map(|it| format!("\n  telemetry: {{interval: 1m{it}}}"));
+            let expected = options.map(|it| format!("\n  telemetry: {{interval: 10s{it}}}"));
             assert_eq!(import.telemetry.as_ref().map(line), expected, "{config}");
             assert_eq!(import.warnings.len(), warnings, "{config}");
             if let Some(options) = import.telemetry {

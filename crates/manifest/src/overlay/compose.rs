@@ -4,11 +4,13 @@ use std::collections::BTreeMap;
 
 use otelconfig::addon::{self, Addon, File, Follows};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
+use otelconfig::host::LocalConfig;
 use otelconfig::leak_test::Signal;
 use otelconfig::model::{Config, Kind, write};
+use otelconfig::overlay::signals;
 use otelconfig::overlay::{self, FILE, Insertion, Overlay};
 use otelconfig::sensitive::branch;
-use otelconfig::telemetry::{self, Telemetry};
+use otelconfig::telemetry::{self, DEFAULT_INTERVAL_MS, Telemetry};
 use otelconfig::value::{Map, Value};
 use primitives::digest::Digest;
 use primitives::memo::Memo;
@@ -250,6 +252,7 @@ fn add_file<'o>(
         return Err((first, overlay::Error::Unreadable));
     };
     let (mut generated, mut names, mut min_version) = (Map::new(), Vec::new(), None);
+    let mut intervals_ms = Vec::new();
     let base = durability::with_authored_components(config, authored.clone());
     for overlay in overlays {
         let components = &components(&overlay.config).unwrap_or_default();
@@ -258,15 +261,22 @@ fn add_file<'o>(
         if next != generated {
             names.push(overlay.name.as_str());
             min_version = min_version.max(overlay.min_version.as_ref());
+            let counting = overlay.sensitive.iter();
+            intervals_ms.extend(counting.map(|it| it.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS)));
         }
         generated = next;
     }
     if generated.is_empty() {
         return Ok(());
     }
+    // A host's local file may list the masking processor in a pipeline of any signal.
+    if LocalConfig::of(config) == LocalConfig::Replace {
+        trim_signals(&mut generated, &base, overlays);
+    }
     generated = durability::protect_added(config, &authored, generated);
     if !config.contains_key(telemetry::FILE) {
-        generated = with_reader(generated, &authored);
+        let interval_ms = intervals_ms.into_iter().min();
+        generated = with_reader(generated, &authored, interval_ms);
     }
     // Delivery hashes cover this text. It names no version, so a version that changes nothing here restarts no collector.
     let yaml = proto::yaml::to_yaml(&Value::Map(generated.clone()));
@@ -286,12 +296,31 @@ fn add_file<'o>(
     overlay::verify(&authored, &generated, &merged).map_err(|cause| (*first, cause))
 }
 
+/// Removes the masking and counting of signals that the role does not have, which can be two thirds of the file.
+fn trim_signals(generated: &mut Map, authored: &Map, overlays: &[&Overlay]) {
+    let trimmed = overlays
+        .iter()
+        .filter(|it| it.sensitive.is_some() && it.config.starts_with(signals::TRIMMED));
+    for overlay in trimmed {
+        let whole = Value::Map(otelconfig::merge::over(authored.clone(), generated));
+        let components = components(&overlay.config).unwrap_or_default();
+        for id in Config::of(&components).defined(Kind::Processor) {
+            signals::trim_file(generated, &whole, id);
+        }
+    }
+}
+
 /// Counts reach Muster with the collector's own metrics. A config that cannot have the reader stays masked, but blind.
-fn with_reader(generated: Map, authored: &Map) -> Map {
+fn with_reader(generated: Map, authored: &Map, interval_ms: Option<u64>) -> Map {
+    let telemetry = Telemetry {
+        interval_ms: interval_ms.unwrap_or(DEFAULT_INTERVAL_MS),
+        ..Telemetry::default()
+    };
+
     // Only a counter adds connectors.
     let reader = generated
         .contains_key(Kind::Connector.section())
-        .then(|| Telemetry::default().overlay(&Value::Map(authored.clone())));
+        .then(|| telemetry.overlay(&Value::Map(authored.clone())));
     match reader {
         Some(Ok(Value::Map(reader))) => otelconfig::merge::over(generated, &reader),
         _ => generated,

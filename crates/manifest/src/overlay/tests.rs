@@ -353,3 +353,74 @@ fn a_teams_processor_with_the_name_of_an_overlay_masks_nothing() {
         assert_eq!(search.matches(&topology.unwrap()), Some(true), "{id}");
     }
 }
+
+#[test]
+fn the_shortest_interval_of_the_overlays_is_that_of_their_reader() {
+    let overlay = |name: &str, more: &str| {
+        let written = format!("sensitive: {{action: count, patterns: [email]{more}}}");
+        let yaml = format!(
+            "apiVersion: muster/v1\nkind: Overlay\nmetadata: {{name: {name}}}\nspec: {{{written}}}"
+        );
+        match parse("", &yaml, &BTreeMap::new()).unwrap().remove(0) {
+            Manifest::Overlay { spec, .. } => *spec,
+            other => panic!("{other:?}"),
+        }
+    };
+    let interval_ms = |overlays: &[&Overlay]| {
+        let overlays = Vec::from_iter(overlays.iter().map(|it| (*it, &[][..])));
+        let roles = compose("web", &[role(&[("a", &logs("[]"))])], &overlays).unwrap();
+        let mut config = merged_config(&roles[0].config).unwrap();
+        otelconfig::telemetry::remove_reader(&mut config)
+    };
+
+    let (plain, quick) = (overlay("a", ""), overlay("a", ", interval: 10s"));
+    assert_eq!(interval_ms(&[&plain]), Some(60_000));
+    assert_eq!(interval_ms(&[&quick]), Some(10_000));
+    let slow = overlay("b", ", interval: 2m");
+    assert_eq!(interval_ms(&[&quick, &slow]), Some(10_000));
+    assert_eq!(interval_ms(&[&plain, &slow]), Some(60_000));
+
+    // An edit of the interval alone keeps the generated statements, and is a new version.
+    let mut edited = quick.clone();
+    edited.keep_generated(&plain);
+    assert_eq!(edited, quick);
+    assert_ne!(edited.hash(), plain.hash());
+}
+
+#[test]
+fn a_role_gets_only_the_masking_of_its_own_signals_if_no_local_file_can_add_one() {
+    let yaml = include_str!("../../../../deploy/overlays/personal-data.yaml");
+    let Manifest::Overlay { spec, .. } = parse("", yaml, &BTreeMap::new()).unwrap().remove(0)
+    else {
+        panic!("it is an overlay");
+    };
+    let masked_signals = |overlay: &Overlay, role: &Role| {
+        let roles = compose("web", std::slice::from_ref(role), &[(overlay, &[])]).unwrap();
+        let merged = merged_config(&roles[0].config).unwrap();
+        let config = otelconfig::model::Config::of(&merged);
+        let is_masked = |signal: &&str| {
+            otelconfig::sensitive::masks::patterns(config, "transform/personal-data", signal)
+                .contains(&"email")
+        };
+        Vec::from_iter(["logs", "metrics", "traces"].into_iter().filter(is_masked))
+    };
+
+    let merging = role(&[("a", &logs("[]").replace("logs", "traces"))]);
+    let mut replacing = merging.clone();
+    let clearing = otelconfig::merge::CLEARING_FILE.to_owned();
+    replacing
+        .config
+        .insert(clearing, otelconfig::host::clearing_file());
+    let all = ["logs", "metrics", "traces"];
+    assert_eq!(masked_signals(&spec, &replacing), ["traces"]);
+    assert_eq!(masked_signals(&spec, &merging), all);
+
+    // As an earlier release generated it.
+    let earlier = Overlay {
+        config: spec
+            .config
+            .replace(otelconfig::overlay::signals::TRIMMED, ""),
+        ..*spec
+    };
+    assert_eq!(masked_signals(&earlier, &replacing), all);
+}

@@ -4,6 +4,7 @@ metadata:
   name: pii
 spec:
   config: |
+    # A role that replaces local files gets only the statements of its own signals.
     connectors:
       forward/muster.count.d147f903: {}
       forward/muster.count.d147f903.matches: {}

@@ -4,6 +4,7 @@ metadata:
   name: personal-data
 spec:
   config: |
+    # A role that replaces local files gets only the statements of its own signals.
     connectors:
       forward/muster.count.16697bc4: {}
       forward/muster.count.16697bc4.matches: {}

@@ -3,7 +3,12 @@
 use crate::model::{Config, Kind};
 use crate::sensitive::branch;
 use crate::spelling::has_reference;
-use crate::value::Value;
+use crate::value::{Map, Value};
+
+/// Begins the stock engine's components if a role that replaces local files gets only the settings of its own signals.
+/// Overlays that were generated without it keep all settings, so that an upgrade changes no config.
+pub const TRIMMED: &str =
+    "# A role that replaces local files gets only the statements of its own signals.\n";
 
 /// Each signal with its key in `transform` and in `filter`.
 pub(crate) const KEYS: [(&str, [&str; 2]); 3] = [
@@ -34,6 +39,16 @@ pub(crate) fn unused(config: &Value, processor: &str) -> Vec<&'static str> {
 pub fn trim(config: &mut Value, processor: &str) {
     let unused = unused(config, processor);
     if let Some(Value::Map(settings)) = config.at_mut(&["processors", processor]) {
+        settings.retain(|key, _| !unused.contains(&key.as_str()));
+    }
+}
+
+/// As [`trim`], for a file that is merged into the config `whole`.
+pub fn trim_file(file: &mut Map, whole: &Value, processor: &str) {
+    let unused = unused(whole, processor);
+    if let Some(Value::Map(processors)) = file.get_mut("processors")
+        && let Some(Value::Map(settings)) = processors.get_mut(processor)
+    {
         settings.retain(|key, _| !unused.contains(&key.as_str()));
     }
 }

@@ -1,6 +1,7 @@
 //! Which families an overlay's rollout starts next: one family, then 10% of them, then the rest.
 //!
-//! A stage is a number of families, not a list of them, so a busy family holds no other family up.
+//! A stage is a number of families, not a list of them, so a busy family holds no other family up. An urgent rollout has two
+//! stages, and the second opens as soon as the first family's canary has passed.
 
 /// One family's status in an overlay's rollout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,6 +24,8 @@ pub struct Family {
     pub status: Status,
     /// The overlay changes some agent's config. Other families prove nothing, so they go in the last stage.
     pub changes: bool,
+    /// A wave of its rollout has passed its gate.
+    pub has_passed_canary: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -71,7 +74,13 @@ pub fn next(families: &[Family], urgent: bool) -> Next {
             .count()
     };
     let (done, thresholds) = (count(Status::Done), thresholds(families, urgent));
-    let passed = thresholds.iter().take_while(|it| done >= **it).count();
+    let is_tested = |it: &&Family| it.changes && it.status == Status::Open && it.has_passed_canary;
+    let tested = match urgent {
+        true => done + families.iter().filter(is_tested).count(),
+        false => done,
+    };
+    let passed = thresholds.iter().take_while(|it| tested >= **it).count();
+
     let pending = (0..families.len()).filter(|at| families[*at].status == Status::Pending);
     let start = match thresholds.get(passed) {
         None => pending.collect(),

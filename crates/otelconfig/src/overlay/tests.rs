@@ -27,8 +27,12 @@ fn families_are_selected_by_glob_and_excluded_by_name() {
 }
 
 fn changing(count: usize) -> Vec<Family> {
-    let (status, changes) = (Pending, true);
-    vec![Family { status, changes }; count]
+    let family = Family {
+        status: Pending,
+        changes: true,
+        has_passed_canary: false,
+    };
+    vec![family; count]
 }
 
 #[test]
@@ -56,6 +60,20 @@ fn a_stage_opens_only_when_the_one_before_has_completed() {
         started.push((next.stage, next.start.len()));
     }
     assert_eq!(started, [(1, 1), (2, 2), (3, 27)]);
+}
+
+#[test]
+fn only_an_urgent_rollout_goes_on_after_the_first_canary() {
+    let mut families = changing(3);
+    families[0].status = Open;
+    assert_eq!(stages::next(&families, true).start, [0; 0]);
+
+    families[0].has_passed_canary = true;
+    assert_eq!(stages::next(&families, true).start, [1, 2]);
+    assert_eq!(stages::next(&families, false).start, [0; 0]);
+
+    families[0].status = Failed;
+    assert_eq!(stages::next(&families, true).start, [0; 0]);
 }
 
 #[test]

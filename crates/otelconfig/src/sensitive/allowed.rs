@@ -4,10 +4,12 @@ use regex::Regex;
 
 use super::{branch, keys};
 use crate::model::type_of;
+use crate::overlay::signals;
 use crate::value::{Map, Value};
 
-/// Begins the stock engine's statement that sets a log record's allowed attributes aside.
-const STATEMENT: &str = r#"keep_matching_keys(log.cache["log.attributes.allowed"],""#;
+/// The stock engine sets allowed attributes aside with `keep_matching_keys(log.cache["log.attributes.allowed"],"…")`.
+/// These texts stand before and after the names of the record and the map.
+const STATEMENT: [&str; 2] = ["keep_matching_keys(", r#".attributes.allowed"],""#];
 
 /// For each generated masking processor with allowed keys, a regex of their names.
 pub fn allowed_names(processors: &Map) -> Vec<Regex> {
@@ -33,11 +35,15 @@ fn of_native(settings: &Value) -> Option<String> {
 }
 
 fn of_stock(settings: &Value) -> Option<String> {
-    let groups = settings.at(&["log_statements"])?.as_list()?.iter();
+    let groups = signals::KEYS
+        .iter()
+        .flat_map(|(signal, _)| signals::statements(settings, signal));
     let mut statements = groups
         .filter_map(|it| it.at(&["statements"])?.as_list())
         .flatten();
-    let quoted =
-        statements.find_map(|it| it.as_str()?.strip_prefix(STATEMENT)?.strip_suffix("\")"))?;
+    let quoted = statements.find_map(|it| {
+        let arguments = it.as_str()?.strip_prefix(STATEMENT[0])?;
+        arguments.split_once(STATEMENT[1])?.1.strip_suffix("\")")
+    })?;
     Some(quoted.replace(r"\\", r"\").replace("$$", "$"))
 }

@@ -216,6 +216,7 @@ pub fn sensitive(stored: store::Sensitive) -> Sensitive {
         generated_tests: stored.generated_tests as usize,
         masks: stored.masks,
         sample_percent: stored.sample_percent,
+        interval_ms: stored.interval_ms,
         counter: stored.counter,
         rules: Rules {
             native: stored.native,
@@ -264,6 +265,7 @@ fn sensitive_to_store(sensitive: Sensitive) -> store::Sensitive {
         generated_tests: sensitive.generated_tests as u32,
         masks: sensitive.masks,
         sample_percent: sensitive.sample_percent,
+        interval_ms: sensitive.interval_ms,
         counter: sensitive.counter,
         native: sensitive.rules.native,
         keys: sensitive.rules.keys,

@@ -18,10 +18,20 @@ pub fn role_metrics_interval_ms(revision: &store::Revision, role: &str) -> Optio
     }
     let role = revision.roles.iter().find(|it| it.name == role)?;
     let file = role.config.get(overlay::FILE)?;
-    // An overlay's reader has the default endpoint and interval. Parts end at line ends, and `service` comes last.
+
+    // An overlay's reader has the default endpoint, and its interval follows that. Parts end at line ends, and `service`
+    // comes last, so the search goes backwards.
     let parts = file.parts.iter().rev().map(|it| &it.text[..]);
-    let has_reader =
-        |text: &[u8]| memchr::memmem::find(text, ENDPOINT_VARIABLE.as_bytes()).is_some();
-    let mut texts = parts.chain([file.body.as_bytes()]);
-    texts.any(has_reader).then_some(DEFAULT_INTERVAL_MS)
+    let texts = parts.chain([file.body.as_bytes()]);
+    let mut interval_ms = DEFAULT_INTERVAL_MS;
+    for line in texts.flat_map(|text| text.rsplit(|byte| *byte == b'\n')) {
+        let line = std::str::from_utf8(line.trim_ascii()).unwrap_or_default();
+        if line.contains(ENDPOINT_VARIABLE) {
+            return Some(interval_ms);
+        }
+        if let Some(Ok(ms)) = line.strip_prefix("interval: ").map(str::parse) {
+            interval_ms = ms;
+        }
+    }
+    None
 }

@@ -72,6 +72,11 @@ impl<'a> StatusScan<'a> {
         })
     }
 
+    /// See [`bucket::Member::is_running`].
+    pub fn is_running(&mut self, row: &Row, member: &Member) -> bool {
+        self.member(row, member).is_running()
+    }
+
     /// The input of the rules, with `seen_recently` unset.
     fn member<'r>(&mut self, row: &'r Row, member: &Member) -> bucket::Member<'r> {
         let case = self.case(row, member);
@@ -249,6 +254,10 @@ impl Case<'_> {
             health_age_ms: scan.now_ms.saturating_sub(row.health_since_ms),
             stopping_for_ms: row.may_be_stopping().then_some(scan.stopping_for_ms),
             is_not_upgraded: row.runs_other_version() && self.changes_version(),
+            has_additions: row
+                .delivery
+                .as_ref()
+                .is_some_and(|it| it.effective == Match::More),
         }
     }
 

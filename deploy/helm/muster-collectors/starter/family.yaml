@@ -4,7 +4,7 @@ metadata: {name: kubernetes}
 spec:
   precedence: 100
   identity: [workload.id]
-  telemetry: {interval: 15s, errors: true, bytes: true}
+  telemetry: {interval: 10s, errors: true, bytes: true}
   # Beside the agent's uid, so the queues last as long as the chart's `persistence` keeps that.
   durability: {directory: "${env:MUSTER_STORAGE_DIR}/durability"}
   # A pod that keeps its uid gets the add-ons of its new values.

@@ -68,6 +68,12 @@ pub(super) fn converged_ms(row: &Row) -> u64 {
         .map_or(0, |delivery| delivery.converged_ms)
 }
 
+/// When the agent converged or, if it has not, when it was offered what it runs.
+fn applied_ms(row: &Row) -> u64 {
+    let delivery = row.delivery.as_ref();
+    delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms))
+}
+
 impl Choose {
     fn sampled(
         &self,
@@ -170,22 +176,24 @@ impl Query for Read {
                 let uid = Uid::from_wire(&agent.uid).ok()?;
                 let (member, row) = (list?.get(&uid)?, columns.rows.get(&uid));
                 let progress = row.map_or(Progress::Gone, |row| {
-                    let running = Progress::Running {
+                    let running_from = |applied_ms| Progress::Running {
                         offered_ms: running_since(
                             &partition.usage(uid),
                             offered_ms(row),
                             converged_ms(row),
                         ),
-                        applied_ms: row
-                            .delivery
-                            .as_ref()
-                            .map_or(0, |d| d.converged_ms.max(d.offered_ms)),
+                        applied_ms,
                     };
+                    let running = || running_from(applied_ms(row));
                     match (self.wave, scan.bucket(row, member, true)) {
-                        (None, _) => running,
+                        (None, _) => running(),
                         (Some(wave), _) if wave != member.wave => Progress::Gone,
-                        (_, Bucket::Converged | Bucket::Soaking) => running,
-                        (_, Bucket::Drifted) if row.runs_other_version() => running,
+                        (_, Bucket::Converged | Bucket::Soaking) => running(),
+                        // Its samples count already, and the wait for them starts only with APPLIED.
+                        (_, Bucket::Applying) if scan.is_running(row, member) => {
+                            running_from(now_ms())
+                        }
+                        (_, Bucket::Drifted) if row.runs_other_version() => running(),
                         (_, Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying) => {
                             Progress::Pending
                         }

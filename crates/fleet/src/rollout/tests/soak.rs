@@ -32,6 +32,55 @@ fn one(bucket: Bucket, has_metrics: bool) -> Observed {
     observed
 }
 
+/// Its only member runs the config, and has not reported APPLIED.
+fn running() -> Observed {
+    let mut observed = one(Bucket::Applying, true);
+    let health = HealthCounts {
+        unhealthy: 1,
+        running: 1,
+        restart_loops: 0,
+    };
+    observed.health.insert("agent".into(), vec![health]);
+    observed
+}
+
+#[test]
+fn a_soak_starts_when_the_wave_runs_the_config_and_again_if_that_ends() {
+    let mut r = canary(&[]);
+    r.apply(&plan(&r, &running(), 20_000));
+    assert_eq!(r.roles[0].soaked_ms, 20_000);
+
+    let stopped = plan(&r, &one(Bucket::Applying, true), 500);
+    assert_eq!(stopped.soaked_ms["agent"], 0);
+
+    r.apply(&plan(&r, &one(Bucket::Converged, true), 40_000));
+    assert_eq!(r.roles[0].open_waves, 2);
+}
+
+#[test]
+fn a_wave_without_a_soak_passes_with_applied_or_after_ten_seconds() {
+    let mut r = canary(&[]);
+    r.plan.waves[0].soak_ms = 0;
+    r.apply(&plan(&r, &running(), 9_000));
+    assert_eq!(r.roles[0].open_waves, 1);
+
+    for (observed, elapsed_ms) in [(running(), 1_000), (one(Bucket::Converged, true), 0)] {
+        let mut r = r.clone();
+        r.apply(&plan(&r, &observed, elapsed_ms));
+        assert_eq!(r.roles[0].open_waves, 2);
+    }
+}
+
+#[test]
+fn a_rollout_completes_only_with_applied() {
+    let mut r = rollout(vec![role("agent", &[], &[1], 1)]);
+    r.apply(&plan(&r, &running(), 60_000));
+    assert_eq!((r.roles[0].done, r.state), (true, State::Running));
+
+    r.apply(&plan(&r, &one(Bucket::Converged, true), 500));
+    assert_eq!(r.state, State::Completed);
+}
+
 #[test]
 fn a_soak_runs_without_metrics_but_ends_only_with_them() {
     let mut r = canary(&[]);

@@ -124,6 +124,7 @@ fn a_gate_shows_the_verdict_of_each_check() {
     let loops = HealthCounts {
         restart_loops: 1,
         unhealthy: 1,
+        running: 0,
     };
     observed.health.insert("agent".into(), vec![loops]);
     let check_verdicts = |observed: &Observed| -> Vec<String> {

@@ -60,6 +60,8 @@ struct Entry {
     /// Its number in [`MemberCache::waves`].
     slot: u32,
     healthy: bool,
+    /// See [`HealthCounts::running`].
+    running: bool,
     restart_loop: bool,
     /// See [`Member::is_counted`].
     counted: bool,
@@ -221,6 +223,7 @@ impl MemberCache {
             let bucket = entry.bucket(self.now_ms);
             counts.add(bucket);
             health.add(bucket, entry.healthy, entry.restart_loop);
+            health.running += u64::from(entry.running);
         }
         let of = |(wave, slot): (&(u32, u32), &u32)| (*wave, counted[*slot as usize]);
         self.waves.iter().map(of).collect()
@@ -295,6 +298,7 @@ impl Entry {
             buckets: (Bucket::Waiting, Bucket::Waiting),
             slot,
             healthy: true,
+            running: false,
             restart_loop: false,
             counted: true,
             catching_up: false,
@@ -322,9 +326,11 @@ impl Entry {
             let offered_ms = scan.now_ms.saturating_sub(d.offered_ms);
             d.effective == Match::No && offered_ms < DRIFTED_AFTER_MS
         });
-        let buckets = buckets(&scan.member(row, member));
+        let judged = scan.member(row, member);
+        let buckets = buckets(&judged);
+        let running = buckets.0 == Bucket::Applying && judged.is_running();
         let is_new = match buckets.0 {
-            Bucket::PendingPickup | Bucket::Applying => true,
+            Bucket::PendingPickup | Bucket::Applying => !running,
             Bucket::Soaking => !row.has_converged(),
             _ => false,
         };
@@ -336,6 +342,7 @@ impl Entry {
             catching_up: is_new && member.succession.as_ref().is_some_and(|s| s.proven),
             slot,
             healthy: row.healthy,
+            running,
             quiet: is_quiet(row),
             converged_ms: converged_ms(row, &scan.rollout.id),
             fresh_until_ms: 0,
