@@ -76,7 +76,7 @@ pub fn bind<A: Access>(
     services: Services,
 ) -> Result<BoundApi<A>, StartError> {
     listener.check(access.tokens_required())?;
-    let socket = Socket::bind(listener)?;
+    let socket = Socket::bind(listener, crate::tls::Preferred::Http2)?;
     let guard = Guard::new(listener, socket.address, access.tokens_required());
     let cors = cors(guard.clone());
     let header_bytes = limits.header_bytes;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use prometheus_client::metrics::gauge::Gauge;
+use tokio::sync::Notify;
 
 /// The budget. Cloning shares it.
 #[derive(Clone, Debug)]
@@ -14,6 +15,8 @@ struct Counted {
     used: AtomicUsize,
     max: usize,
     gauge: Gauge,
+    /// Wakes the next reader in [`Budget::room`].
+    has_room: Notify,
 }
 
 /// A part of the budget, given back when dropped.
@@ -32,6 +35,7 @@ impl Budget {
             used: AtomicUsize::new(0),
             max,
             gauge,
+            has_room: Notify::new(),
         }))
     }
 
@@ -53,6 +57,26 @@ impl Budget {
     pub fn has(&self, bytes: usize) -> bool {
         let used = self.0.used.load(Ordering::Relaxed);
         used.saturating_add(bytes) <= self.0.max
+    }
+
+    /// Whether no further large message should begin. A fragmented message does not announce its size, so half of the
+    /// budget is left for those that have begun.
+    pub fn is_short(&self) -> bool {
+        self.0.is_short()
+    }
+
+    /// Completes once the budget is not short. Readers wake one by one, so that each sees what the last has taken.
+    pub async fn room(self) {
+        while self.is_short() {
+            self.0.has_room.notified().await;
+        }
+        self.0.has_room.notify_one();
+    }
+}
+
+impl Counted {
+    fn is_short(&self) -> bool {
+        self.used.load(Ordering::Relaxed) > self.max / 2
     }
 }
 
@@ -87,6 +111,9 @@ impl Drop for Share {
     fn drop(&mut self) {
         let used = self.budget.used.fetch_sub(self.bytes, Ordering::Relaxed);
         self.show(used.saturating_sub(self.bytes));
+        if !self.budget.is_short() {
+            self.budget.has_room.notify_one();
+        }
     }
 }
 

@@ -52,7 +52,7 @@ impl Gateway {
     ) -> Result<Bound<L, A>, StartError> {
         let tokens_required = access.tokens_required();
         config.check(tokens_required)?;
-        let socket = Socket::bind(&config.listener)?;
+        let socket = Socket::bind(&config.listener, crate::tls::Preferred::Http1)?;
         let limits = Arc::new(config.limits);
         let metrics = Metrics::default();
         let edge = Edge {
@@ -199,7 +199,9 @@ async fn presence<L: Link, A: Access>(
         }
         exchange.link.presence(batch).await;
         let before = std::mem::replace(&mut turned_away, exchange.metrics.refused.for_load());
-        if saturation.is_saturated() || turned_away > before {
+        // Messages that wait unread would otherwise look like silence.
+        let has_waiting = edge.budget.is_short() || exchange.reports.available_permits() == 0;
+        if saturation.is_saturated() || turned_away > before || has_waiting {
             exchange.link.turned_away().await;
         }
         exchange.link.introduce(|| exchange.sessions.all()).await;

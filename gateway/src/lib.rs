@@ -11,6 +11,8 @@
 //! # Invariants
 //!
 //! - An idle WebSocket has no message buffer, and the offers of one config share its bytes.
+//! - A WebSocket agent's waiting messages are merged, but no error, config status, stop or goodbye is replaced
+//!   (`session/backlog.rs`).
 //! - A response containing an offer is never replayed from memory, because the offer may have been withdrawn.
 //! - It stops responding from memory once the partition leader has been without quorum for 9 s.
 //! - Metrics ingest never responds with 429 or 503, which would make a collector's next config time out.

@@ -93,11 +93,11 @@ limits! {
     session_idle: Duration as Time = Duration::from_secs(3600),
 
     // === one agent, one connection ===
-    /// Maximum queued messages per agent.
+    /// Maximum queued requests per agent. The messages of one WebSocket connection count as one.
     waiting_per_agent: usize as Count = 8,
     /// Maximum agents sharing one WebSocket connection, for example through a proxy.
     agents_per_connection: usize as Count = 10_000,
-    /// Maximum messages handled concurrently per WebSocket connection.
+    /// Maximum messages that wait or are handled per WebSocket connection. Beyond that it is not read.
     messages_per_connection: usize as Count = 64,
     /// Consecutive malformed messages after which a WebSocket connection is closed with code 1008.
     malformed_in_a_row: u32 as Count = 64,
@@ -115,7 +115,7 @@ limits! {
     metrics_in_flight_bytes: usize as Bytes = 32 * MIB,
     /// Maximum metrics requests handled per second. Further ones are dropped.
     metrics_per_second: usize as Count = 5000,
-    /// Maximum connections kept open after a metrics request. Further ones are closed after the response.
+    /// Maximum connections kept open after a metrics request, beside those of collectors that export at least every 15 s.
     metrics_connections: usize as Count[0, MAX_COUNT] = 256,
 
     // === time ===
@@ -139,6 +139,8 @@ limits! {
     ws_read_timeout: Duration as Time = Duration::from_secs(75),
     /// Timeout for a leader's response. Keep it above the 8 s that a report can wait for a leader.
     report_timeout: Duration as Time = Duration::from_secs(10),
+    /// Time for which a WebSocket agent's report that its collector is stopping or starting waits for the next one.
+    passing_state_hold: Duration as Time[0, 10_000] = Duration::from_secs(2),
     /// Interval between presence updates to leaders. After a gateway crash, agents seen since the last update must
     /// resend their full state (0.3% of agents with 30 s polls).
     presence_every: Duration as Time = Duration::from_millis(100),

@@ -25,7 +25,7 @@ use crate::forwarded::TrustedProxies;
 use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::stream::{Transport, Watch, Watched};
-use crate::tls::Tls;
+use crate::tls::{Preferred, Tls};
 use crate::woken::when_woken;
 
 /// Connections that the kernel keeps for us while we are busy.
@@ -74,6 +74,8 @@ pub struct Connection {
     /// Accepted while draining: it has its answer before it is ended.
     pub late: bool,
     websocket: AtomicBool,
+    /// It carries the metrics of a collector that exports often.
+    frequent: AtomicBool,
     shared: Arc<Shared>,
     _place: OwnedSemaphorePermit,
     kept: OnceLock<OwnedSemaphorePermit>,
@@ -83,11 +85,11 @@ pub struct Connection {
 
 impl Socket {
     /// Takes the address and reads the certificate.
-    pub fn bind(listener: &Listener) -> Result<Self, StartError> {
+    pub fn bind(listener: &Listener, preferred: Preferred) -> Result<Self, StartError> {
         let tls = listener
             .tls
             .clone()
-            .map(|files| Tls::load(files, listener.client_ca.clone()))
+            .map(|files| Tls::load(files, listener.client_ca.clone(), preferred))
             .transpose()?
             .map(Arc::new);
         let failed = |source| StartError::Listen {
@@ -190,6 +192,11 @@ impl Shared {
         place.expect("the places are never closed")
     }
 
+    /// Whether a quarter of the limit is still free for agents that connect.
+    pub fn has_spare_connections(&self) -> bool {
+        self.open() <= self.limits.connections / 4 * 3
+    }
+
     /// Connections that are open.
     fn open(&self) -> usize {
         places(&self.limits) - self.places.available_permits()
@@ -230,6 +237,7 @@ impl Connection {
             refused: too_many || late,
             late,
             websocket: AtomicBool::new(false),
+            frequent: AtomicBool::new(false),
             shared: shared.clone(),
             _place: place,
             kept: OnceLock::new(),
@@ -248,6 +256,14 @@ impl Connection {
             self.shared.metrics.http_connections.dec();
             self.shared.metrics.ws_connections.inc();
         }
+    }
+
+    pub fn set_frequent(&self) {
+        self.frequent.store(true, Ordering::Relaxed);
+    }
+
+    pub fn is_frequent(&self) -> bool {
+        self.frequent.load(Ordering::Relaxed)
     }
 
     /// Whether it holds one of these permits, which it takes if one is free and keeps until it closes.

@@ -20,6 +20,8 @@ pub struct Metrics {
     pub reported: Counter,
     /// Retries answered with the stored answer.
     pub retried: Counter,
+    /// Messages that were merged into a later one of their agent.
+    pub merged: Counter,
     refusals: Family<Labels, Counter>,
     /// Refused, by reason.
     pub refused: Refused,
@@ -151,6 +153,7 @@ impl Refused {
         let counters = [
             &self.bytes,
             &self.reports,
+            &self.queue,
             &self.connections,
             &self.overloaded,
             &self.timed_out,
@@ -290,6 +293,7 @@ impl Default for Metrics {
             memory: path("memory"),
             reported: path("reported"),
             retried: path("retry"),
+            merged: path("merged"),
             refused: Refused::of(&refusals),
             http_connections: transport("http"),
             ws_connections: transport("websocket"),

@@ -114,6 +114,7 @@ pub mod cancel;
 pub mod cluster_id;
 pub mod credential;
 mod enums;
+pub mod kept_configs;
 pub mod operator;
 pub mod protocol;
 mod reasons;

@@ -38,10 +38,8 @@ impl Linked {
         let known: Vec<SocketAddr> = links.iter().map(Proxy::address).collect();
         let mut cluster = ByHand::new("linked");
         cluster.found_behind(&binary(), &listen, &known, &[]);
-        // These agents speak a hundred times as often as real ones, also while a report of theirs is on a slow way.
-        let patient = ["--limit=waiting_per_agent=64".to_owned()];
         for name in ["gateway-1", "gateway-2"] {
-            cluster.start_gateway(name, &binary(), &known, &patient);
+            cluster.start_gateway(name, &binary(), &known, &[]);
         }
         cluster.is_ready_as_a_whole();
         let crowd = Crowd::of(agents, cluster.urls(), cluster.api()).await;

@@ -73,6 +73,13 @@ fn raise_descriptors() {
     }
 }
 
+/// The open file limit, less a sixteenth for the store and for peers.
+fn files_for_connections() -> usize {
+    use rustix::process::{Resource, getrlimit};
+    let files = getrlimit(Resource::Nofile).maximum.unwrap_or(u64::MAX);
+    usize::try_from(files - files / 16).unwrap_or(usize::MAX)
+}
+
 /// The operators' services of a node, without reflection and health.
 fn operators(node: &Arc<Node>) -> axum::Router {
     let routes = api::Api::new(node.clone()).routes();

@@ -40,6 +40,13 @@ const DRAIN: Duration = Duration::from_secs(2);
 /// Dead connections are looked for so often.
 const PING: Duration = Duration::from_secs(5);
 
+/// What a peer may send on one HTTP/2 stream before it waits. An adaptive window is 64 KiB on a quiet connection, so
+/// the first configs of a wave would take several round trips each.
+const STREAM_WINDOW_BYTES: u32 = 4 << 20;
+
+/// A reported config usually fits in one frame.
+const FRAME_BYTES: u32 = 256 << 10;
+
 const EXAMPLES: &str = "\
 Bootstrap a three-node cluster, using the same --founders list on each node:
   muster node --cluster prod --id 1 --listen 127.0.0.1:5001 --data-dir n1 \\
@@ -366,7 +373,9 @@ async fn answer(
     let server = tonic::transport::Server::builder()
         .tcp_nodelay(true)
         .http2_keepalive_interval(Some(PING))
-        .http2_adaptive_window(Some(true))
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(4 * STREAM_WINDOW_BYTES)
+        .max_frame_size(FRAME_BYTES)
         .max_concurrent_streams(None)
         .max_connection_age(AGE)
         .accept_http1(true)

@@ -369,10 +369,11 @@ impl Edge {
         // The largest message has to fit, before and after decompression.
         let in_flight_bytes = memory::share(limit, 4, default.in_flight_bytes)
             .max(default.in_flight_bytes.min(2 * receive_bytes));
+        let connections = memory::share(limit, 2 * CONNECTION_BYTES, default.connections);
         let mut limits = Limits {
             receive_bytes,
             in_flight_bytes,
-            connections: memory::share(limit, 2 * CONNECTION_BYTES, default.connections),
+            connections: connections.min(super::files_for_connections()),
             polling_connections: memory::share(
                 limit,
                 4 * POLLING_CONNECTION_BYTES,

@@ -12,6 +12,7 @@ use proto::edge::{
     Answered, Answers, Ask, Closed, Downward, Notice, Notices, Presence, Presences, Refused,
     Report, Routes, Upward, answered, downward, upward,
 };
+use proto::kept_configs::KeptConfigs;
 use proto::uid::Uid;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio::sync::{Semaphore, mpsc};
@@ -35,6 +36,8 @@ const RECONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 pub trait Host: Send + Sync + 'static {
     /// The gateway's name.
     fn gateway(&self) -> &str;
+    /// From the gateway's `Hello`.
+    fn kept_config_bytes(&self) -> u32;
     /// Whether the gateway has an open stream. It may reconnect before its old one ends.
     fn is_connected(&self) -> bool;
     /// All of the node's replicas.
@@ -161,7 +164,9 @@ impl<H: Host> GatewayStream<H> {
 
     async fn send_responses(&self, mut queued: mpsc::Receiver<Answered>) {
         let mut responses = Vec::new();
+        let mut kept = KeptConfigs::new(self.host.kept_config_bytes());
         while queued.recv_many(&mut responses, BATCH_MAX).await > 0 {
+            kept.omit(&mut responses);
             for answers in batches(std::mem::take(&mut responses)) {
                 self.send(downward::What::Answers(Answers { answers }))
                     .await;

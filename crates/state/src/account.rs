@@ -241,6 +241,28 @@ pub(crate) fn take_back_absence(account: &mut store::Account) -> Vec<store::Loss
     taken
 }
 
+/// Removes the unknown loss that was entered for a stop which was ordered at `ordered_ms`, and did not happen.
+pub(crate) fn take_back_stop(account: &mut store::Account, ordered_ms: u64) {
+    let is_unknown = |it: &store::Loss| kind(it) == LossKind::Unknown;
+    let is_own = |it: &store::Loss| is_unknown(it) && it.from_ms == ordered_ms;
+    let Some(at) = account.losses.iter().position(is_own) else {
+        return;
+    };
+
+    // A full list may have dropped an earlier loss that the balance still counts.
+    let may_lack_one =
+        account.losses.len() == LOSSES_MAX && account.losses[0].to_ms >= account.opened_ms;
+    account.losses.remove(at);
+
+    let mut since_offer = account
+        .losses
+        .iter()
+        .filter(|it| it.to_ms >= account.opened_ms);
+    if let Some(balance) = &mut account.since_offer {
+        balance.unknown = may_lack_one || since_offer.any(is_unknown);
+    }
+}
+
 /// Ends the wait for a stopped collector's last export. `exit` is `None` if it has sent none.
 pub(crate) fn close(account: &mut store::Account, exit: Option<&Exit>, now_ms: u64) {
     let stop = account.stop.take().unwrap_or_default();

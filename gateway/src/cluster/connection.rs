@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use proto::cluster_id::Foreign;
 use proto::edge::downward::What;
+use proto::kept_configs::UnknownConfig;
 
 /// A node sends its routes at least once a second.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
@@ -51,6 +52,8 @@ pub enum Disconnect {
     NodeRemoved(u64),
     #[error(transparent)]
     OtherCluster(Foreign),
+    #[error(transparent)]
+    UnknownConfig(#[from] UnknownConfig),
 }
 
 impl Disconnect {

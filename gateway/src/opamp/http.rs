@@ -153,16 +153,19 @@ async fn post<L: Link, A: Access>(
         token,
         holder: None,
     };
-    let mut outcome = match exchange.hear(&source, bytes) {
-        First::Done { uid, reply } => {
+    let message = match exchange.parse(&source, bytes) {
+        Ok(message) => message,
+        Err(reply) => return protobuf(reply.into_body()),
+    };
+    let uid = message.heard.uid;
+    let mut outcome = match exchange.hear(message) {
+        First::Done(reply) => {
             compare_header(edge, request.headers(), Some(uid));
             return protobuf(reply.into_body());
         }
-        First::Again { uid, replies } => Outcome::of(uid, replies.to_vec()),
-        First::Malformed(reply) => return protobuf(reply.into_body()),
-        First::Queue { .. } => return overloaded(),
+        First::Again(replies) => Outcome::of(uid, replies.to_vec()),
+        First::Queue => return overloaded(),
         First::Later(later) => {
-            let uid = later.uid();
             // Boxed, like `give_back`: an idle poll would otherwise copy these large futures with its own.
             match Box::pin(exchange.finish(&source, later)).await {
                 Ok(outcome) => outcome,

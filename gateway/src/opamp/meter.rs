@@ -5,6 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
@@ -16,7 +18,7 @@ use crate::opamp::pace::Pace;
 /// So much of a message is free: an idle check-in has less than 100 bytes, and shall touch nothing that all share.
 const FREE_BYTES: usize = 4 * 1024;
 
-/// A stream that fails when the budget is spent, or the peer too slow.
+/// A stream that pauses while the budget is short, and fails when it is spent or the peer is too slow.
 pub struct Metered<S> {
     inner: S,
     budget: Budget,
@@ -25,6 +27,10 @@ pub struct Metered<S> {
     /// Bytes of messages that were read and not taken away by `message`.
     held: usize,
     share: Option<Share>,
+    /// The unfinished message may exceed [`FREE_BYTES`].
+    is_admitted: bool,
+    /// Set while it waits for that.
+    room: Option<BoxFuture<'static, ()>>,
     /// Of the message that is unfinished.
     pace: Option<Pace>,
     /// Runs while more of that message is waited for.
@@ -45,6 +51,8 @@ impl<S> Metered<S> {
             boundary: Boundary::default(),
             held: 0,
             share: None,
+            is_admitted: false,
+            room: None,
             pace: None,
             timer: None,
             let_go: false,
@@ -68,6 +76,7 @@ impl<S> Metered<S> {
     /// A message is complete; its share goes with it. What was read beyond it stays here.
     pub fn message(&mut self) -> Option<Share> {
         self.held = self.boundary.open_bytes();
+        self.is_admitted = false;
         self.share.take()
     }
 
@@ -92,6 +101,7 @@ impl<S> Metered<S> {
     pub fn let_go(&mut self) {
         self.share = None;
         self.pace = None;
+        self.room = None;
         self.let_go = true;
     }
 
@@ -113,6 +123,27 @@ impl<S> Metered<S> {
             io::ErrorKind::TimedOut,
             "the message did not arrive in time",
         )))
+    }
+
+    /// The most that the next read may take. A large message waits here while the budget is short, and TCP slows its sender.
+    fn poll_allowance(&mut self, cx: &mut Context<'_>) -> Poll<usize> {
+        if self.let_go {
+            return Poll::Ready(usize::MAX);
+        }
+        let open = self.boundary.open_bytes();
+        if open < FREE_BYTES {
+            return Poll::Ready(FREE_BYTES - open);
+        }
+
+        if !self.is_admitted {
+            let budget = &self.budget;
+            let room = (self.room).get_or_insert_with(|| budget.clone().room().boxed());
+            ready!(room.poll_unpin(cx));
+            (self.is_admitted, self.room) = (true, None);
+            self.excuse();
+        }
+        // A large message must end with its last read, or its buffer would be kept for the next one.
+        Poll::Ready(self.boundary.rest_of_frame())
     }
 
     /// Says whether the budget had enough.
@@ -144,10 +175,9 @@ impl<S: AsyncRead + Unpin> Metered<S> {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buf.filled().len();
+        let most = ready!(self.poll_allowance(cx));
         let inner = Pin::new(&mut self.inner);
-        // A large message must end with its last read, or its buffer would be kept for the next one.
-        let poll = if self.boundary.open_bytes() > FREE_BYTES && !self.let_go {
-            let most = self.boundary.rest_of_frame().min(buf.remaining());
+        let poll = if most < buf.remaining() {
             let mut part = ReadBuf::new(buf.initialize_unfilled_to(most));
             let poll = inner.poll_read(cx, &mut part);
             let read = part.filled().len();

@@ -1,18 +1,18 @@
 //! The bytes of what an agent is answered.
 //!
 //! A reply is built once, with the WebSocket header in front; HTTP leaves that byte away. A config comes last, and
-//! all replies that carry the same one share its bytes.
+//! its files are not copied, so all replies that carry the same one share their bytes.
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
+use prost::encoding::{self, WireType};
 use proto::edge::Unsent;
 use proto::opamp::server_error_response::Details;
 use proto::opamp::{
-    AgentRemoteConfig, RetryInfo, ServerErrorResponse, ServerErrorResponseType, ServerToAgent,
+    AgentConfigObject, AgentRemoteConfig, RetryInfo, ServerErrorResponse, ServerErrorResponseType,
+    ServerToAgent,
 };
 use proto::uid::Uid;
 
@@ -33,15 +33,12 @@ const PLAIN: [u8; 21] = {
     bytes
 };
 
-/// The configs of the replies that have not been written yet, by hash.
-static CONFIGS: Mutex<BTreeMap<Vec<u8>, Weak<Vec<u8>>>> = Mutex::new(BTreeMap::new());
-
 /// One encoded ServerToAgent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
     bytes: Bytes,
-    /// The field `remote_config`, which follows `bytes`.
-    config: Option<Arc<Vec<u8>>>,
+    /// The field `remote_config`, in pieces that follow `bytes`.
+    config: Box<[Bytes]>,
     /// What the agent is to act upon, which may be withdrawn: as it is given back if it is not written.
     offer: Option<Box<Unsent>>,
 }
@@ -55,7 +52,7 @@ impl Reply {
         bytes[3..19].copy_from_slice(uid.as_bytes());
         Reply {
             bytes: Bytes::copy_from_slice(&bytes),
-            config: None,
+            config: Box::default(),
             offer: None,
         }
     }
@@ -123,13 +120,13 @@ impl Reply {
             || answer.packages_available.is_some()
             || answer.command.is_some();
         let offer = is_offer.then(offer);
-        let config = answer.remote_config.take().map(shared);
+        let config = answer.remote_config.take().map(encode_config);
         let mut bytes = Vec::with_capacity(1 + answer.encoded_len());
         bytes.push(0);
         answer.encode_raw(&mut bytes);
         Reply {
             bytes: bytes.into(),
-            config,
+            config: config.unwrap_or_default().into(),
             offer,
         }
     }
@@ -137,21 +134,21 @@ impl Reply {
     /// As an HTTP body.
     pub fn into_body(mut self) -> Bytes {
         self.bytes.advance(1);
-        match self.config {
-            Some(config) => [&self.bytes[..], &config].concat().into(),
-            None => self.bytes,
+        if self.config.is_empty() {
+            return self.bytes;
         }
+        let pieces = Vec::from_iter([self.bytes].into_iter().chain(self.config));
+        pieces.concat().into()
     }
 
-    /// As a WebSocket message: this reply's own bytes, then those that it shares with others.
-    pub fn as_message(&self) -> (&[u8], &[u8]) {
-        (&self.bytes, self.config.as_deref().map_or(&[], |it| it))
+    /// As a WebSocket message, in pieces.
+    pub fn as_message(&self) -> impl Iterator<Item = &Bytes> {
+        [&self.bytes].into_iter().chain(&self.config)
     }
 
     /// Size of the message without header.
     pub fn size(&self) -> usize {
-        let (own, shared) = self.as_message();
-        own.len() - 1 + shared.len()
+        self.as_message().map(Bytes::len).sum::<usize>() - 1
     }
 
     /// What has to be given back to the leader if it is not written.
@@ -170,22 +167,31 @@ impl Reply {
     }
 }
 
-/// The encoded field, shared with any other reply that has the same bytes.
-fn shared(config: AgentRemoteConfig) -> Arc<Vec<u8>> {
-    let hash = config.config_hash.clone();
-    let field = ServerToAgent {
-        remote_config: Some(config),
-        ..ServerToAgent::default()
-    };
-    let encoded = Arc::new(field.encode_to_vec());
-    let mut configs = CONFIGS.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = configs.get(&hash).and_then(Weak::upgrade) {
-        drop(configs);
-        return if known == encoded { known } else { encoded };
+/// Encodes the field `remote_config` in pieces. Each file's body is a piece of its own, and is not copied.
+fn encode_config(offer: AgentRemoteConfig) -> Vec<Bytes> {
+    // The numbers are those of opamp.proto.
+    let mut files = Vec::new();
+    for (name, mut file) in offer.config.unwrap_or_default().config_map {
+        let mut object = field(1, vec![std::mem::take(&mut file.body)]);
+        object.push(AgentConfigObject::encode_to_vec(&file).into());
+
+        let entry = [field(1, vec![name.into()]), field(2, object)].concat();
+        files.extend(field(1, entry));
     }
-    configs.retain(|_, it| it.strong_count() > 0);
-    configs.insert(hash, Arc::downgrade(&encoded));
-    encoded
+
+    let hash = field(2, vec![offer.config_hash.into()]);
+    field(3, [field(1, files), hash].concat())
+}
+
+/// A length-delimited protobuf field with this content.
+fn field(number: u32, mut content: Vec<Bytes>) -> Vec<Bytes> {
+    let length = content.iter().map(Bytes::len).sum::<usize>();
+    let mut header = Vec::new();
+    encoding::encode_key(number, WireType::LengthDelimited, &mut header);
+    encoding::encode_varint(length as u64, &mut header);
+
+    content.insert(0, header.into());
+    content
 }
 
 #[cfg(test)]
@@ -199,31 +205,41 @@ mod tests {
         assert_eq!(plain, Reply::of(&uid, ServerToAgent::default()));
         assert!(plain.is_plain());
         assert_eq!(plain.clone().into_body().len(), 20);
-        assert_eq!(plain.as_message().0[0], 0);
+        assert_eq!(plain.as_message().next().unwrap()[0], 0);
     }
 
     #[test]
-    fn offers_of_one_config_share_its_bytes_and_others_with_its_hash_do_not() {
-        let config = |name: &str| AgentRemoteConfig {
-            config: Some(proto::opamp::AgentConfigMap {
-                config_map: [(name.to_owned(), Default::default())].into(),
-            }),
-            config_hash: b"shared in this test".to_vec(),
+    fn an_offer_decodes_as_it_was_given_and_its_files_are_not_copied() {
+        let uid = Uid::from_wire(&[7; 16]).unwrap();
+        let body = Bytes::from(vec![b'x'; 20_000]);
+        let file = |body: &Bytes, content_type: &str| AgentConfigObject {
+            body: body.clone(),
+            content_type: content_type.to_owned(),
+            role: String::new(),
         };
-        let offer = |agent, name| {
+        let files = [
+            (String::new(), file(&body, "text/yaml")),
+            ("empty".to_owned(), file(&Bytes::new(), "")),
+        ];
+
+        for count in 0..=files.len() {
+            let offer = AgentRemoteConfig {
+                config: Some(proto::opamp::AgentConfigMap {
+                    config_map: files[..count].iter().cloned().collect(),
+                }),
+                config_hash: vec![1; 32],
+            };
             let answer = ServerToAgent {
-                remote_config: Some(config(name)),
+                remote_config: Some(offer.clone()),
                 ..ServerToAgent::default()
             };
-            Reply::of(&Uid::from_wire(&[agent; 16]).unwrap(), answer)
-        };
-        let (first, second, other) = (offer(1, "a"), offer(2, "a"), offer(3, "b"));
-        assert!(std::ptr::eq(first.as_message().1, second.as_message().1));
-        for (reply, agent, name) in [(second, 2, "a"), (other, 3, "b")] {
+            let reply = Reply::of(&uid, answer);
+
+            let is_shared = reply.as_message().any(|it| it.as_ptr() == body.as_ptr());
+            assert_eq!(is_shared, count > 0);
             assert_eq!(reply.size(), reply.clone().into_body().len());
             let sent = ServerToAgent::decode(reply.into_body()).unwrap();
-            assert_eq!(sent.instance_uid, [agent; 16]);
-            assert_eq!(sent.remote_config, Some(config(name)));
+            assert_eq!(sent.remote_config, Some(offer));
         }
     }
 

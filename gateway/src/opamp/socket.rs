@@ -60,15 +60,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Socket<S> {
 
     /// Writes a reply by the next [`Socket::flush`] at the latest.
     pub async fn queue(&mut self, reply: &Reply) -> Result<(), Error> {
-        let (own, shared) = reply.as_message();
-        self.queue_header(OpCode::Data(Data::Binary), own.len() + shared.len())?;
-        self.queued.extend_from_slice(own);
-        if self.queued.len() + shared.len() <= QUEUE_BYTES_MAX {
-            self.queued.extend_from_slice(shared);
-            return Ok(());
+        self.queue_header(OpCode::Data(Data::Binary), 1 + reply.size())?;
+        for (at, piece) in reply.as_message().enumerate() {
+            if at == 0 || self.queued.len() + piece.len() <= QUEUE_BYTES_MAX {
+                self.queued.extend_from_slice(piece);
+            } else {
+                self.write_queued().await?;
+                self.stream().write_all(piece).await?;
+            }
         }
-        self.write_queued().await?;
-        Ok(self.stream().write_all(shared).await?)
+        Ok(())
     }
 
     pub async fn ping(&mut self) -> Result<(), Error> {

@@ -36,7 +36,8 @@ use crate::opamp::meter::Metered;
 use crate::opamp::reply::Reply;
 use crate::opamp::socket::Socket;
 use crate::opamp::{Edge, frame, negotiate};
-use crate::session::exchange::{Exchange, First, Later, Outcome, Refusal, Source};
+use crate::session::backlog::Backlogs;
+use crate::session::exchange::{AgentMessage, Exchange, Outcome, Refusal, Source};
 use crate::session::{Holder, Order};
 use crate::{guard, revocation};
 
@@ -189,6 +190,7 @@ pub async fn converse<L: Link, S: AsyncRead + AsyncWrite + Unpin>(
         source,
         socket: Socket::new(stream),
         agents: HashMap::new(),
+        backlogs: Backlogs::default(),
         busy: FuturesUnordered::new(),
         malformed: 0,
         heard: Instant::now(),
@@ -208,8 +210,9 @@ struct Conversation<'e, L, S> {
     exchange: &'e Exchange<L>,
     source: &'e Source,
     socket: Socket<S>,
-    /// The agents that spoke here, and whether they said that they leave.
-    agents: HashMap<Uid, bool>,
+    /// The agents that spoke here.
+    agents: HashMap<Uid, Peer>,
+    backlogs: Backlogs,
     busy: FuturesUnordered<BoxFuture<'e, Done>>,
     /// Malformed messages in a row.
     malformed: u32,
@@ -223,6 +226,15 @@ struct Conversation<'e, L, S> {
     move_at: Option<Instant>,
     /// Cancelled when the token of this connection stops being valid.
     revoked: Arc<CancellationToken>,
+}
+
+/// What a connection remembers of one of its agents.
+#[derive(Default)]
+struct Peer {
+    /// It said that it leaves.
+    has_left: bool,
+    /// The hash of its last effective config.
+    last_config: Option<u64>,
 }
 
 enum Done {
@@ -246,35 +258,54 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
     async fn finish(&mut self, end: End) {
         let clean = matches!(end, End::Peer(Some(CloseCode::Normal)));
         self.farewell(end).await;
-        let busy = std::mem::take(&mut self.busy);
-        let rest = async {
-            let mut busy = busy;
-            while let Some(done) = busy.next().await {
-                let (Done::Message(_, Ok(outcome)) | Done::Pull(Some(outcome))) = done else {
-                    continue;
-                };
-                if let Some(uid) = outcome.uid {
-                    *self.agents.entry(uid).or_default() |= outcome.left;
-                }
-                if let Some(unwritten) = outcome.unwritten() {
-                    self.exchange.give_back(self.source, unwritten).await;
-                }
-            }
-        };
+
         // A report that is cut off here would cost the agent a full one.
-        let _late = timeout(self.exchange.limits.report_timeout, rest).await;
-        for (uid, left) in &self.agents {
-            self.exchange.sessions.release(uid, self.source.connection);
-            self.exchange
-                .link
-                .closed(*uid, self.source.connection, clean || *left)
-                .await;
+        let limit = self.exchange.limits.report_timeout;
+        let _late = timeout(limit, self.finish_reports()).await;
+        self.busy.clear();
+
+        for (uid, peer) in &self.agents {
+            let connection = self.source.connection;
+            self.exchange.sessions.release(uid, connection);
+            let link = &self.exchange.link;
+            link.closed(*uid, connection, clean || peer.has_left).await;
         }
+    }
+
+    /// Reports all that waits on a closed connection, and gives back the offers in the responses.
+    async fn finish_reports(&mut self) {
+        loop {
+            self.start_reports(None);
+            let outcome = match self.busy.next().await {
+                Some(Done::Message(uid, result)) => {
+                    self.backlogs.reported(&uid);
+                    result.ok()
+                }
+                Some(Done::Pull(outcome)) => outcome,
+                None => return,
+            };
+            let Some(outcome) = outcome else {
+                continue;
+            };
+
+            if let Some(uid) = outcome.uid {
+                self.agents.entry(uid).or_default().has_left |= outcome.left;
+            }
+            if let Some(unwritten) = outcome.unwritten() {
+                self.exchange.give_back(self.source, unwritten).await;
+            }
+        }
+    }
+
+    fn has_room(&self) -> bool {
+        self.busy.len() + self.backlogs.waiting() < self.exchange.limits.messages_per_connection
     }
 
     async fn talk(&mut self, orders: &mut mpsc::Receiver<Order>, drain: &CancellationToken) -> End {
         loop {
-            let room = self.busy.len() < self.exchange.limits.messages_per_connection;
+            // Without room, the message that a held report waits for would not be read.
+            let room = self.has_room();
+            self.start_reports(room.then(Instant::now));
             if !room {
                 // Nothing is read until something is done.
                 self.socket.stream().excuse();
@@ -349,46 +380,46 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                 ))
                 .await;
         };
-        let bytes = bytes.split_off(header);
-        let size = bytes.len();
-        match self.exchange.hear(self.source, bytes) {
-            First::Done { uid, reply } => {
-                self.malformed = 0;
-                self.meet(uid);
-                self.consider_moving();
-                self.write(reply).await
-            }
-            First::Again { uid, replies } => {
-                self.malformed = 0;
-                self.meet(uid);
-                for reply in replies.iter() {
-                    self.write(reply.clone()).await?;
-                }
-                Ok(())
-            }
-            First::Malformed(reply) => self.malformed(reply).await,
-            First::Queue { uid } => self.write(Refusal::Overloaded.reply(uid.as_bytes())).await,
-            First::Later(later) => {
-                self.malformed = 0;
-                let uid = later.uid();
-                if self.agents.len() >= self.exchange.limits.agents_per_connection
-                    && !self.agents.contains_key(&uid)
-                {
-                    self.exchange.metrics.refused.agents.inc();
-                    let why = "too many agents on one connection (limit agents_per_connection)";
-                    return self.write(Reply::bad_request(uid.as_bytes(), why)).await;
-                }
-                let share = share.or_else(|| self.socket.stream().take(size));
-                if share.is_none() {
-                    self.exchange.metrics.refused.bytes.inc();
-                    return self.write(Refusal::Overloaded.reply(uid.as_bytes())).await;
-                }
-                self.agents.entry(uid).or_default();
-                self.exchange.hold(self.source, uid);
-                self.report(later, share);
-                Ok(())
-            }
+        let message = match self.exchange.parse(self.source, bytes.split_off(header)) {
+            Ok(message) => message,
+            Err(reply) => return self.malformed(reply).await,
+        };
+        self.malformed = 0;
+
+        match self.accept(message, share) {
+            Some(reply) => self.write(reply).await,
+            None => Ok(()),
         }
+    }
+
+    /// Puts a message into its agent's backlog, or returns the reply that it gets at once.
+    fn accept(&mut self, message: AgentMessage, share: Option<Share>) -> Option<Reply> {
+        let (exchange, uid) = (self.exchange, message.heard.uid);
+        if !self.backlogs.contains(&uid)
+            && let Some(reply) = exchange.answer_idle(&message.heard)
+        {
+            self.meet(uid);
+            self.consider_moving();
+            return Some(reply);
+        }
+
+        if self.agents.len() >= exchange.limits.agents_per_connection
+            && !self.agents.contains_key(&uid)
+        {
+            exchange.metrics.refused.agents.inc();
+            let why = "too many agents on one connection (limit agents_per_connection)";
+            return Some(Reply::bad_request(uid.as_bytes(), why));
+        }
+        let Some(share) = share.or_else(|| self.socket.stream().take(message.bytes.len())) else {
+            exchange.metrics.refused.bytes.inc();
+            return Some(Refusal::Overloaded.reply(uid.as_bytes()));
+        };
+
+        exchange.hold(self.source, uid);
+        let last_config = &mut self.agents.entry(uid).or_default().last_config;
+        let hold_until = Instant::now() + exchange.limits.passing_state_hold;
+        self.backlogs.push(message, share, last_config, hold_until);
+        None
     }
 
     /// Called at an idle heartbeat. After two in a row the agent has nothing pending, and its whole timeout to reconnect.
@@ -405,14 +436,16 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         }
     }
 
-    /// Goes on with a message beside the others; its bytes count until it is done.
-    fn report(&mut self, later: Later, share: Option<Share>) {
-        let (exchange, source, uid) = (self.exchange, self.source, later.uid());
-        let work = async move {
-            let _share_of_the_budget = share;
-            Done::Message(uid, exchange.finish(source, later).await)
-        };
-        self.busy.push(work.boxed());
+    /// Starts the reports that are due. Their bytes count until they are done. Without `now`, none is held.
+    fn start_reports(&mut self, now: Option<Instant>) {
+        while let Some((message, shares)) = self.backlogs.pop(now) {
+            let (exchange, source, uid) = (self.exchange, self.source, message.heard.uid);
+            let work = async move {
+                let _shares_of_the_budget = shares;
+                Done::Message(uid, exchange.respond(source, message).await)
+            };
+            self.busy.push(work.boxed());
+        }
     }
 
     async fn malformed(&mut self, reply: Reply) -> Result<(), End> {
@@ -435,6 +468,10 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
 
     async fn done(&mut self, done: Done) -> Result<(), End> {
         (self.was_idle, self.move_at) = (false, None);
+        if let Done::Message(uid, _) = &done {
+            self.backlogs.reported(uid);
+        }
+
         let mut outcome = match done {
             Done::Pull(None) => return Ok(()),
             Done::Pull(Some(outcome)) | Done::Message(_, Ok(outcome)) => outcome,
@@ -443,7 +480,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             }
         };
         if let Some(uid) = outcome.uid {
-            *self.agents.entry(uid).or_default() |= outcome.left;
+            self.agents.entry(uid).or_default().has_left |= outcome.left;
         }
         if let Some(moved) = outcome.moved {
             self.meet(moved);
@@ -482,7 +519,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
     /// The agent can be reached here from now on.
     fn meet(&mut self, uid: Uid) {
         if let Entry::Vacant(new) = self.agents.entry(uid) {
-            new.insert(false);
+            new.insert(Peer::default());
             self.exchange.hold(self.source, uid);
         }
     }
@@ -495,7 +532,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             limits.ws_ping.min(limits.ws_read_timeout)
         };
         let next = self.heard + silence;
-        [self.drain_at, self.move_at]
+        [self.drain_at, self.move_at, self.backlogs.held_until()]
             .into_iter()
             .flatten()
             .fold(next, Instant::min)
@@ -568,8 +605,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
     /// Hears what the peer had sent before it saw our Close frame. Nothing can be answered any more, but a number
     /// that was not heard is a lost message to whoever serves this agent next, and costs a full state.
     async fn last_words(&mut self) {
-        let limit = self.exchange.limits.messages_per_connection;
-        while self.busy.len() < limit
+        while self.has_room()
             && let Some(Ok(message)) = self.socket.next().await
         {
             let share = self.socket.stream().message();
@@ -579,9 +615,8 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
             let Ok(header) = frame::strip(&bytes) else {
                 continue;
             };
-            let bytes = bytes.split_off(header);
-            if let First::Later(later) = self.exchange.hear(self.source, bytes) {
-                self.report(later, share);
+            if let Ok(message) = self.exchange.parse(self.source, bytes.split_off(header)) {
+                let _unwritten = self.accept(message, share);
             }
         }
         self.socket.discard().await;

@@ -6,6 +6,7 @@
 
 mod counts;
 pub mod decode;
+mod frequent;
 pub mod logs;
 mod scan;
 mod sizes;
@@ -20,10 +21,12 @@ use hyper::body::Incoming;
 use prometheus_client::metrics::counter::Counter;
 use prost::Message;
 use proto::edge::{LogSample, Sample, Samples};
+use proto::uid::Uid;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::MissedTickBehavior;
 use tonic::Code;
 
+use self::frequent::RecentExports;
 use crate::budget::{Budget, Share};
 use crate::guard;
 use crate::limits::Limits;
@@ -54,6 +57,9 @@ impl Signal {
 
 /// In `muster serve`, a flush records its samples on a thread that also serves agents, so a large one delays check-ins.
 const FLUSH_EVERY: Duration = Duration::from_millis(25);
+/// Each flush costs a message to every node, so fewer samples than this wait for more, but no longer than that.
+const WORTHWHILE: usize = 64;
+const WAIT_MAX: Duration = Duration::from_millis(150);
 /// Samples that wait for the next flush.
 const QUEUED_MAX: usize = 8192;
 /// Those with logs, which can be ten times as large.
@@ -70,6 +76,7 @@ pub struct Ingest {
     /// By [`Signal`], so that a fleet that logs errors cannot crowd out the metrics that gates need.
     rates: [Mutex<Rate>; 2],
     kept_connections: Arc<Semaphore>,
+    recent: Mutex<RecentExports>,
     queue: Mutex<Vec<(Instant, Sample)>>,
     logs: Mutex<Vec<LogSample>>,
     forward: OnceLock<(mpsc::Sender<Forward>, Budget)>,
@@ -116,6 +123,7 @@ impl Ingest {
                 })
             }),
             kept_connections: Arc::new(Semaphore::new(kept)),
+            recent: Mutex::new(RecentExports::new(Instant::now())),
             queue: Mutex::default(),
             logs: Mutex::default(),
             forward: OnceLock::new(),
@@ -146,6 +154,18 @@ impl Ingest {
         self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn take_due(&self) -> Vec<(Instant, Sample)> {
+        let mut queue = self.queue();
+        let has_waited = queue
+            .first()
+            .is_some_and(|(at, _)| at.elapsed() >= WAIT_MAX);
+        if has_waited || queue.len() >= WORTHWHILE {
+            std::mem::take(&mut *queue)
+        } else {
+            Vec::new()
+        }
+    }
+
     fn logs(&self) -> MutexGuard<'_, Vec<LogSample>> {
         self.logs.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -155,6 +175,7 @@ impl Ingest {
         &self,
         (signal, request): (Signal, &[u8]),
         token: &str,
+        connection: &Connection,
         counts: &Exports,
     ) -> Result<Option<u64>, WireError> {
         if signal == Signal::Logs {
@@ -171,8 +192,21 @@ impl Ingest {
         if !decoded.samples.is_empty() && !self.forward(request) {
             counts.unforwarded.inc();
         }
+        if self.is_frequent(&decoded.samples) {
+            connection.set_frequent();
+        }
+
         let fits = self.enqueue(decoded.samples, token);
         Ok(fits.then_some(decoded.unidentified))
+    }
+
+    fn is_frequent(&self, samples: &[Sample]) -> bool {
+        let uid = samples.first().map(|it| Uid::from_wire(&it.instance_uid));
+        let Some(Ok(uid)) = uid else {
+            return false;
+        };
+        let mut recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
+        recent.is_frequent(uid, Instant::now())
     }
 
     /// Returns whether all samples fit.
@@ -210,7 +244,7 @@ pub async fn flush<L: Link, A: Access>(edge: Arc<Edge<L, A>>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let queued = std::mem::take(&mut *edge.ingest.queue());
+        let queued = edge.ingest.take_due();
         let logs = std::mem::take(&mut *edge.ingest.logs());
         if queued.is_empty() && logs.is_empty() {
             continue;
@@ -242,9 +276,13 @@ pub async fn respond<L: Link, A: Access>(
     // A client that is still sending would see a reset in place of the answer.
     let drained =
         answer.status() != StatusCode::REQUEST_TIMEOUT && body::drain(request.body_mut()).await;
-    // Every collector opens a connection for its metrics alone. Kept open, they would double the gateway's connections.
-    // One for logs is mostly used once, after the collector's start.
-    let is_kept = || signal == Signal::Metrics && connection.keep(&edge.ingest.kept_connections);
+    // Every collector opens a connection for its metrics alone. Kept open, they double the gateway's connections, which
+    // pays only for frequent exports. One for logs is mostly used once, after the collector's start.
+    let is_kept = || {
+        signal == Signal::Metrics
+            && (connection.is_frequent() && connection.shared().has_spare_connections()
+                || connection.keep(&edge.ingest.kept_connections))
+    };
     if !drained || connection.refused || !is_kept() {
         connection.close_after(request.version(), answer.headers_mut());
     }
@@ -334,7 +372,7 @@ async fn export<'a, L: Link, A: Access>(
             return malformed(StatusCode::UNSUPPORTED_MEDIA_TYPE, message);
         }
     };
-    let unidentified = match ingest.accept((signal, &bytes), &token, counts) {
+    let unidentified = match ingest.accept((signal, &bytes), &token, connection, counts) {
         Ok(Some(0)) => return (&counts.accepted, protobuf(StatusCode::OK, Vec::new())),
         Ok(Some(unidentified)) => unidentified,
         Ok(None) => return shed(),

@@ -12,7 +12,7 @@ use proto::edge;
 use proto::opamp::AgentToServer;
 use proto::sequence::Digest;
 use proto::uid::Uid;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 use uuid::Uuid;
 
 use crate::limits::Limits;
@@ -25,6 +25,9 @@ use crate::session::{AgentGuard, Holder, Sessions};
 
 /// How often an agent's leader is asked for what it has for it, while there is none; each time for some seconds.
 const PULLS_MAX: usize = 10;
+
+/// How often a report from a WebSocket is sent to a leader that does not answer within `report_timeout`.
+const ATTEMPTS_MAX: usize = 6;
 
 /// Where a message came from; one per connection (WebSocket) or request (HTTP).
 #[derive(Clone, Debug)]
@@ -56,22 +59,29 @@ pub struct Outcome {
 /// A message that was looked at.
 pub enum First {
     /// Answered from memory.
-    Done { uid: Uid, reply: Reply },
+    Done(Reply),
     /// A retry with several replies, answered from memory.
-    Again { uid: Uid, replies: Arc<Vec<Reply>> },
-    /// Not understood; the reply says why.
-    Malformed(Reply),
+    Again(Arc<Vec<Reply>>),
     /// To be reported, now or when its turn comes.
     Later(Later),
     /// Too many messages of this agent wait.
-    Queue { uid: Uid },
+    Queue,
+}
+
+/// A well-formed message, or several consecutive ones that were merged.
+pub struct AgentMessage {
+    pub heard: Heard,
+    /// Bare protobuf.
+    pub bytes: Bytes,
+    /// The agent says that it leaves.
+    left: bool,
+    /// How many messages before this number it includes.
+    merged: u64,
 }
 
 /// A message on its way to the leader.
 pub struct Later {
-    heard: Heard,
-    left: bool,
-    bytes: Bytes,
+    message: AgentMessage,
     stage: Stage,
 }
 
@@ -112,25 +122,17 @@ impl<L: Link> Exchange<L> {
         i64::try_from(limit.saturating_sub(free)).unwrap_or(i64::MAX)
     }
 
-    /// Looks at a message and answers it from memory if it may be. `bytes` is bare protobuf.
-    pub fn hear(&self, source: &Source, bytes: Bytes) -> First {
-        let outline = match wire::scan(&bytes, &self.limits) {
-            Ok(outline) => outline,
-            Err(error) => {
-                self.metrics.refused.malformed.inc();
-                return First::Malformed(Reply::bad_request(&[], error.to_string()));
-            }
+    /// Checks a message of bare protobuf. The error is the reply that says why it is malformed.
+    pub fn parse(&self, source: &Source, bytes: Bytes) -> Result<AgentMessage, Reply> {
+        let malformed = |uid: &[u8], why: String| {
+            self.metrics.refused.malformed.inc();
+            Reply::bad_request(uid, why)
         };
-        let uid = match Uid::from_wire(outline.instance_uid) {
-            Ok(uid) => uid,
-            Err(error) => {
-                self.metrics.refused.malformed.inc();
-                return First::Malformed(Reply::bad_request(
-                    outline.instance_uid,
-                    error.to_string(),
-                ));
-            }
-        };
+        let outline =
+            wire::scan(&bytes, &self.limits).map_err(|error| malformed(&[], error.to_string()))?;
+        let uid = Uid::from_wire(outline.instance_uid)
+            .map_err(|error| malformed(outline.instance_uid, error.to_string()))?;
+
         let heard = Heard {
             uid,
             number: outline.sequence_num,
@@ -142,59 +144,86 @@ impl<L: Link> Exchange<L> {
             websocket: source.holder.is_some(),
             in_contact: self.link.in_contact(uid),
         };
-        let left = outline.disconnect;
+        Ok(AgentMessage {
+            heard,
+            left: outline.disconnect,
+            bytes,
+            merged: 0,
+        })
+    }
+
+    /// Answers a heartbeat from memory, if that takes no more than the plain reply. Otherwise it changes nothing.
+    pub fn answer_idle(&self, heard: &Heard) -> Option<Reply> {
+        let mut shard = self.sessions.shard(&heard.uid);
+        if !heard.bare || shard.agent_locks.is_taken(&heard.uid) {
+            return None;
+        }
+
+        let decision = shard.table.hear(heard, self.sessions.now());
+        matches!(decision, Decision::Plain).then(|| {
+            self.metrics.memory.inc();
+            Reply::plain(&heard.uid)
+        })
+    }
+
+    /// Answers a message from memory if its session allows that.
+    pub fn hear(&self, message: AgentMessage) -> First {
+        let uid = message.heard.uid;
         let mut shard = self.sessions.shard(&uid);
         if shard.agent_locks.is_taken(&uid) {
             let (waiter, turn) = oneshot::channel();
-            return match shard.agent_locks.wait(&uid, waiter) {
-                Ok(()) => First::Later(Later {
-                    heard,
-                    left,
-                    bytes,
-                    stage: Stage::Wait(turn),
-                }),
-                Err(_) => {
-                    self.metrics.refused.queue.inc();
-                    First::Queue { uid }
-                }
-            };
+            if shard.agent_locks.wait(&uid, waiter).is_err() {
+                self.metrics.refused.queue.inc();
+                return First::Queue;
+            }
+            let stage = Stage::Wait(turn);
+            return First::Later(Later { message, stage });
         }
-        match shard.table.hear(&heard, self.sessions.now()) {
+
+        match shard.table.hear(&message.heard, self.sessions.now()) {
             Decision::Plain => {
                 self.metrics.memory.inc();
-                First::Done {
-                    uid,
-                    reply: Reply::plain(&uid),
-                }
+                First::Done(Reply::plain(&uid))
             }
             Decision::Repeat(replies) => {
                 self.metrics.retried.inc();
-                First::Again { uid, replies }
+                First::Again(replies)
             }
             Decision::Report(session) => {
                 shard.agent_locks.take(uid);
                 drop(shard);
-                let turn = AgentGuard::new(&self.sessions, uid);
-                First::Later(Later {
-                    heard,
-                    left,
-                    bytes,
-                    stage: Stage::Turn(turn, session),
-                })
+                let stage = Stage::Turn(AgentGuard::new(&self.sessions, uid), session);
+                First::Later(Later { message, stage })
             }
         }
     }
 
+    /// Answers a message that has waited in a backlog. Each message that was merged into it gets a reply too.
+    pub async fn respond(
+        &self,
+        source: &Source,
+        message: AgentMessage,
+    ) -> Result<Outcome, Refusal> {
+        let (uid, merged) = (message.heard.uid, message.merged);
+        self.metrics.merged.inc_by(merged);
+        let mut outcome = match self.hear(message) {
+            First::Done(reply) => Outcome::of(uid, vec![reply]),
+            First::Again(replies) => Outcome::of(uid, replies.to_vec()),
+            First::Queue => return Err(Refusal::Overloaded),
+            First::Later(later) => self.finish(source, later).await?,
+        };
+
+        let earlier = (0..merged).map(|_| Reply::plain(&uid));
+        outcome.replies = earlier.chain(outcome.replies).collect();
+        Ok(outcome)
+    }
+
     /// Goes on with a message that could not be answered at once.
-    #[tracing::instrument(name = "check-in", skip_all, fields(uid = %later.heard.uid))]
+    #[tracing::instrument(name = "check-in", skip_all, fields(uid = %later.message.heard.uid))]
     pub async fn finish(&self, source: &Source, later: Later) -> Result<Outcome, Refusal> {
-        let Later {
-            heard,
-            left,
-            bytes,
-            stage,
-        } = later;
-        let (turn, session) = match stage {
+        let Later { message, stage } = later;
+        let heard = message.heard;
+        let (turn, mut session) = match stage {
             Stage::Turn(turn, session) => (turn, session),
             Stage::Wait(turn) => {
                 let turn = turn.await.map_err(|_| Refusal::Overloaded)?;
@@ -216,16 +245,18 @@ impl<L: Link> Exchange<L> {
                 }
             }
         };
-        let Ok(_permit) = self.reports.try_acquire() else {
-            self.metrics.refused.reports.inc();
-            self.refused(&heard);
-            return Err(Refusal::Overloaded);
-        };
-        let message =
-            AgentToServer::decode(bytes).map_err(|error| Refusal::Rejected(error.to_string()))?;
+        if let Some(session) = &mut session {
+            message.close_gap(session);
+        }
+
+        // Requests to a partition without a leader are not counted, or they would hold up the offers of the others.
+        let _counted = heard.in_contact.then(|| self.pushes.report());
+        let _permit = self.permit(&heard).await?;
+        let decoded = AgentToServer::decode(message.bytes)
+            .map_err(|error| Refusal::Rejected(error.to_string()))?;
         self.metrics.reported.inc();
         let report = edge::Report {
-            message: Some(Box::new(message)),
+            message: Some(Box::new(decoded)),
             digest: heard.digest.to_vec().into(),
             ..self.blank(source, &heard.uid, session)
         };
@@ -233,11 +264,27 @@ impl<L: Link> Exchange<L> {
         if matches!(answer, Err(Refusal::Overloaded | Refusal::Unavailable(_))) {
             self.refused(&heard);
         }
-        let answer = answer?;
-        let mut outcome = self.settle(source, heard.uid, answer, true);
-        outcome.left = left;
+
+        let mut outcome = self.settle(source, heard.uid, answer?, true);
+        outcome.left = message.left;
         drop(turn);
         Ok(outcome)
+    }
+
+    /// A place among the reports in flight. An HTTP client repeats a refused message. A WebSocket client does not, so its
+    /// message waits.
+    async fn permit(&self, heard: &Heard) -> Result<SemaphorePermit<'_>, Refusal> {
+        if let Ok(permit) = self.reports.try_acquire() {
+            return Ok(permit);
+        }
+
+        self.refused(heard);
+        if !heard.websocket {
+            self.metrics.refused.reports.inc();
+            return Err(Refusal::Overloaded);
+        }
+        let permit = self.reports.acquire().await;
+        permit.map_err(|_| Refusal::Overloaded)
     }
 
     fn refused(&self, heard: &Heard) {
@@ -273,9 +320,15 @@ impl<L: Link> Exchange<L> {
         asking: Bytes,
         again: bool,
     ) -> Result<Option<Outcome>, Refusal> {
-        let _paced = self.pushes.turn().await;
-        let permit = self.reports.acquire().await;
-        let (Ok(_permit), Some(_turn)) = (permit, self.turn(uid).await) else {
+        // As in `finish`, it is not counted while the partition has no leader.
+        let _paced = self
+            .pushes
+            .fetch()
+            .await
+            .filter(|_| self.link.in_contact(uid));
+        // In the order in which a message takes them, or each could wait for the other.
+        let turn = self.turn(uid).await;
+        let (Some(_turn), Ok(_permit)) = (turn, self.reports.acquire().await) else {
             return Ok(None);
         };
         let session = self.sessions.shard(&uid).table.known(&uid);
@@ -314,9 +367,31 @@ impl<L: Link> Exchange<L> {
         turn.await.ok()
     }
 
+    /// Returns the answer, and when the attempt that got it began.
+    ///
+    /// A WebSocket client repeats nothing, and a late answer may hold an offer that the leader has stored. So its report
+    /// is repeated while the leader is only slow. A repeated report gets the same answer.
     async fn report(&self, report: edge::Report) -> Result<(Instant, edge::Answer), Refusal> {
-        let asked = Instant::now();
-        let answer = timeout(self.limits.report_timeout, self.link.report(report)).await;
+        let is_websocket = report.transport() == edge::Transport::Websocket;
+        let uid = Uid::from_wire(&report.instance_uid)
+            .ok()
+            .filter(|_| is_websocket);
+
+        let mut attempts = 0;
+        let (asked, answer) = loop {
+            let asked = Instant::now();
+            let answer =
+                timeout(self.limits.report_timeout, self.link.report(report.clone())).await;
+            attempts += 1;
+
+            let is_slow = answer.is_err()
+                && asked.elapsed() >= self.limits.report_timeout
+                && uid.is_some_and(|uid| self.link.in_contact(uid));
+            if !is_slow || attempts == ATTEMPTS_MAX {
+                break (asked, answer);
+            }
+        };
+
         self.metrics.report_duration.record(asked.elapsed());
         match answer {
             Ok(answer) => Ok((asked, answer)),
@@ -387,9 +462,6 @@ impl<L: Link> Exchange<L> {
     /// An answer that the agent would refuse for its size is not sent; that its message counted, is.
     fn within_limit(&self, uid: &Uid, reply: proto::opamp::ServerToAgent) -> Reply {
         let reply = Reply::of(uid, reply);
-        if reply.is_offer() {
-            self.pushes.note_offer(reply.size());
-        }
         if reply.size() <= self.limits.send_bytes {
             return reply;
         }
@@ -443,10 +515,10 @@ impl<L: Link> Exchange<L> {
             unsent: Some(unsent),
             ..self.blank(source, &uid, None)
         };
-        // Offers expire when the leader is overloaded, which is also when it sheds this report.
+        // Offers expire when the leader is overloaded, which is also when it sheds this report or is replaced.
         let mut result = self.report(report.clone()).await;
         for pause_ms in [250, 1_000, 4_000] {
-            if matches!(result, Err(Refusal::Overloaded)) {
+            if matches!(result, Err(Refusal::Overloaded | Refusal::Unavailable(_))) {
                 tokio::time::sleep(Duration::from_millis(pause_ms)).await;
                 result = self.report(report.clone()).await;
             }
@@ -500,12 +572,23 @@ impl Outcome {
     }
 }
 
-// === impl Later ===
+// === impl AgentMessage ===
 
-impl Later {
-    /// Whose message it is.
-    pub fn uid(&self) -> Uid {
-        self.heard.uid
+impl AgentMessage {
+    /// This message, standing also for the one before it.
+    pub fn following(mut self, earlier: &AgentMessage) -> AgentMessage {
+        self.merged += earlier.merged + 1;
+        // Even merged heartbeats skip numbers, which a session cannot answer from memory.
+        self.heard.bare = false;
+        self
+    }
+
+    /// Advances the session over the merged messages, so that the leader sees no gap.
+    fn close_gap(&self, session: &mut edge::Session) {
+        let first = self.heard.number - self.merged;
+        if session.number.wrapping_add(1) == first {
+            session.number = session.number.wrapping_add(self.merged);
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 //! The sessions of a gateway: the cores, sharded by uid behind locks that are never held over an await.
 
 pub mod agent_locks;
+pub mod backlog;
 pub mod exchange;
 pub mod pushes;
 pub mod table;

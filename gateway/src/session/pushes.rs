@@ -1,74 +1,127 @@
 //! Paces the offers that a gateway fetches for WebSocket agents.
 //!
-//! A wave notifies all of its agents at once. Unpaced, their configs would queue between the leaders and the gateway until
-//! the offers had expired, and would then be fetched again.
+//! A wave notifies all of its agents at once, and each offer causes several reports. Unpaced, offers would queue behind
+//! those until they had expired, and would then be fetched again. So an offer is fetched only while few requests wait for
+//! the leaders, and a wave goes as fast as they respond.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use tokio::sync::{Mutex, Semaphore, oneshot};
+use tokio::sync::oneshot;
 
-const BYTES_MAX: usize = 8 << 20;
-/// What a fetch counts as at least, which bounds their number.
-const BYTES_MIN: usize = 16 << 10;
-/// A slower fetch stops counting, so that a partition without a leader does not hold up the others.
-const COUNTED_FOR: Duration = Duration::from_secs(2);
+/// With this many reports and fetches under way, further fetches wait.
+const REQUESTS_MAX: usize = 128;
 
-pub struct Pushes {
-    bytes: Semaphore,
-    /// The size of the last offer, as the estimate for the next.
-    expected: AtomicUsize,
-    /// Fetches wait here, so that each reads the estimate only when it is next.
-    queue: Mutex<()>,
+/// This many fetches never wait, so that a flood of reports cannot hold up a rollback.
+const FETCHES_MIN: usize = 8;
+
+#[derive(Default)]
+pub struct Pushes(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    reports: usize,
+    fetches: usize,
+    waiting: VecDeque<oneshot::Sender<Request>>,
 }
 
-impl Default for Pushes {
-    fn default() -> Self {
-        Pushes {
-            bytes: Semaphore::new(BYTES_MAX),
-            expected: AtomicUsize::new(BYTES_MIN),
-            queue: Default::default(),
-        }
-    }
+/// A report or a fetch, which counts as under way until this is dropped.
+pub struct Request {
+    pushes: Arc<Pushes>,
+    is_fetch: bool,
 }
 
 impl Pushes {
-    pub fn note_offer(&self, bytes: usize) {
-        self.expected
-            .store(bytes.clamp(BYTES_MIN, BYTES_MAX), Ordering::Relaxed);
+    /// Counts an agent's message. It does not wait.
+    pub fn report(self: &Arc<Self>) -> Request {
+        self.state().reports += 1;
+        Request {
+            pushes: self.clone(),
+            is_fetch: false,
+        }
     }
 
-    /// Waits for a turn, which lasts until the result is dropped.
-    pub async fn turn(self: &Arc<Self>) -> Option<oneshot::Sender<()>> {
-        let ((begin, begun), pushes) = (oneshot::channel(), self.clone());
-        // In a task, because a connection that is blocked in a write would otherwise block the queue.
-        tokio::spawn(async move {
-            let first = pushes.queue.lock().await;
-            let expected = pushes.expected.load(Ordering::Relaxed);
-            let _permit = pushes.bytes.acquire_many(expected as u32).await;
-            drop(first);
-            let (turn, ended) = oneshot::channel();
-            if begin.send(turn).is_ok() {
-                let _slow = tokio::time::timeout(COUNTED_FOR, ended).await;
-            }
-        });
-        begun.await.ok()
+    /// Waits until an offer may be fetched.
+    pub async fn fetch(self: &Arc<Self>) -> Option<Request> {
+        let (admit, admitted) = oneshot::channel();
+        self.state().waiting.push_back(admit);
+        self.admit_waiting();
+        admitted.await.ok()
+    }
+
+    fn admit_waiting(self: &Arc<Self>) {
+        loop {
+            // A request locks the state when it is dropped, so it is sent without the lock.
+            let Some(waiter) = self.state().admit_next() else {
+                return;
+            };
+            let _gone = waiter.send(Request {
+                pushes: self.clone(),
+                is_fetch: true,
+            });
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn admit_next(&mut self) -> Option<oneshot::Sender<Request>> {
+        if self.fetches >= FETCHES_MIN && self.reports + self.fetches >= REQUESTS_MAX {
+            return None;
+        }
+
+        let mut waiting = std::iter::from_fn(|| self.waiting.pop_front());
+        let waiter = waiting.find(|it| !it.is_closed())?;
+        self.fetches += 1;
+        Some(waiter)
+    }
+}
+
+impl Drop for Request {
+    fn drop(&mut self) {
+        let mut state = self.pushes.state();
+        if self.is_fetch {
+            state.fetches -= 1;
+        } else {
+            state.reports -= 1;
+        }
+
+        drop(state);
+        self.pushes.admit_waiting();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
+    use futures::FutureExt;
 
     use super::*;
 
-    #[tokio::test]
-    async fn large_offers_are_fetched_a_few_at_a_time_and_a_stuck_fetch_gives_way() {
-        let (pushes, began) = (Arc::<Pushes>::default(), Instant::now());
-        pushes.note_offer(BYTES_MAX / 2);
-        let _stuck = [pushes.turn().await, pushes.turn().await];
-        assert!(pushes.turn().await.is_some());
-        assert!(began.elapsed() >= COUNTED_FOR);
+    /// As many fetches as can begin now.
+    fn begin_all(pushes: &Arc<Pushes>) -> Vec<Request> {
+        std::iter::from_fn(|| pushes.fetch().now_or_never()?).collect()
+    }
+
+    #[test]
+    fn offers_are_fetched_only_as_fast_as_reports_are_answered() {
+        let pushes = Arc::<Pushes>::default();
+        let mut reports = Vec::from_iter((0..100).map(|_| pushes.report()));
+        let fetches = begin_all(&pushes);
+        assert_eq!(fetches.len(), REQUESTS_MAX - 100);
+
+        let mut next = Box::pin(pushes.fetch());
+        assert!((&mut next).now_or_never().is_none());
+        reports.pop();
+        assert!(next.now_or_never().flatten().is_some());
+    }
+
+    #[test]
+    fn a_flood_of_reports_does_not_stop_offers() {
+        let pushes = Arc::<Pushes>::default();
+        let _reports = Vec::from_iter((0..5000).map(|_| pushes.report()));
+        assert_eq!(begin_all(&pushes).len(), FETCHES_MIN);
     }
 }

@@ -2,6 +2,7 @@
 //! (`cli/tests/end_to_end/conformance/mod.rs`).
 #![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
+mod backlog;
 mod bodies;
 mod http;
 mod identity;

@@ -135,13 +135,7 @@ async fn compression_is_not_negotiated_and_compressed_frames_are_refused() {
 #[tokio::test]
 async fn every_message_has_its_reply_also_when_many_are_sent_at_once() {
     let link = TestLink::content();
-    let running = start(
-        &link,
-        Limits {
-            waiting_per_agent: 100,
-            ..Limits::default()
-        },
-    );
+    let running = start(&link, Limits::default());
     let mut ws = Ws::connect(running.address).await;
     let burst: Vec<u8> = (0..50)
         .flat_map(|number| {

@@ -100,8 +100,9 @@ async fn unfinished_messages_of_many_connections_stay_within_the_global_budget()
         let _closed_meanwhile = ws.http.stream.write_all(part).await;
         sockets.push(ws);
     }
-    // 16 of 60,000 bytes fit into the budget, each with its TCP segments as they come.
-    until(|| running.metrics.refused.bytes.get() >= 33).await;
+    // Nine fill half of the budget. The others are not read further.
+    until(|| running.metrics.in_flight_bytes.get() > 500_000).await;
+    assert!(sockets[49].is_silent().await);
     assert!(running.metrics.in_flight_bytes.get() <= 1_000_000);
     drop(sockets);
     until(|| running.metrics.in_flight_bytes.get() == 0).await;

@@ -101,6 +101,10 @@ impl Host for NodeHost {
         &self.hello.gateway
     }
 
+    fn kept_config_bytes(&self) -> u32 {
+        self.hello.kept_config_bytes
+    }
+
     fn is_connected(&self) -> bool {
         self.node.gateways.has(self.gateway())
     }

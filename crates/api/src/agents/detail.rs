@@ -99,7 +99,7 @@ impl Api {
             &delivery.rollout,
             partition::control::digest(&delivery.hash),
         )?;
-        let files = config.iter().map(|(name, file)| api::ConfigFile {
+        let files = config.files.iter().map(|(name, file)| api::ConfigFile {
             name: name.clone(),
             body: file.body.clone(),
             content_type: file.content_type.clone(),

@@ -167,7 +167,7 @@ pub(super) fn delivered(cx: &Context, row: &Row) -> Option<Value> {
     Some(match &row.delivery {
         None => Value::Null,
         Some(d) => {
-            let files = delivered_config(
+            let config = delivered_config(
                 &cx.control.read(),
                 &d.family,
                 &d.role,
@@ -175,7 +175,7 @@ pub(super) fn delivered(cx: &Context, row: &Row) -> Option<Value> {
                 &d.rollout,
                 d.hash,
             )?;
-            merged_config(&files)?
+            merged_config(&config.files)?
         }
     })
 }

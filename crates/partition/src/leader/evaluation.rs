@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use fleet::desired_state::{Desired, Snapshot};
-use otelconfig::family::ConfigMap;
 use otelconfig::variables::Mask;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
@@ -15,6 +14,7 @@ use proto::store::{self, Entry};
 use proto::uid::Uid;
 use state::control::masks::{self, Text};
 use state::inventory::ownership;
+use state::partition::Delivered;
 use state::partition::assignment::OwnedAssignment;
 use state::partition::evaluate::{self, Evaluation};
 use state::partition::quota::Outcome;
@@ -268,7 +268,7 @@ impl Partition {
         masks::of_revisions(&revisions, text)
     }
 
-    pub(super) fn config_of(&self, delivery: &store::Delivery) -> Option<ConfigMap> {
+    pub(super) fn config_of(&self, delivery: &store::Delivery) -> Option<Arc<Delivered>> {
         let store::Delivery { family, role, .. } = delivery;
         let (revision, rollout) = (delivery.revision, &delivery.rollout);
         let (documents, hash) = (self.control.read(), crate::control::digest(&delivery.hash));

@@ -8,7 +8,6 @@ use fleet::queues::Exporters;
 use fleet::usage::balance::{self, Balance};
 use fleet::usage::ends::Ends;
 use fleet::usage::wiring::Wiring;
-use otelconfig::family::ConfigMap;
 use otelconfig::restart::abandoned_queues;
 use otelconfig::value::Value;
 use primitives::digest::Digest;
@@ -16,6 +15,7 @@ use primitives::selector::Facts;
 use proto::store;
 use proto::uid::Uid;
 use state::inventory::effective_key;
+use state::partition::Delivered;
 
 use super::{Partition, desired_config, merged_config};
 use crate::client::agents::searchable_config;
@@ -90,7 +90,7 @@ impl Partition {
 
         let (_, agent) = self.agent(uid).ok()??;
         let delivered = agent.delivery.as_ref();
-        let written = delivered.and_then(|it| merged_config(&self.config_of(it)?));
+        let written = delivered.and_then(|it| merged_config(&self.config_of(it)?.files));
         let running = searchable_config(self, &agent).filter(|it| !it.is_null());
         let wiring = Arc::new(Wiring::on_host(
             running.as_ref().or(written.as_ref())?,
@@ -143,8 +143,8 @@ impl Partition {
         }
         let new = desired_config(&self.control.read(), next)?;
         let found = abandoned_queues(
-            &merged_config(&self.config_of(last)?)?,
-            &merged_config(&new)?,
+            &merged_config(&self.config_of(last)?.files)?,
+            &merged_config(&new.files)?,
         );
         self.exporters_cache().abandoned.insert(key, found.clone());
         Some(found)
@@ -153,9 +153,9 @@ impl Partition {
     pub(super) fn delivered(
         &self,
         hash: &[u8],
-        config: impl FnOnce() -> Option<ConfigMap>,
+        config: impl FnOnce() -> Option<Arc<Delivered>>,
     ) -> Arc<Parsed> {
-        self.cached(hash, || merged_config(&config()?))
+        self.cached(hash, || merged_config(&config()?.files))
             .unwrap_or_default()
     }
 

@@ -1,6 +1,7 @@
 //! Looks up the config map for an agent in the control documents.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason};
 use otelconfig::family::{ConfigMap, delivery_hash, nop_baseline};
@@ -8,10 +9,11 @@ use otelconfig::host::{LocalConfig, Removal};
 use otelconfig::value::{Path, Value};
 use primitives::digest::Digest;
 
+use super::Delivered;
 use crate::control::{Documents, addons, config_map, role as to_role, variables};
 
-/// The config map of a role at a revision. Revision 0 is the baseline of the rollout's target. If the role uses
-/// variables or has add-ons, `hash` chooses among its configs.
+/// The config of a role at a revision. Revision 0 is the baseline of the rollout's target. If the role uses variables
+/// or has add-ons, `hash` chooses among its configs.
 pub fn delivered_config(
     documents: &Documents,
     family: &str,
@@ -19,30 +21,33 @@ pub fn delivered_config(
     revision: u64,
     rollout: &str,
     hash: Digest,
-) -> Option<ConfigMap> {
+) -> Option<Arc<Delivered>> {
     let (number, baseline) = match revision {
         0 => (documents.rollouts.get(rollout)?.value.to, true),
         number => (number, false),
     };
     let revision = documents.revision(family, number)?;
     let role = revision.value.roles.iter().find(|r| r.name == role)?;
-    if baseline {
-        let nop = Some(nop_baseline()).filter(|it| delivery_hash(it) == hash);
-        return nop.or_else(|| Some(to_role(role)?.baseline()));
-    }
-    if !role.addons.is_empty() {
-        return addons::config(&revision.value, role, hash);
-    }
-    match variables::rendered(&revision.value, role) {
-        Some(rendered) => rendered.config(hash),
-        None => Some(config_map(&role.config)),
-    }
+
+    Delivered::shared(hash, || {
+        if baseline {
+            let nop = Some(nop_baseline()).filter(|it| delivery_hash(it) == hash);
+            return nop.or_else(|| Some(to_role(role)?.baseline()));
+        }
+        if !role.addons.is_empty() {
+            return addons::config(&revision.value, role, hash);
+        }
+        match variables::rendered(&revision.value, role) {
+            Some(rendered) => rendered.config(hash),
+            None => Some(config_map(&role.config)),
+        }
+    })
 }
 
-/// The config map to offer for `desired`. It is empty for a stopped agent.
-pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<ConfigMap> {
+/// The config to offer for `desired`. It has no files for a stopped agent.
+pub fn desired_config(documents: &Documents, desired: &Desired) -> Option<Arc<Delivered>> {
     if desired.reason == Reason::Stopped {
-        return Some(ConfigMap::new());
+        return Some(Delivered::new(ConfigMap::new()));
     }
     let (family, role) = desired.owner.as_ref()?;
     let rollout = match &desired.reason {

@@ -115,7 +115,7 @@ pub(super) fn merge_effective(
         own: &[&uid_text, instance, host, ppid, endpoint],
         mask: &mask,
         delivery,
-        delivered: &|| merged_config(&(ctx.config)(delivery?)?),
+        delivered: &|| merged_config(&(ctx.config)(delivery?)?.files),
         // However many files it has, a record keeps at most the values of two.
         values_max: body::VALUES_MAX.min(2 * body::VALUES_MAX / map.len().max(1)),
     };

@@ -11,6 +11,7 @@ pub mod assignment;
 pub mod body;
 pub mod config;
 pub mod counting;
+mod delivered;
 pub mod due;
 pub mod effective;
 mod errors;
@@ -34,6 +35,7 @@ use std::time::Duration;
 pub use affected::is_affected;
 pub use assignment::{assignment_of, assignments_of};
 pub use config::{delivered_config, desired_config, merged_config, removals, unstable_keys};
+pub use delivered::Delivered;
 pub use due::{
     StateContext, desired_of, is_due, is_failing, next_for, other_claims, state_of, subject_of,
 };

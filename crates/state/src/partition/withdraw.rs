@@ -34,7 +34,7 @@ pub fn withdraw(
         .filter(|d| d.state() == DeliveryState::Offered && is_match(&d.hash))
         .filter(|d| is_only_for(d, connection))?;
     delivery.state = DeliveryState::Withdrawn.into();
-    undo_attempt(delivery);
+    undo_attempt(agent);
     Some(transition(now_ms, "withdrawn", "offered", "withdrawn", why))
 }
 
@@ -43,10 +43,17 @@ pub(super) fn is_only_for(delivery: &store::Delivery, connection: u64) -> bool {
     !delivery.repeated_elsewhere && [0, connection].contains(&delivery.connection)
 }
 
-/// An offer that did not reach the agent does not count as an attempt.
-pub(super) fn undo_attempt(delivery: &mut store::Delivery) {
+/// An offer that did not reach the agent counts neither as an attempt nor as a restart.
+pub(super) fn undo_attempt(agent: &mut store::Agent) {
+    let Some(delivery) = &mut agent.delivery else {
+        return;
+    };
     delivery.offers = delivery.offers.saturating_sub(1);
     delivery.reoffered = false;
+
+    if let Some(account) = &mut agent.account {
+        crate::account::take_back_stop(account, delivery.offered_ms);
+    }
 }
 
 /// Removes the offer from a response, and marks the agent as pending.

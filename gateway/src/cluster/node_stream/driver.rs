@@ -8,6 +8,7 @@ use proto::batch::{self, batches};
 use proto::cluster_id::ClusterId;
 use proto::edge::edge_client::EdgeClient;
 use proto::edge::{Asks, Downward, Hello, Routes, downward, upward};
+use proto::kept_configs::KeptConfigs;
 use tokio::sync::mpsc::{self, error::TrySendError};
 use tokio::time::{sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
@@ -23,6 +24,9 @@ const QUEUE_MAX: usize = 1024;
 
 /// The most reports in one message.
 const BATCH_MAX: usize = 512;
+
+/// The configs that are kept for each stream, so that a node sends each only once.
+const KEPT_CONFIG_BYTES: u32 = 4 << 20;
 
 type Ended = Result<Infallible, Disconnect>;
 
@@ -113,12 +117,16 @@ impl NodeStream {
         queues: &Queues,
     ) -> Ended {
         let (route, mut node) = (self.route(), 0);
+        let mut kept = KeptConfigs::new(KEPT_CONFIG_BYTES);
         loop {
             let next = timeout(connection.timeout(cluster.uptime()), incoming.message()).await;
             let next = next.or(Err(Disconnect::Silence))??;
-            let Some(message) = next.ok_or(Disconnect::Closed)?.what else {
+            let Some(mut message) = next.ok_or(Disconnect::Closed)?.what else {
                 continue;
             };
+            if let downward::What::Answers(batch) = &mut message {
+                kept.restore(&mut batch.answers)?;
+            }
             if let downward::What::Routes(routes) = &message {
                 node = routes.node;
                 route.verify(node)?;
@@ -195,5 +203,6 @@ fn hello(cluster: &Cluster) -> upward::What {
         cluster_id: id.map(ClusterId::bytes).unwrap_or_default(),
         incarnation: id.map_or(0, ClusterId::incarnation),
         region: cluster.config.region.clone(),
+        kept_config_bytes: KEPT_CONFIG_BYTES,
     })
 }

@@ -93,6 +93,10 @@ impl Host for SimHost {
         &self.gateway
     }
 
+    fn kept_config_bytes(&self) -> u32 {
+        0
+    }
+
     fn is_connected(&self) -> bool {
         self.server.lines.has(&self.gateway)
     }

@@ -134,7 +134,9 @@ impl Evaluator<'_> {
     pub(super) fn expect_stop(&mut self, next: Option<&Desired>) {
         let unhealthy = self.agent.health.as_ref().filter(|it| !it.healthy);
         let earlier = self.agent.account.as_ref().and_then(|it| it.stop.as_ref());
-        let has_missed_exit = earlier.is_some_and(|it| !self.still_runs(it));
+        let missed_exit_ms = earlier
+            .filter(|it| !self.still_runs(it))
+            .map(|it| it.ordered_ms);
         if unhealthy.is_some_and(|it| failure_of(&it.last_error) == Failure::Crashed) {
             return self.note_unread_queues(next);
         }
@@ -143,8 +145,13 @@ impl Evaluator<'_> {
         let exposure = self.ctx.queues.exposure(self.uid, &self.agent, next);
         let (ordered_ms, started_unix_nano) = (self.ctx.now_ms, self.healthy_since());
         let account = account::of(&mut self.agent);
-        if exposure.is_unmeasured || has_missed_exit {
-            account::add(account, unknown_loss(ordered_ms));
+        if exposure.is_unmeasured || missed_exit_ms.is_some() {
+            // Dated from the earlier stop, it stays if this offer is withdrawn.
+            let loss = store::Loss {
+                from_ms: missed_exit_ms.unwrap_or(ordered_ms),
+                ..unknown_loss(ordered_ms)
+            };
+            account::add(account, loss);
         }
         account.stop = exposure.stop.map(|it| store::Stop {
             ordered_ms,

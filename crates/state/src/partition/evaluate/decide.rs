@@ -237,7 +237,7 @@ impl Evaluator<'_> {
         }
         // An empty config stops the collector, which only an operator may order.
         let config = (self.ctx.desired_config)(desired)
-            .filter(|c| has_content(c) || desired.reason == Reason::Stopped);
+            .filter(|c| has_content(&c.files) || desired.reason == Reason::Stopped);
         let Some(config) = config else { return false };
         let reported_now = self.agent.status.as_ref().and_then(reported);
         self.deliver(desired, hash, State::Offered);

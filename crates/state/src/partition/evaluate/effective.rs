@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use memchr::memmem;
 use otelconfig::consistency::{Consistency, essentials};
-use otelconfig::family::{ConfigMap, delivery_hash};
+use otelconfig::family::ConfigMap;
 use otelconfig::value::Value;
 use proto::opamp::AgentConfigMap;
 use proto::store::{self, Match};
@@ -22,7 +22,7 @@ impl Evaluator<'_> {
         };
         // A config that spells out one agent's host name agrees with that agent's report, and not with a similar one.
         let is_sent = |own: &String| {
-            let mut bodies = sent.values().map(|file| file.body.as_bytes());
+            let mut bodies = sent.files.values().map(|file| file.body.as_bytes());
             bodies.any(|body| memmem::find(body, own.as_bytes()).is_some())
         };
         let effective = || match &fingerprint.parsed {
@@ -32,9 +32,9 @@ impl Evaluator<'_> {
         match fingerprint.digest {
             Some(digest) if !fingerprint.own.iter().any(is_sent) => {
                 let learned = &self.ctx.body_cache.learned;
-                learned.comparison(delivery_hash(&sent), digest, || compare(&sent, effective()))
+                learned.comparison(sent.hash, digest, || compare(&sent.files, effective()))
             }
-            _ => compare(&sent, effective()),
+            _ => compare(&sent.files, effective()),
         }
     }
 }

@@ -33,7 +33,7 @@ impl Evaluator<'_> {
         static FOUND: Memo<bool> = Memo::new(CACHED_MAX);
         let key = Digest::from_slice(&delivery.hash)?;
         FOUND.get(&key).or_else(|| {
-            let config = merged_config(&(self.ctx.config)(delivery)?)?;
+            let config = merged_config(&(self.ctx.config)(delivery)?.files)?;
             Some(FOUND.get_or(key, 1, || exports_nothing(&config)))
         })
     }

@@ -1,8 +1,5 @@
 //! Builds the result of an evaluation: the response, and the entry to commit before it is sent.
 
-use otelconfig::family::ConfigMap;
-use primitives::digest::Digest;
-use primitives::memo::Memo;
 use proto::opamp::{AgentCapabilities, CustomCapabilities, ServerToAgent, ServerToAgentFlags};
 use proto::store::{self, Link};
 use proto::uid::Uid;
@@ -59,7 +56,13 @@ impl Evaluator<'_> {
         let (remote_config, packages_available) = match self.offer.take() {
             None => (None, None),
             Some(_) if is_package => (None, self.packages_available()),
-            Some((hash, config)) => (Some(remote_config(hash, &config)), None),
+            Some((hash, config)) => {
+                let offer = proto::opamp::AgentRemoteConfig {
+                    config: Some(config.offered()),
+                    config_hash: hash.as_bytes().to_vec(),
+                };
+                (Some(offer), None)
+            }
         };
         let offers = remote_config.is_some() || packages_available.is_some();
         let has_content = flags != 0 || identification.is_some() || offers;
@@ -199,35 +202,4 @@ fn is_same_record(a: &store::Agent, b: &store::Agent) -> bool {
         && a.status == b.status
         && a.effective == b.effective
         && neutral(a) == neutral(b)
-}
-
-/// The offers of one delivery share its bytes while they wait for their gateways.
-fn remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
-    static OFFERS: Memo<proto::opamp::AgentRemoteConfig> = Memo::new(8 << 20);
-    let bytes = config.values().map(|it| it.body.len()).sum::<usize>();
-    let shared = OFFERS.get_or(hash, bytes.max(1 << 10), || new_remote_config(hash, config));
-    let files = shared.config.iter().flat_map(|it| &it.config_map);
-    match files
-        .map(|(name, it)| (name, &it.body[..]))
-        .eq(config.iter().map(|(name, it)| (name, it.body.as_bytes())))
-    {
-        true => shared,
-        false => new_remote_config(hash, config),
-    }
-}
-
-fn new_remote_config(hash: Digest, config: &ConfigMap) -> proto::opamp::AgentRemoteConfig {
-    let object = |file: &otelconfig::family::ConfigFile| proto::opamp::AgentConfigObject {
-        body: file.body.clone().into_bytes().into(),
-        content_type: file.content_type.clone(),
-        role: String::new(),
-    };
-    let config_map = config
-        .iter()
-        .map(|(name, file)| (name.clone(), object(file)))
-        .collect();
-    proto::opamp::AgentRemoteConfig {
-        config: Some(proto::opamp::AgentConfigMap { config_map }),
-        config_hash: hash.as_bytes().to_vec(),
-    }
 }

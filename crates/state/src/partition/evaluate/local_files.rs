@@ -108,7 +108,7 @@ impl Evaluator<'_> {
                 .shared(&FOUND, &[&delivery.hash], |effective| {
                     Some(Overlap::of(
                         effective,
-                        &merged_config(&(self.ctx.config)(delivery)?)?,
+                        &merged_config(&(self.ctx.config)(delivery)?.files)?,
                     ))
                 })
                 .unwrap_or_default(),
@@ -159,7 +159,8 @@ impl Evaluator<'_> {
                 revision,
                 ..store::Delivery::default()
             })?;
-            let found = Arc::<[_]>::from(removals(&old, &(self.ctx.config)(delivery)?));
+            let new = (self.ctx.config)(delivery)?;
+            let found = Arc::<[_]>::from(removals(&old.files, &new.files));
 
             Some(FOUND.get_or(key, 1 + found.len(), || found))
         };

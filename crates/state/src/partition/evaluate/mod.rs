@@ -25,7 +25,6 @@ use std::sync::Arc;
 use fleet::desired_state::{Assignment, Desired, Epoch, Snapshot};
 use fleet::offer::{self, State};
 use fleet::restored::Doubt;
-use otelconfig::family::ConfigMap;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 use proto::edge::{Report, Transport};
@@ -52,6 +51,7 @@ pub(super) use decide::changes_owner;
 pub use finish::history_key;
 pub use queues::{Exposure, Hold, Queues};
 
+use super::Delivered;
 use super::body::{BodyCache, Redacted};
 use super::merge::{Merged, Secrets, link_name, merge, transition};
 use super::millis;
@@ -98,8 +98,8 @@ pub struct Context<'a> {
     /// Takes one full-state request from the partition's rate limit, if one is left.
     pub may_ask_full: &'a dyn Fn() -> bool,
     /// Looks up the config map of a stored delivery.
-    pub config: &'a dyn Fn(&store::Delivery) -> Option<ConfigMap>,
-    pub desired_config: &'a dyn Fn(&Desired) -> Option<ConfigMap>,
+    pub config: &'a dyn Fn(&store::Delivery) -> Option<Arc<Delivered>>,
+    pub desired_config: &'a dyn Fn(&Desired) -> Option<Arc<Delivered>>,
     /// Whether this family re-offers a config after drift.
     pub re_offers: &'a dyn Fn(&str) -> bool,
     /// Reserves quota for an offer; false if there is none. The flag says whether the agent is unhealthy.
@@ -227,7 +227,7 @@ struct Evaluator<'a> {
     got_full_state: bool,
     asks_full: bool,
     asks_full_later: bool,
-    offer: Option<(Digest, ConfigMap)>,
+    offer: Option<(Digest, Arc<Delivered>)>,
     /// The offer repeats a config from which the agent has drifted.
     is_reoffer: bool,
     /// Asks the agent not to install the package of its last offer.
@@ -312,7 +312,7 @@ impl<'a> Evaluator<'a> {
             } else if !(wanted && desired.offerable && waits) {
                 // The retry shows that the offer did not arrive.
                 self.set_delivery_state(State::Withdrawn, "");
-                self.agent.delivery.as_mut().map(undo_attempt);
+                undo_attempt(&mut self.agent);
             }
         }
         let outstanding = self.agent.delivery.as_ref().map(store::Delivery::state);

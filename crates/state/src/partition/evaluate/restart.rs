@@ -5,7 +5,7 @@
 //! - It was applying the config. A Supervisor then reports APPLYING until the config is sent again.
 
 use fleet::restored::Doubt;
-use otelconfig::family::{ConfigMap, delivery_hash, stop_delivery};
+use otelconfig::family::{ConfigMap, stop_delivery};
 use proto::opamp::{AgentCapabilities, AgentToServer};
 use proto::sequence::is_fresh;
 use proto::store::{self, DeliveryState, Match};
@@ -15,6 +15,7 @@ use super::delivery::count_restart;
 use crate::control::digest;
 use crate::inventory::reverted;
 use crate::inventory::upgrade::awaits_package;
+use crate::partition::Delivered;
 use crate::partition::merge::transition;
 
 impl Evaluator<'_> {
@@ -91,8 +92,8 @@ impl Evaluator<'_> {
         let last = last.clone();
         let hash = digest(&last.hash);
         let config = match hash == stop_delivery() {
-            true => self.agent.stopped.then(ConfigMap::new),
-            false => (self.ctx.config)(&last).filter(|config| delivery_hash(config) == hash),
+            true => self.agent.stopped.then(|| Delivered::new(ConfigMap::new())),
+            false => (self.ctx.config)(&last).filter(|config| config.hash == hash),
         };
         let Some(config) = config else {
             return false;

@@ -10,7 +10,7 @@ mod startup;
 use fleet::desired_state::{OwnerChange, RevisionNumber, SnapshotFamily, SnapshotRole};
 use fleet::offer::open_for_ms;
 use otelconfig::components::{Available, Used};
-use otelconfig::family::{ConfigFile, delivery_hash};
+use otelconfig::family::{ConfigFile, ConfigMap, delivery_hash};
 use primitives::selector::Selector;
 use prost::Message;
 use proto::opamp::{self, RemoteConfigStatuses, any_value};
@@ -184,8 +184,8 @@ impl World {
             full_asked_ms_ago: self.full_asked.then_some(self.asked_ms_ago),
             has_gap: self.has_gap,
             may_ask_full: &|| self.may_ask_full,
-            config: &|_| Some(config()),
-            desired_config: &|_| Some(config()),
+            config: &|_| Some(Delivered::new(config())),
+            desired_config: &|_| Some(Delivered::new(config())),
             re_offers: &|family| family == "web" && self.re_offers,
             reserve_quota: &|_, _, _| self.has_quota,
             queues: &self.collector,

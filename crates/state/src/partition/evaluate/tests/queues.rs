@@ -294,6 +294,21 @@ fn a_loss_that_release_0_4_0_stored_moves_into_the_account() {
 }
 
 #[test]
+fn an_offer_that_never_reached_the_agent_records_no_stop() {
+    let unmeasured = Exposure {
+        is_unmeasured: true,
+        stop: None,
+    };
+    let mut agent = member(false, unmeasured).agent().clone();
+    assert_eq!(crate::account::losses(&agent).len(), 1);
+
+    let connection = agent.delivery.as_ref().unwrap().connection;
+    crate::partition::withdraw::withdraw(&mut agent, connection, |_| true, "", 0).unwrap();
+    assert_eq!(crate::account::losses(&agent), []);
+    assert!(!crate::account::balance(&agent).unknown);
+}
+
+#[test]
 fn without_a_last_export_the_loss_is_unknown_unless_the_collector_still_runs() {
     assert_eq!(
         account(&member(
