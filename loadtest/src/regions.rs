@@ -68,7 +68,7 @@ async fn measure(
     tokio::time::sleep(options.warm_up).await;
 
     if wants(Measurement::Mask) {
-        let masking = mask::measure(&api, &families, progress);
+        let masking = mask::measure(options, &api, &families, progress);
         results.mask = Some(progress.phase("mask", masking).await?);
     }
     if !wants(Measurement::Gate) && !wants(Measurement::Api) {

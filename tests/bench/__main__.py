@@ -23,6 +23,7 @@ from . import (
     evidence,
     fleet,
     growth,
+    masked_wave,
     masking,
     patterns,
     printed,
@@ -37,7 +38,9 @@ from .figures import ROUNDS, SCALE, Figure
 from .programs import PROFILE, ROOT, Programs, run
 
 HEADLINE = [
-    *(delivery.urgent_masking, regions.regions, deployed.deployed, deployed.large_config, deployed.small_gateway),
+    *(delivery.urgent_masking, delivery.first_rate, regions.fleet_masking, regions.far_masking),
+    *(regions.regions, deployed.deployed, deployed.large_config, deployed.small_gateway),
+    *(masked_wave.masked_wave, masked_wave.starved_wave),
     *(growth.family_change, growth.growth, recovery.failover, changes.scale_out),
 ]
 OTHERS = [

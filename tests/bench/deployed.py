@@ -45,11 +45,11 @@ def three_signals(seed: int = 0) -> str:
 
 
 @contextlib.contextmanager
-def masked(programs: Programs, edge: servers.Edge) -> Iterator[servers.Cluster]:
+def masked(programs: Programs, edge: servers.Edge, export_s: int = EXPORT_S) -> Iterator[servers.Cluster]:
     with servers.cluster(programs, INTERVAL, edge=edge) as cluster:
         cluster.apply(manifests.STOCK_OVERLAY)
         cluster.cli("rollout", "start", manifests.STOCK_NAME, "--yes", "--wait")
-        authoring.stabilise(cluster, family(three_signals()), ["agent"])
+        authoring.stabilise(cluster, family(three_signals(), export_s), ["agent"])
         yield cluster
 
 

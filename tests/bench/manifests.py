@@ -8,8 +8,8 @@ import textwrap
 from .programs import ROOT
 
 STOCK_NAME = "overlay/personal-data"
-# The baseline release does not know `tolerance`, which changes no config.
-STOCK_OVERLAY = re.sub(r" *tolerance:.*\n", "", (ROOT / "deploy/overlays/personal-data.yaml").read_text())
+# Older releases know neither `interval` nor `tolerance`. This one exports every minute.
+STOCK_OVERLAY = re.sub(r" *(tolerance|interval):.*\n", "", (ROOT / "deploy/overlays/personal-data.yaml").read_text())
 
 HEAD = "---\napiVersion: muster/v1\n"
 
@@ -20,6 +20,11 @@ service: {pipelines: {logs: {receivers: [otlp], exporters: [debug]}}}
 """
 
 WORDS = "account billing card cart client device email invoice order payment region request session tenant user"
+
+
+def stock_overlay(export_s: int) -> str:
+    interval = "" if export_s == 60 else f"    interval: {export_s}s\n"
+    return STOCK_OVERLAY.replace("    patterns:\n", f"{interval}    patterns:\n")
 
 
 def plan(name: str, *waves: str) -> str:

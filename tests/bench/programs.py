@@ -19,6 +19,7 @@ ROOT = Path(__file__).resolve().parents[2]
 PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release-lite")
 PACKAGES = ["-p", "muster", "-p", "muster-loadtest"]
 STOP_S = 120
+PREVIOUS_RELEASE = "a340e228"
 
 
 def run(*command: object, cwd: Path = ROOT, env: Mapping[str, str] = {}, quiet: bool = False) -> str:
@@ -86,11 +87,14 @@ class Programs:
             built = cargo("build", *PACKAGES)
         self.muster, self.loadtest = (Path(shutil.copy2(built[name], work)) for name in ("muster", "muster-loadtest"))
         self._names = itertools.count(1)
+        # The export interval in this release's overlays and imports.
+        self.export_s = 10
 
     def with_server_of(self, commit: str) -> "Programs":
         """The same programs, but with an older commit's server in the same profile."""
         older = copy.copy(self)
         older.muster = Path(run(ROOT / "scripts/older", commit, PROFILE).strip())
+        older.export_s = 60
         return older
 
     def path(self, name: str) -> Path:

@@ -6,14 +6,13 @@ from statistics import median
 from typing import Any
 
 from .figures import ROUNDS, Figure, scaled
-from .programs import Programs, run
+from .programs import PREVIOUS_RELEASE, Programs, run
 
 FAMILIES = scaled(1000, least=3)
 
 
 def regions(programs: Programs) -> Iterator[Figure]:
-    """Masking, a crashed canary and API latency, with 1,000 families in three regions 150 ms apart"""
-    yield from masking(programs)
+    """A crashed canary and API latency, with 1,000 families in three regions 150 ms apart"""
     readers = (f"--clients={scaled(200, least=4)}", f"--consoles={scaled(50, least=1)}")
     found = measure(programs, "gate,api", FAMILIES, f"--crashes={ROUNDS}", *readers)
     for key, name in (("reaction_s", "from a crash to the rollback's offer"), ("rolled_back_s", "the whole rollout")):
@@ -29,16 +28,33 @@ def regions(programs: Programs) -> Iterator[Figure]:
     yield Figure("failed calls", [sum(it["errors"] for side in sides for it in side.values())], at_most=0)
 
 
-def masking(programs: Programs) -> Iterator[Figure]:
-    times = []
-    for families, round_trip in ((2, "150ms"), (FAMILIES, "0ms"), (FAMILIES, "150ms")):
-        times.append(measure(programs, "mask", families, f"--round-trip={round_trip}")["mask"]["masked_s"])
-        yield Figure(f"time to mask {families} families, {round_trip} apart, s", times[-1:])
-    two, undelayed, delayed = times
-    yield Figure("time to mask, with the delay against without", [delayed / undelayed], at_most=1.2)
-    yield Figure(f"time to mask, {FAMILIES} families against two", [delayed / two], at_most=2)
+def fleet_masking(programs: Programs) -> Iterator[Figure]:
+    """The time to mask 1,000 families in three regions 150 ms apart, against the previous release"""
+    own = time_to_mask(programs, FAMILIES)
+    yield Figure("this build, s", [own])
+    previous = time_to_mask(programs.with_server_of(PREVIOUS_RELEASE), FAMILIES)
+    yield Figure(f"{PREVIOUS_RELEASE}, s", [previous])
+    yield Figure(f"against {PREVIOUS_RELEASE}", [own / previous], at_most=0.5)
+
+
+def far_masking(programs: Programs) -> Iterator[Figure]:
+    """The time to mask 100 families without `telemetry` in a region that is 150 ms from the control leader"""
+    families = scaled(100, least=3)
+    layout = ("--far", "--without-telemetry", "--partitions=2", "--apply-timeout=30s", "--warm-up=10s")
+    releases = (("this build", programs, 1.2), (PREVIOUS_RELEASE, programs.with_server_of(PREVIOUS_RELEASE), None))
+    for name, release, target in releases:
+        near = time_to_mask(release, families, *layout, "--round-trip=0ms")
+        far = [time_to_mask(release, families, *layout) for _ in range(ROUNDS)]
+        yield Figure(f"{name}: without the delay, s", [near])
+        yield Figure(f"{name}: with it, s", far)
+        yield Figure(f"{name}: the worst against without", [max(far) / near], at_most=target)
+
+
+def time_to_mask(programs: Programs, families: int, *options: str) -> float:
+    return float(measure(programs, "mask", families, *options)["mask"]["masked_s"])
 
 
 def measure(programs: Programs, what: str, families: int, *options: str) -> Any:
     common = (f"--muster={programs.muster}", f"--measure={what}", f"--families={families}")
-    return json.loads(run(programs.loadtest, "regions", *common, *options))
+    interval = f"--export-interval={programs.export_s}s"
+    return json.loads(run(programs.loadtest, "regions", *common, interval, *options))

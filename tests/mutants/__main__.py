@@ -42,6 +42,7 @@ def arguments() -> argparse.Namespace:
     add("--table", type=Path, metavar="FILE", help="run this file's fixed edits instead")
     add("edits", nargs="*", metavar="EDIT", help="with --table: only these edits")
     add("--flaky", action="append", default=[], metavar="EDIT", help="its backend answers 503 for 3 s in every 16")
+    add("--urgent", action="store_true", help="soak for 10 s, as the plan `urgent` does")
     add("--interval", type=int, default=5, metavar="S", help="between the collectors' exports (%(default)s)")
     add("--scrape", type=int, metavar="S", help="replaces the bases' scrape interval")
     add("--batch", type=int, metavar="S", help="replaces the bases' batch timeout")
@@ -115,7 +116,7 @@ async def main(options: argparse.Namespace) -> bool:
     timing = Timing(options.interval, options.apply_timeout, Tuning(options.scrape, options.batch))
     with tempfile.TemporaryDirectory(prefix="muster-mutants-") as work:
         async with site.opened(Path(work), timing) as place:
-            for name, plan in rollouts.PLANS.items():
+            for name, plan in (rollouts.URGENT_PLANS if options.urgent else rollouts.PLANS).items():
                 await place.apply("Plan", name, plan)
             results = await (run_table if options.table else run_mutants)(place, options)
 

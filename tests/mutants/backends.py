@@ -1,6 +1,7 @@
 """OTLP backends that enter each record in a ledger."""
 
 import contextlib
+import socket
 import time
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -9,6 +10,8 @@ from . import web, wire
 from .ledger import Ledger, Series
 
 VENDOR, ARCHIVE, PROMETHEUS = 9000, 9001, 9090
+# For a table's edits: one answers 401, and the other never answers.
+UNAUTHORIZED, HANGING = 9401, 9504
 PATHS = {f"/v1/{signal}": signal for signal in ("logs", "traces", "metrics")}
 PROMETHEUS_PATHS = {"/api/v1/otlp/v1/metrics": "metrics"}
 # Components that produce metrics, by a part of their scope's name.
@@ -57,4 +60,7 @@ async def listening(address: str, ledger: Ledger, is_flaky: bool = False) -> Asy
         for port in (VENDOR, ARCHIVE, PROMETHEUS):
             backend = Backend(ledger, port, is_flaky and port == VENDOR)
             await stack.enter_async_context(web.serving(address, port, backend.handle))
+
+        await stack.enter_async_context(web.serving(address, UNAUTHORIZED, lambda _path, _body: 401))
+        stack.enter_context(socket.create_server((address, HANGING)))
         yield

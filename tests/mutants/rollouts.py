@@ -27,6 +27,14 @@ PLANS: dict[str, Config] = {
     },
     "waves": {"waves": [{"size": 1, "soak": "60s"}, {"size": "100%", "soak": "30s"}]},
 }
+# The same with the soaks of the built-in plan `urgent`.
+URGENT_PLANS: dict[str, Config] = {
+    **PLANS,
+    **{
+        name: {**PLANS[name], "urgent": True, "waves": [{**wave, "soak": "10s"} for wave in PLANS[name]["waves"]]}
+        for name in ("canary", "waves")
+    },
+}
 STOPPED = ("HALTED", "ROLLING_BACK", "ROLLED_BACK", "ABORTED")
 PRECEDENCES = itertools.count(1)
 

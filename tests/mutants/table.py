@@ -42,11 +42,14 @@ class Row:
     # The period that `truth` covers.
     period: str
     truth: Truth
+    # The most members that had the edit at one time.
+    offered: int
 
     def describe(self) -> str:
         state = f"{rollouts.result(self.rollout)} ({rollouts.state(self.rollout).lower()})"
         lines = [
             f"{self.name}: {state}. {self.rollout.get('cause', '')}",
+            f"offered to: {self.offered} collectors",
             *(f"states: {it}" for it in rollouts.statements(self.rollout)),
             *(f"caveat: {it.get('kind')}, {it.get('subject')}: {it.get('detail')}" for it in self.caveats),
             f"backend, {self.period}: {'; '.join([self.truth.verdict, *self.truth.differences])}",
@@ -58,6 +61,7 @@ class TableTrial:
     def __init__(self, site: Site, table: Config, edit: str, name: str, is_flaky: bool) -> None:
         self.site, self.edit, self.is_flaky = site, edit, is_flaky
         self.family, self.ledger = Family(site, name), Ledger()
+        self.offered = 0
         self.gateway = Agent(site, f"{name}-gateway", self.ledger)
         self.agents = [Agent(site, f"{name}-agent-{number}", self.ledger) for number in range(AGENTS)]
 
@@ -96,7 +100,8 @@ class TableTrial:
         before = Window(self.ledger, steady_s, opened_s - 2 * timing.in_flight_s, cutoff_s=opened_s)
         after = Window(self.ledger, *((ended_s, observed_s) if is_completed else (opened_s, ended_s)))
         period = "after the rollout" if is_completed else "during the rollout"
-        return Row(self.edit, rollout, caveats, period, truth.compare([before], after, restart_s=before.end_s))
+        found = truth.compare([before], after, restart_s=before.end_s)
+        return Row(self.edit, rollout, caveats, period, found, self.offered)
 
     def _moved(self, configs: Config) -> Any:
         return json.loads(re.sub(r"\b127\.0\.0\.10?\b", self.gateway.address, json.dumps(configs)))
@@ -109,6 +114,9 @@ class TableTrial:
         await self._roll_out("waves", self.edited)
         deadline = time.monotonic() + 6 * self.site.timing.observation_s
         while rollouts.state(rollout := await self.family.rollout()) not in ENDED and time.monotonic() < deadline:
+            if rollouts.state(rollout) == "RUNNING":
+                others = rollouts.members(rollout, "waiting", "unchanged")
+                self.offered = max(self.offered, rollouts.members(rollout, "members") - others)
             await asyncio.sleep(2)
         return rollout
 

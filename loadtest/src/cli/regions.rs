@@ -44,6 +44,18 @@ pub struct Options {
     /// Round-trip time between two regions.
     #[arg(long, value_parser = time, default_value = "150ms")]
     pub round_trip: Duration,
+    /// Put all three agents of each family into one region that does not lead the control group.
+    #[arg(long)]
+    pub far: bool,
+    /// How often collectors export their own metrics. Releases before 0.6.0 ship 60s.
+    #[arg(long, value_parser = time, default_value = "10s")]
+    pub export_interval: Duration,
+    /// Leave `telemetry` out of the families, so that only the overlay turns metrics on.
+    #[arg(long)]
+    pub without_telemetry: bool,
+    /// The agents' config_apply_timeout. `muster supervisor-config` sets 30s.
+    #[arg(long, value_parser = time, default_value = "5s")]
+    pub apply_timeout: Duration,
     /// Partitions of each region.
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub partitions: u16,

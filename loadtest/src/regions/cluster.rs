@@ -125,12 +125,17 @@ impl Cluster {
 
     /// A client of the gateway in the control leader's region, so that its own distance is the same in every run.
     pub async fn near_leader(&self) -> anyhow::Result<Api> {
+        Api::new(self.regions[self.leading_region().await?].api)
+    }
+
+    /// The index of the control leader's region.
+    pub async fn leading_region(&self) -> anyhow::Result<usize> {
         let status = self.status().await?;
         let control = status.groups.iter().find(|group| group.name == "control");
         let leader =
             control.and_then(|group| status.nodes.iter().find(|node| node.id == group.leader));
         let region = leader.and_then(|node| NAMES.iter().position(|name| node.region == *name));
-        Api::new(self.regions[region.context("the control group has no leader")?].api)
+        region.context("the control group has no leader")
     }
 }
 

@@ -1,4 +1,4 @@
-//! The families and their agents. Agent `i` of each region belongs to family `i`.
+//! The families and their agents. Agent `i` of each fleet belongs to family `i`.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -26,7 +26,9 @@ type Applied = Option<Vec<u8>>;
 
 pub struct Families {
     count: usize,
-    /// One for each region.
+    /// The value of each family's `telemetry`.
+    telemetry: String,
+    /// One for each region, unless all are in a far one.
     pub fleets: Vec<Fleet>,
 }
 
@@ -39,7 +41,14 @@ impl Families {
         progress: &Progress,
     ) -> anyhow::Result<Self> {
         let count = usize::from(options.families);
-        let mut fleets = vec![fleet(options, cluster, 0)?];
+        let far = (cluster.leading_region().await? + 1) % NAMES.len();
+        let start = |part| fleet(options, cluster, part, if options.far { far } else { part });
+        let mut families = Families {
+            count,
+            telemetry: telemetry(options),
+            fleets: vec![start(0)?],
+        };
+
         loop {
             let listed: ListAgentsResponse = api.retry("AgentService/ListAgents", ()).await?;
             progress.note(format!("{} of {count} agents registered", listed.total));
@@ -49,7 +58,9 @@ impl Families {
             sleep(POLL).await;
         }
         api.apply(include_str!("plans.yaml").to_owned()).await?;
-        roll_out(api, 0..count, "first", "setup", progress).await?;
+        families
+            .roll_out(api, 0..count, "first", "setup", progress)
+            .await?;
         loop {
             let open: ListRolloutsResponse = api
                 .retry("RolloutService/ListRollouts", open_rollouts(1))
@@ -57,17 +68,17 @@ impl Families {
             let Some(rollout) = open.rollouts.first() else {
                 break;
             };
-            let applied = fleets[0].stats().statuses_applied;
+            let applied = families.fleets[0].stats().statuses_applied;
             progress.note(format!(
                 "{applied} configs applied, {} is {}",
                 rollout.family, rollout.state
             ));
             sleep(POLL).await;
         }
-        for region in 1..NAMES.len() {
-            fleets.push(fleet(options, cluster, region)?);
+
+        for part in 1..NAMES.len() {
+            families.fleets.push(start(part)?);
         }
-        let families = Families { count, fleets };
         let nothing: Vec<Applied> = vec![None; count * NAMES.len()];
         families.updated(&nothing, nothing.len(), progress).await;
         Ok(families)
@@ -80,8 +91,47 @@ impl Families {
         progress: &Progress,
     ) -> anyhow::Result<Vec<String>> {
         let before = self.applied();
-        let ids = roll_out(api, 1..self.count, "second", "hold", progress).await?;
+        let ids = self
+            .roll_out(api, 1..self.count, "second", "hold", progress)
+            .await?;
         self.updated(&before, ids.len(), progress).await;
+        Ok(ids)
+    }
+
+    /// Starts a revision of each family whose config has the processor `batch/VARIANT`. Returns the rollouts' IDs.
+    pub async fn roll_out(
+        &self,
+        api: &Api,
+        families: Range<usize>,
+        variant: &str,
+        plan: &str,
+        progress: &Progress,
+    ) -> anyhow::Result<Vec<String>> {
+        let manifests: Vec<String> = families
+            .clone()
+            .map(|it| manifest(it, variant, &self.telemetry))
+            .collect();
+        let count = manifests.len();
+        for (index, chunk) in manifests.chunks(FAMILIES_PER_APPLY).enumerate() {
+            progress.note(format!(
+                "{} of {count} families applied",
+                index * FAMILIES_PER_APPLY
+            ));
+            api.apply(chunk.concat()).await?;
+        }
+        let starts = families.map(|family| {
+            api.start(StartRolloutRequest {
+                family: name(family),
+                plan: plan.to_owned(),
+                ..Default::default()
+            })
+        });
+        let mut starts = stream::iter(starts).buffer_unordered(CONCURRENT_STARTS);
+        let mut ids = Vec::new();
+        while let Some(id) = starts.next().await {
+            ids.push(id?);
+            progress.note(format!("{} of {count} rollouts started", ids.len()));
+        }
         Ok(ids)
     }
 
@@ -117,58 +167,42 @@ fn count_updated(before: &[Applied], now: &[Applied]) -> usize {
         .count()
 }
 
-/// Starts a revision of each family whose config has the processor `batch/VARIANT`. Returns the rollouts' IDs.
-pub async fn roll_out(
-    api: &Api,
-    families: Range<usize>,
-    variant: &str,
-    plan: &str,
-    progress: &Progress,
-) -> anyhow::Result<Vec<String>> {
-    let manifests: Vec<String> = families.clone().map(|it| manifest(it, variant)).collect();
-    let count = manifests.len();
-    for (index, chunk) in manifests.chunks(FAMILIES_PER_APPLY).enumerate() {
-        progress.note(format!(
-            "{} of {count} families applied",
-            index * FAMILIES_PER_APPLY
-        ));
-        api.apply(chunk.concat()).await?;
-    }
-    let starts = families.map(|family| {
-        api.start(StartRolloutRequest {
-            family: name(family),
-            plan: plan.to_owned(),
-            ..Default::default()
-        })
-    });
-    let mut starts = stream::iter(starts).buffer_unordered(CONCURRENT_STARTS);
-    let mut ids = Vec::new();
-    while let Some(id) = starts.next().await {
-        ids.push(id?);
-        progress.note(format!("{} of {count} rollouts started", ids.len()));
-    }
-    Ok(ids)
-}
-
 fn name(family: usize) -> String {
     format!("family-{family}")
 }
 
-fn manifest(family: usize, variant: &str) -> String {
+fn telemetry(options: &Options) -> String {
+    if options.without_telemetry {
+        return "false".to_owned();
+    }
+    format!("{{interval: {}ms}}", options.export_interval.as_millis())
+}
+
+fn manifest(family: usize, variant: &str, telemetry: &str) -> String {
     include_str!("family.yaml")
         .replace("NAME", &name(family))
         .replace("PRECEDENCE", &(family + 1).to_string())
         .replace("VARIANT", variant)
+        .replace("TELEMETRY", telemetry)
 }
 
-fn fleet(options: &Options, cluster: &Cluster, region: usize) -> anyhow::Result<Fleet> {
+fn fleet(
+    options: &Options,
+    cluster: &Cluster,
+    part: usize,
+    region: usize,
+) -> anyhow::Result<Fleet> {
     Ok(Fleet::start(FleetConfig {
         transport: options.transport.into(),
         roles: (0..usize::from(options.families))
             .map(|it| (name(it), 1))
             .collect(),
         pods: Pods::Varied,
-        numbering: Numbering::WHOLE.part(region, NAMES.len()),
+        options: muster_loadtest::agent::Options {
+            apply_timeout: options.apply_timeout,
+            ..Default::default()
+        },
+        numbering: Numbering::WHOLE.part(part, NAMES.len()),
         ramp: RAMP_PER_AGENT * u32::from(options.families),
         ..FleetConfig::new(format!("http://{}", cluster.regions[region].opamp), 0)
     })?)

@@ -4,7 +4,7 @@ kind: Family
 metadata: {name: NAME}
 spec:
   precedence: PRECEDENCE
-  telemetry: true
+  telemetry: TELEMETRY
   roles:
     - name: agent
       selector: "role = NAME"

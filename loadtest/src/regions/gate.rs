@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::api::Api;
 use super::cluster::NAMES;
-use super::families::{Families, roll_out};
+use super::families::Families;
 use super::progress::Progress;
 
 const CRASH_AFTER: Duration = Duration::from_secs(2);
@@ -38,7 +38,9 @@ pub async fn measure(
         agent.follow(Script::crashing(&variant, CRASH_AFTER)).await;
         agents.push((region, agent.offers().len(), agent));
     }
-    let ids = roll_out(api, 0..1, &variant, "default", progress).await?;
+    let ids = families
+        .roll_out(api, 0..1, &variant, "default", progress)
+        .await?;
     let rollout = api.ended(&ids[0], RolloutState::RolledBack, POLL).await?;
     let canary = agents.iter().find_map(|(region, earlier, agent)| {
         let mut offers = agent.offers().into_iter().skip(*earlier);

@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::api::Api;
 use super::families::Families;
 use super::progress::Progress;
+use crate::cli::regions::Options;
 
 const OVERLAY: &str = include_str!("../../../deploy/overlays/personal-data.yaml");
 /// Long, because reading an overlay's rollout is itself a load.
@@ -21,16 +22,27 @@ pub struct Masking {
     completed_s: f64,
 }
 
+/// The shipped overlay with this interval, in a form that earlier releases accept if that is the default.
+fn overlay(interval: Duration) -> String {
+    let line = match interval.as_millis() {
+        60_000 => String::new(),
+        ms => format!("interval: {ms}ms"),
+    };
+    // Release 0.4.0 does not know `tolerance`, which changes no config.
+    OVERLAY
+        .replace("interval: 10s", &line)
+        .replace("  tolerance:", "  # tolerance:")
+}
+
 pub async fn measure(
+    options: &Options,
     api: &Api,
     families: &Families,
     progress: &Progress,
 ) -> anyhow::Result<Masking> {
     let (before, start) = (families.applied(), Instant::now());
     let (family, plan) = ("overlay/personal-data".to_owned(), "urgent".to_owned());
-    // Release 0.4.0 does not know `tolerance`, which changes no config.
-    api.apply(OVERLAY.replace("  tolerance:", "  # tolerance:"))
-        .await?;
+    api.apply(overlay(options.export_interval)).await?;
     progress.note("previewing".to_owned());
     let request = PreviewRequest {
         family: family.clone(),
