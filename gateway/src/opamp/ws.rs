@@ -37,7 +37,8 @@ use crate::opamp::reply::Reply;
 use crate::opamp::socket::Socket;
 use crate::opamp::{Edge, frame, negotiate};
 use crate::session::backlog::Backlogs;
-use crate::session::exchange::{AgentMessage, Exchange, Outcome, Refusal, Source};
+use crate::session::exchange::{AgentMessage, Exchange, Outcome, Refusal, Source, Unwritten};
+use crate::session::table::Heard;
 use crate::session::{Holder, Order};
 use crate::{guard, revocation};
 
@@ -235,11 +236,13 @@ struct Peer {
     has_left: bool,
     /// The hash of its last effective config.
     last_config: Option<u64>,
+    /// Fetches of its offer that wait or are under way.
+    fetches: u32,
 }
 
 enum Done {
     Message(Uid, Result<Outcome, Refusal>),
-    Pull(Option<Outcome>),
+    Pull(Uid, Option<Outcome>),
 }
 
 /// How a connection ends.
@@ -281,7 +284,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
                     self.backlogs.reported(&uid);
                     result.ok()
                 }
-                Some(Done::Pull(outcome)) => outcome,
+                Some(Done::Pull(_, outcome)) => outcome,
                 None => return,
             };
             let Some(outcome) = outcome else {
@@ -395,8 +398,12 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
     /// Puts a message into its agent's backlog, or returns the reply that it gets at once.
     fn accept(&mut self, message: AgentMessage, share: Option<Share>) -> Option<Reply> {
         let (exchange, uid) = (self.exchange, message.heard.uid);
+        let heard = Heard {
+            is_fetching: self.agents.get(&uid).is_some_and(|it| it.fetches > 0),
+            ..message.heard
+        };
         if !self.backlogs.contains(&uid)
-            && let Some(reply) = exchange.answer_idle(&message.heard)
+            && let Some(reply) = exchange.answer_idle(&heard)
         {
             self.meet(uid);
             self.consider_moving();
@@ -468,13 +475,18 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
 
     async fn done(&mut self, done: Done) -> Result<(), End> {
         (self.was_idle, self.move_at) = (false, None);
-        if let Done::Message(uid, _) = &done {
-            self.backlogs.reported(uid);
+        match &done {
+            Done::Message(uid, _) => self.backlogs.reported(uid),
+            Done::Pull(uid, _) => {
+                if let Some(peer) = self.agents.get_mut(uid) {
+                    peer.fetches = peer.fetches.saturating_sub(1);
+                }
+            }
         }
 
         let mut outcome = match done {
-            Done::Pull(None) => return Ok(()),
-            Done::Pull(Some(outcome)) | Done::Message(_, Ok(outcome)) => outcome,
+            Done::Pull(_, None) => return Ok(()),
+            Done::Pull(_, Some(outcome)) | Done::Message(_, Ok(outcome)) => outcome,
             Done::Message(uid, Err(refusal)) => {
                 return self.queue(refusal.reply(uid.as_bytes())).await;
             }
@@ -487,13 +499,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         }
         for at in 0..outcome.replies.len() {
             if let Some(unwritten) = self.exchange.at_write(&mut outcome) {
-                let (exchange, source) = (self.exchange, self.source);
-                let again = async move {
-                    let uid = unwritten.uid;
-                    exchange.give_back(source, unwritten).await;
-                    Done::Pull(exchange.pull(source, uid).await)
-                };
-                self.busy.push(again.boxed());
+                self.fetch(unwritten.uid, Some(unwritten));
             }
             self.queue(outcome.replies[at].clone()).await?;
         }
@@ -508,12 +514,26 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         match order {
             Order::Close => Err(End::Ours(CloseCode::Policy, "closed by the server")),
             Order::Pull(uid) => {
-                let (exchange, source) = (self.exchange, self.source);
-                self.busy
-                    .push(async move { Done::Pull(exchange.pull(source, uid).await) }.boxed());
+                self.fetch(uid, None);
                 Ok(())
             }
         }
+    }
+
+    /// Starts to fetch what is pending for an agent, after giving back an offer that has expired.
+    fn fetch(&mut self, uid: Uid, expired: Option<Unwritten>) {
+        if let Some(peer) = self.agents.get_mut(&uid) {
+            peer.fetches += 1;
+        }
+
+        let (exchange, source) = (self.exchange, self.source);
+        let work = async move {
+            if let Some(unwritten) = expired {
+                exchange.give_back(source, unwritten).await;
+            }
+            Done::Pull(uid, exchange.pull(source, uid).await)
+        };
+        self.busy.push(work.boxed());
     }
 
     /// The agent can be reached here from now on.

@@ -21,7 +21,7 @@ use crate::metrics::Metrics;
 use crate::opamp::reply::Reply;
 use crate::opamp::wire;
 use crate::session::table::{Decision, Heard, Settled};
-use crate::session::{AgentGuard, Holder, Sessions};
+use crate::session::{AgentGuard, Holder, Sessions, pushes};
 
 /// How often an agent's leader is asked for what it has for it, while there is none; each time for some seconds.
 const PULLS_MAX: usize = 10;
@@ -143,6 +143,7 @@ impl<L: Link> Exchange<L> {
             connection: source.connection,
             websocket: source.holder.is_some(),
             in_contact: self.link.in_contact(uid),
+            is_fetching: false,
         };
         Ok(AgentMessage {
             heard,
@@ -250,7 +251,7 @@ impl<L: Link> Exchange<L> {
         }
 
         // Requests to a partition without a leader are not counted, or they would hold up the offers of the others.
-        let _counted = heard.in_contact.then(|| self.pushes.report());
+        let request = heard.in_contact.then(|| self.pushes.report());
         let _permit = self.permit(&heard).await?;
         let decoded = AgentToServer::decode(message.bytes)
             .map_err(|error| Refusal::Rejected(error.to_string()))?;
@@ -260,7 +261,7 @@ impl<L: Link> Exchange<L> {
             digest: heard.digest.to_vec().into(),
             ..self.blank(source, &heard.uid, session)
         };
-        let answer = self.report(report).await;
+        let answer = pushes::counted(request, self.report(report)).await;
         if matches!(answer, Err(Refusal::Overloaded | Refusal::Unavailable(_))) {
             self.refused(&heard);
         }
@@ -321,7 +322,7 @@ impl<L: Link> Exchange<L> {
         again: bool,
     ) -> Result<Option<Outcome>, Refusal> {
         // As in `finish`, it is not counted while the partition has no leader.
-        let _paced = self
+        let request = self
             .pushes
             .fetch()
             .await
@@ -341,7 +342,7 @@ impl<L: Link> Exchange<L> {
             digest: asking,
             ..self.blank(source, &uid, session)
         };
-        let answer = self.report(report).await?;
+        let answer = pushes::counted(request, self.report(report)).await?;
         Ok(Some(self.settle(source, uid, answer, false)))
     }
 

@@ -6,14 +6,18 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::oneshot;
 
 /// With this many reports and fetches under way, further fetches wait.
-const REQUESTS_MAX: usize = 128;
+const REQUESTS_MAX: usize = 64;
 
 /// This many fetches never wait, so that a flood of reports cannot hold up a rollback.
 const FETCHES_MIN: usize = 8;
+
+/// A slower request stops counting, so that one stalled partition does not hold up the offers of the others.
+const COUNTED_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub struct Pushes(Mutex<State>);
@@ -67,6 +71,18 @@ impl Pushes {
     }
 }
 
+/// Waits for a leader's response. `request` counts until that comes or is overdue.
+pub async fn counted<T>(request: Option<Request>, response: impl Future<Output = T>) -> T {
+    let mut response = std::pin::pin!(response);
+    let in_time = tokio::time::timeout(COUNTED_FOR, &mut response).await;
+
+    drop(request);
+    match in_time {
+        Ok(response) => response,
+        Err(_) => response.await,
+    }
+}
+
 impl State {
     fn admit_next(&mut self) -> Option<oneshot::Sender<Request>> {
         if self.fetches >= FETCHES_MIN && self.reports + self.fetches >= REQUESTS_MAX {
@@ -108,14 +124,25 @@ mod tests {
     #[test]
     fn offers_are_fetched_only_as_fast_as_reports_are_answered() {
         let pushes = Arc::<Pushes>::default();
-        let mut reports = Vec::from_iter((0..100).map(|_| pushes.report()));
+        let mut reports = Vec::from_iter((0..40).map(|_| pushes.report()));
         let fetches = begin_all(&pushes);
-        assert_eq!(fetches.len(), REQUESTS_MAX - 100);
+        assert_eq!(fetches.len(), REQUESTS_MAX - 40);
 
         let mut next = Box::pin(pushes.fetch());
         assert!((&mut next).now_or_never().is_none());
         reports.pop();
         assert!(next.now_or_never().flatten().is_some());
+    }
+
+    #[tokio::test]
+    async fn a_stalled_request_gives_way() {
+        let pushes = Arc::<Pushes>::default();
+        let mut fetches = begin_all(&pushes);
+        tokio::spawn(counted(fetches.pop(), std::future::pending::<()>()));
+
+        let began = std::time::Instant::now();
+        assert!(pushes.fetch().await.is_some());
+        assert!(began.elapsed() >= COUNTED_FOR);
     }
 
     #[test]

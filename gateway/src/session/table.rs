@@ -36,6 +36,8 @@ pub struct Heard {
     pub websocket: bool,
     /// The leader of the agent's partition was heard lately.
     pub in_contact: bool,
+    /// Its connection is waiting for a turn to fetch what is pending.
+    pub is_fetching: bool,
 }
 
 /// How a message is answered.
@@ -139,7 +141,9 @@ impl Table {
         }
         let quiet =
             heard.bare && (heard.capabilities == 0 || heard.capabilities == session.capabilities);
-        if !quiet || session.pending || heard.number != session.number.wrapping_add(1) {
+        // Otherwise heartbeats would fetch the offers of a wave, however slowly the leaders respond.
+        let must_fetch = session.pending && !heard.is_fetching;
+        if !quiet || must_fetch || heard.number != session.number.wrapping_add(1) {
             return Decision::Report(Some(session.known()));
         }
         session.number = heard.number;

@@ -21,6 +21,7 @@ fn heard(agent: u8, number: u64) -> Heard {
         connection: 1,
         websocket: false,
         in_contact: true,
+        is_fetching: false,
     }
 }
 

@@ -253,3 +253,27 @@ async fn a_report_is_repeated_until_a_slow_leader_answers() {
     assert!(reports.iter().all(|it| *it == reports[0]));
     assert_eq!(running.metrics.refused.unavailable.get(), 0);
 }
+
+#[tokio::test]
+async fn a_heartbeat_does_not_overtake_the_queue_for_offers() {
+    let link = TestLink::content();
+    let running = start(&link, Limits::default());
+    let mut sockets = Vec::new();
+    for agent in 1..=65 {
+        let mut ws = Ws::connect(running.address).await;
+        ws.ask(&described(agent, 0)).await;
+        sockets.push(ws);
+    }
+
+    // The first 64 fetches leave no room for the last agent's.
+    *link.delay.lock().unwrap() = LONG;
+    let notify = |agent| link.notice(&[agent; 16], proto::edge::notice::Kind::Pending);
+    (1..=64).for_each(notify);
+    until(|| link.reports() == 65 + 64).await;
+    notify(65);
+    let last = &mut sockets[64];
+    assert!(last.is_silent().await);
+
+    assert_eq!(last.ask(&bare(65, 1)).await.error_response, None);
+    assert_eq!(link.reports(), 65 + 64);
+}

@@ -215,6 +215,7 @@ impl Gateway {
             connection: connection.number,
             websocket: false,
             in_contact: false,
+            is_fetching: false,
         };
         let decision = loop {
             {
