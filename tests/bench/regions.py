@@ -32,6 +32,11 @@ def fleet_masking(programs: Programs) -> Iterator[Figure]:
     """The time to mask 1,000 families in three regions 150 ms apart, against the previous release"""
     own = time_to_mask(programs, FAMILIES)
     yield Figure("this build, s", [own])
+
+    undelayed = time_to_mask(programs, FAMILIES, "--round-trip=0ms")
+    yield Figure("with the delay against without", [own / undelayed], at_most=1.2)
+    yield Figure(f"{FAMILIES} families against two", [own / time_to_mask(programs, 2)], at_most=2)
+
     previous = time_to_mask(programs.with_server_of(PREVIOUS_RELEASE), FAMILIES)
     yield Figure(f"{PREVIOUS_RELEASE}, s", [previous])
     yield Figure(f"against {PREVIOUS_RELEASE}", [own / previous], at_most=0.5)

@@ -47,8 +47,8 @@ pub struct Options {
     /// Put all three agents of each family into one region that does not lead the control group.
     #[arg(long)]
     pub far: bool,
-    /// How often collectors export their own metrics. Releases before 0.6.0 ship 60s.
-    #[arg(long, value_parser = time, default_value = "10s")]
+    /// How often collectors export their own metrics. The shipped files have 10s, which needs release 0.6.0.
+    #[arg(long, value_parser = time, default_value = "60s")]
     pub export_interval: Duration,
     /// Leave `telemetry` out of the families, so that only the overlay turns metrics on.
     #[arg(long)]
