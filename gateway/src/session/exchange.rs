@@ -1,6 +1,7 @@
 //! One message in, its replies out: from memory if the session allows it, through the partition leader if not.
 
-use std::future::Future;
+mod leader;
+
 use std::hash::BuildHasher;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,21 +14,14 @@ use proto::opamp::AgentToServer;
 use proto::sequence::Digest;
 use proto::uid::Uid;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
-use uuid::Uuid;
 
 use crate::limits::Limits;
-use crate::link::{Link, LinkError};
+use crate::link::Link;
 use crate::metrics::Metrics;
 use crate::opamp::reply::Reply;
 use crate::opamp::wire;
 use crate::session::table::{Decision, Heard, Settled};
 use crate::session::{AgentGuard, Holder, Sessions, pushes};
-
-/// How often an agent's leader is asked for what it has for it, while there is none; each time for some seconds.
-const PULLS_MAX: usize = 10;
-
-/// How often a report from a WebSocket is sent to a leader that does not answer within `report_timeout`.
-const ATTEMPTS_MAX: usize = 6;
 
 /// Where a message came from; one per connection (WebSocket) or request (HTTP).
 #[derive(Clone, Debug)]
@@ -293,124 +287,10 @@ impl<L: Link> Exchange<L> {
         self.sessions.shard(&heard.uid).table.refused(heard, now);
     }
 
-    /// Asks the leader what it has for an agent that said nothing. None: there is nothing to write.
-    ///
-    /// Until there is an answer it is the same asking, also to another leader: what the first one has granted is answered
-    /// again, and does not get lost.
-    pub async fn pull(&self, source: &Source, uid: Uid) -> Option<Outcome> {
-        let asking = Bytes::copy_from_slice(Uuid::new_v4().as_bytes());
-        for attempt in 0..PULLS_MAX {
-            let pause = match self
-                .pull_once(source, uid, asking.clone(), attempt > 0)
-                .await
-            {
-                Err(refusal @ (Refusal::Unavailable(_) | Refusal::Overloaded)) => {
-                    refusal.retry_after()
-                }
-                answered => return answered.ok().flatten(),
-            };
-            tokio::time::sleep(pause).await;
-        }
-        None
-    }
-
-    async fn pull_once(
-        &self,
-        source: &Source,
-        uid: Uid,
-        asking: Bytes,
-        again: bool,
-    ) -> Result<Option<Outcome>, Refusal> {
-        // As in `finish`, it is not counted while the partition has no leader.
-        let request = self
-            .pushes
-            .fetch()
-            .await
-            .filter(|_| self.link.in_contact(uid));
-        // In the order in which a message takes them, or each could wait for the other.
-        let turn = self.turn(uid).await;
-        let (Some(_turn), Ok(_permit)) = (turn, self.reports.acquire().await) else {
-            return Ok(None);
-        };
-        let session = self.sessions.shard(&uid).table.known(&uid);
-        // Who asks again has to know: what the agent said meanwhile was not an answer to what was granted before.
-        if !again && session.as_ref().is_some_and(|session| !session.pending) {
-            return Ok(None);
-        }
-        self.metrics.pushes.inc();
-        let report = edge::Report {
-            digest: asking,
-            ..self.blank(source, &uid, session)
-        };
-        let answer = pushes::counted(request, self.report(report)).await?;
-        Ok(Some(self.settle(source, uid, answer, false)))
-    }
-
     /// A uid seen for the first time on a WebSocket connection can be pushed to from now on.
     pub fn hold(&self, source: &Source, uid: Uid) {
         if let Some(holder) = &source.holder {
             self.sessions.hold(uid, holder.clone());
-        }
-    }
-
-    async fn turn(&self, uid: Uid) -> Option<AgentGuard> {
-        let turn = {
-            let mut shard = self.sessions.shard(&uid);
-            if !shard.agent_locks.is_taken(&uid) {
-                shard.agent_locks.take(uid);
-                drop(shard);
-                return Some(AgentGuard::new(&self.sessions, uid));
-            }
-            let (waiter, turn) = oneshot::channel();
-            shard.agent_locks.wait(&uid, waiter).ok()?;
-            turn
-        };
-        turn.await.ok()
-    }
-
-    /// Returns the answer, and when the attempt that got it began.
-    ///
-    /// A WebSocket client repeats nothing, and a late answer may hold an offer that the leader has stored. So its report
-    /// is repeated while the leader is only slow. A repeated report gets the same answer.
-    async fn report(&self, report: edge::Report) -> Result<(Instant, edge::Answer), Refusal> {
-        let is_websocket = report.transport() == edge::Transport::Websocket;
-        let uid = Uid::from_wire(&report.instance_uid)
-            .ok()
-            .filter(|_| is_websocket);
-
-        let mut attempts = 0;
-        let (asked, answer) = loop {
-            let asked = Instant::now();
-            let answer =
-                timeout(self.limits.report_timeout, self.link.report(report.clone())).await;
-            attempts += 1;
-
-            let is_slow = answer.is_err()
-                && asked.elapsed() >= self.limits.report_timeout
-                && uid.is_some_and(|uid| self.link.in_contact(uid));
-            if !is_slow || attempts == ATTEMPTS_MAX {
-                break (asked, answer);
-            }
-        };
-
-        self.metrics.report_duration.record(asked.elapsed());
-        match answer {
-            Ok(answer) => Ok((asked, answer)),
-            Err(LinkError::Unavailable { retry_after }) => {
-                self.metrics.refused.unavailable.inc();
-                if asked.elapsed() >= self.limits.report_timeout {
-                    self.metrics.refused.timed_out.inc();
-                }
-                Err(Refusal::Unavailable(retry_after))
-            }
-            Err(LinkError::Overloaded) => {
-                self.metrics.refused.overloaded.inc();
-                Err(Refusal::Overloaded)
-            }
-            Err(LinkError::Rejected(why)) => {
-                self.metrics.refused.malformed.inc();
-                Err(Refusal::Rejected(why))
-            }
         }
     }
 
@@ -506,33 +386,6 @@ impl<L: Link> Exchange<L> {
             self.metrics.grants_expired.inc();
         }
         unwritten
-    }
-
-    /// Tells the leader what was not written, so that it is offered again and nobody waits for its answer.
-    pub async fn give_back(&self, source: &Source, unwritten: Unwritten) {
-        let Unwritten { uid, unsent } = unwritten;
-        self.sessions.shard(&uid).table.set_pending(&uid);
-        let report = edge::Report {
-            unsent: Some(unsent),
-            ..self.blank(source, &uid, None)
-        };
-        // Offers expire when the leader is overloaded, which is also when it sheds this report or is replaced.
-        let mut result = self.report(report.clone()).await;
-        for pause_ms in [250, 1_000, 4_000] {
-            if matches!(result, Err(Refusal::Overloaded | Refusal::Unavailable(_))) {
-                tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-                result = self.report(report.clone()).await;
-            }
-        }
-        if let Err(refusal) = result {
-            tracing::debug!(%uid, ?refusal, "an unsent offer stays open until it times out");
-        }
-        // The response to a message that the leader handled before the withdrawal says that nothing is pending.
-        let mut shard = self.sessions.shard(&uid);
-        shard.table.set_pending(&uid);
-        shard
-            .agent_locks
-            .notice(&uid, |noticed| noticed.pending = true);
     }
 }
 
@@ -639,16 +492,4 @@ fn speaker(token: &str) -> u64 {
     }
     // Only admins choose token names, so this needs no cryptographic hash.
     foldhash::quality::FixedState::default().hash_one(token)
-}
-
-async fn timeout(
-    limit: Duration,
-    answer: impl Future<Output = Result<edge::Answer, LinkError>>,
-) -> Result<edge::Answer, LinkError> {
-    let late = LinkError::Unavailable {
-        retry_after: Duration::from_secs(2),
-    };
-    tokio::time::timeout(limit, answer)
-        .await
-        .unwrap_or(Err(late))
 }
