@@ -15,7 +15,7 @@ use primitives::digest::Digest;
 use std::fmt;
 
 pub use effects::{Effect, EffectKind, bound_addresses, effects, listens_on, masked_effects};
-pub(crate) use effects::{Listener, listeners};
+pub(crate) use effects::{Listener, listeners, listeners_of};
 
 mod effects;
 

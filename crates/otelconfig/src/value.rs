@@ -154,6 +154,19 @@ impl Value {
         found
     }
 
+    /// Every string, in document order. Unlike [`Value::leaves`], this builds no paths.
+    pub fn strings(&self) -> Vec<&str> {
+        let (mut found, mut pending) = (Vec::new(), vec![self]);
+        while let Some(node) = pending.pop() {
+            match node {
+                Self::List(list) => pending.extend(list.iter().rev()),
+                Self::Map(map) => pending.extend(map.values().rev()),
+                scalar => found.extend(scalar.as_str()),
+            }
+        }
+        found
+    }
+
     /// Nesting: 0 for a scalar, 1 for an empty or flat list or map.
     pub fn depth(&self) -> usize {
         match self {

@@ -19,7 +19,7 @@ use crate::redact::{REDACTED, redact, redact_path, redact_text};
 use crate::search::destinations::{self, Destination, Purpose};
 use crate::value::{Path, Value};
 use crate::variables::Mask;
-pub(crate) use ports::{Listener, listeners};
+pub(crate) use ports::{Listener, listeners, listeners_of};
 pub use ports::{bound_addresses, listens_on};
 
 /// Longer subjects are cut.

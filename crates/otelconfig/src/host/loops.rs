@@ -1,9 +1,9 @@
 //! Exporters that send to a receiver of their own collector.
 
-use crate::diff::listeners;
-use crate::model::Kind;
+use crate::diff::listeners_of;
+use crate::model::{Config, Kind};
 use crate::search::destinations::{self, Purpose, authority};
-use crate::value::{Segment, Value};
+use crate::value::Value;
 
 /// The IDs of the config's own receivers to which this exporter sends a signal.
 ///
@@ -13,15 +13,15 @@ pub fn own_receivers(config: &Value, exporter: &str, signal: &str) -> Vec<String
     backends.retain(|it| it.purpose == Purpose::Backend && it.takes(signal));
 
     let mut receivers = Vec::new();
-    for listener in listeners(config) {
-        let is_reached = backends
-            .iter()
-            .any(|it| listener.accepts_own(authority(it.address())));
-        if let [Segment::Key(section), Segment::Key(id), ..] = listener.path.segments()
-            && is_reached
-            && section == Kind::Receiver.section()
-        {
-            receivers.push(id.to_string());
+    for component in Config::of(config).in_use() {
+        if component.kind != Kind::Receiver {
+            continue;
+        }
+        for listener in listeners_of(&component) {
+            let mut addresses = backends.iter().map(|it| authority(it.address()));
+            if addresses.any(|it| listener.accepts_own(it)) {
+                receivers.push(component.id.to_owned());
+            }
         }
     }
     receivers

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use otelconfig::value::Value;
-use proto::store::EffectiveFile;
+use proto::store::{self, EffectiveFile};
 use proto::uid::Uid;
 use state::inventory::effective_key;
 
@@ -41,9 +41,19 @@ pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Par
     if *effective_key(&agent) != **key {
         return None;
     }
+    of_record(partition, &agent)
+}
+
+/// As [`parsed`], for a caller that has the agent's record.
+pub(crate) fn of_record(partition: &Partition, agent: &store::Agent) -> Option<Parsed> {
+    let key: Arc<str> = effective_key(agent).into();
+    if let Some(cached) = cache().0.get(&key) {
+        return Some(cached.clone());
+    }
+
     let files = agent.effective.iter().flat_map(|it| &it.files);
     let parsed = Parsed {
-        config: searchable_config(partition, &agent).map(Arc::new),
+        config: searchable_config(partition, agent).map(Arc::new),
         bytes: (files.clone().map(|it| it.size).sum::<u64>()).max(ENTRY_BYTES_MIN),
     };
     let is_missing = |file: &EffectiveFile| {
@@ -52,12 +62,13 @@ pub fn parsed(partition: &Partition, key: &Arc<str>, example: Uid) -> Option<Par
     if parsed.config.is_none() && files.clone().any(is_missing) {
         return None;
     }
+
     let (configs, bytes) = &mut *cache();
     if *bytes + parsed.bytes > BYTES_MAX {
         (*configs, *bytes) = Default::default();
     }
     *bytes += parsed.bytes;
-    configs.insert(key.clone(), parsed.clone());
+    configs.insert(key, parsed.clone());
     Some(parsed)
 }
 

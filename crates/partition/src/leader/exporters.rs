@@ -18,7 +18,7 @@ use state::inventory::effective_key;
 use state::partition::Delivered;
 
 use super::{Partition, desired_config, merged_config};
-use crate::client::agents::searchable_config;
+use crate::client::configs;
 
 /// The cache starts again at this size. It is enough for two revisions with the most rows of variables.
 const CACHED_MAX: usize = 4_096;
@@ -55,7 +55,7 @@ impl Partition {
             .map(|it| self.delivered(&it.hash, || self.config_of(it)))
             .unwrap_or_default();
         let running = self.cached(effective_key(agent).as_bytes(), || {
-            searchable_config(self, agent)
+            configs::of_record(self, agent)?.config
         });
         Configs {
             running: running.unwrap_or_else(|| written.clone()),
@@ -91,9 +91,12 @@ impl Partition {
         let (_, agent) = self.agent(uid).ok()??;
         let delivered = agent.delivery.as_ref();
         let written = delivered.and_then(|it| merged_config(&self.config_of(it)?.files));
-        let running = searchable_config(self, &agent).filter(|it| !it.is_null());
+        let running = configs::of_record(self, &agent).and_then(|it| it.config);
         let wiring = Arc::new(Wiring::on_host(
-            running.as_ref().or(written.as_ref())?,
+            running
+                .as_deref()
+                .filter(|it| !it.is_null())
+                .or(written.as_ref())?,
             written.as_ref().unwrap_or(&Value::Null),
         ));
 
@@ -155,11 +158,15 @@ impl Partition {
         hash: &[u8],
         config: impl FnOnce() -> Option<Arc<Delivered>>,
     ) -> Arc<Parsed> {
-        self.cached(hash, || merged_config(&config()?.files))
+        self.cached(hash, || merged_config(&config()?.files).map(Arc::new))
             .unwrap_or_default()
     }
 
-    fn cached(&self, key: &[u8], parse: impl FnOnce() -> Option<Value>) -> Option<Arc<Parsed>> {
+    fn cached(
+        &self,
+        key: &[u8],
+        parse: impl FnOnce() -> Option<Arc<Value>>,
+    ) -> Option<Arc<Parsed>> {
         if let Some(cached) = self.exporters_cache().configs.get(key) {
             return Some(cached.clone());
         }

@@ -33,9 +33,13 @@ impl Catalog {
     /// The agents of the classes that `admits` accepts.
     pub fn select(&self, admits: impl Fn(Cohort<'_>) -> bool) -> Selection<'_> {
         let admitted = self.by_class(admits);
+        self.select_classes(|class| admitted[class.index()])
+    }
+
+    fn select_classes(&self, admits: impl Fn(Class) -> bool) -> Selection<'_> {
         let slots = self.tables.iter().map(|table| {
             let mut slots: Vec<u32> = (0..table.classes.len() as u32).collect();
-            keep(&mut slots, |slot| admitted[table.class(slot).index()]);
+            keep(&mut slots, |slot| admits(table.class(slot)));
             slots
         });
         Selection {
@@ -50,10 +54,14 @@ impl Catalog {
         family: &str,
         selectors: impl Iterator<Item = &'s Selector>,
     ) -> Vec<Uid> {
-        let owned = self.select(|it| it.status.family() == family);
+        // With many families there are more classes than agents, so this reads the agents' slots.
+        let owner = |class: Class| Some(self.known[class.parts()?.0 as usize].status.family());
+        let owned = self.select_classes(|class| owner(class) == Some(family));
         let mut uids: Vec<Uid> = owned.uids().collect();
+
         for selector in selectors {
-            uids.extend(self.select(|_| true).matching(selector).uids());
+            let all = self.select_classes(|class| class != Class::VACANT);
+            uids.extend(all.matching(selector).uids());
         }
         uids.sort_unstable();
         uids.dedup();

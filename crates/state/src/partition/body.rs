@@ -168,11 +168,24 @@ pub fn anonymous(shared: String) -> String {
 }
 
 /// Puts an agent's values back.
-pub fn restore(mut shared: String, substitutions: &[String]) -> String {
-    for (i, own) in substitutions.iter().enumerate() {
-        shared = shared.replace(&placeholder(i), own);
+pub fn restore(shared: String, substitutions: &[String]) -> String {
+    let mut restored = String::new();
+    let mut copied = 0;
+    for start in memchr::memmem::find_iter(shared.as_bytes(), PLACEHOLDER) {
+        let mut candidates = substitutions.iter().enumerate();
+        if let Some((index, own)) =
+            candidates.find(|(index, _)| shared[start..].starts_with(&placeholder(*index)))
+        {
+            restored.push_str(&shared[copied..start]);
+            restored.push_str(own);
+            copied = start + placeholder(index).len();
+        }
     }
-    shared
+
+    if copied == 0 {
+        return shared;
+    }
+    restored + &shared[copied..]
 }
 
 /// A stored effective config as one document. `read` returns the body with an address.

@@ -117,10 +117,8 @@ impl<'a> Settings<'a> {
 
     fn fingerprint_of(&self, value: &Value) -> u32 {
         let mut parts = vec![self.type_name().into_bytes(), value.canonical_bytes()];
-        for (_, leaf) in value.leaves() {
-            let named = leaf
-                .as_str()
-                .and_then(|id| self.configs.written.settings(Kind::Extension, id));
+        for text in value.strings() {
+            let named = self.configs.written.settings(Kind::Extension, text);
             parts.extend(named.map(Value::canonical_bytes));
         }
         fingerprint(parts.iter().map(Vec::as_slice))
@@ -137,8 +135,7 @@ impl<'a> Settings<'a> {
     fn identity(&self, part: fn(&Value) -> Value) -> u32 {
         let running = part(self.value);
         let is_hidden = |text: &str| is_marked(text) || text.contains(AGENT_SPECIFIC);
-        let mut leaves = running.leaves().into_iter();
-        if !leaves.any(|(_, it)| it.as_str().is_some_and(is_hidden)) {
+        if !running.strings().into_iter().any(is_hidden) {
             return self.fingerprint_of(&running);
         }
 

@@ -69,26 +69,28 @@ impl Listener {
 
 /// Of the components in use.
 pub(crate) fn listeners(config: &Value) -> Vec<Listener> {
+    let components = Config::of(config).in_use();
+    components.iter().flat_map(listeners_of).collect()
+}
+
+pub(crate) fn listeners_of(component: &Component<'_>) -> Vec<Listener> {
     let mut found = Vec::new();
-    for component in Config::of(config).in_use() {
-        let before = found.len();
-        for (path, value) in component.settings.leaves() {
-            let address = value
-                .as_str()
-                .filter(|it| is_listener(&component, &path, it));
-            found.extend(address.map(|it| Listener::new(&component, &path, it)));
-        }
-        let has_address = found.len() > before;
-        let defaults = component
-            .has(Trait::Listens)
-            .then(|| default_listeners(&component));
-        for (path, address) in defaults.into_iter().flatten() {
+    for (path, value) in component.settings.leaves() {
+        let address = value
+            .as_str()
+            .filter(|it| is_listener(component, &path, it));
+        found.extend(address.map(|it| Listener::new(component, &path, it)));
+    }
+    if !component.has(Trait::Listens) {
+        return found;
+    }
+
+    let has_address = !found.is_empty();
+    for (path, address) in default_listeners(component) {
+        if !has_address || !path.is_root() {
             // Components of one type have the same default.
             let address = address.replace(component.id, type_of(component.id));
-            found.extend(
-                (!has_address || !path.is_root())
-                    .then(|| Listener::new(&component, &path, &address)),
-            );
+            found.push(Listener::new(component, &path, &address));
         }
     }
     found
