@@ -24,10 +24,11 @@ use otelconfig::overlay::{Overlay, PREFIX, qualified};
 use otelconfig::sensitive::status::Status;
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
 use partition::Partition;
-use partition::control::{Documents, settings};
+use partition::control::Documents;
 use partition::ledger::now_ms;
 use primitives::selector::Facts;
 use proto::{api, store};
+use state::control::{metrics_interval_ms, role_metrics_interval_ms};
 use state::inventory::Row;
 
 pub use counts::Counts;
@@ -202,9 +203,7 @@ pub fn no_counts(partition: &Partition, row: &Row) -> Option<AgentCondition> {
         .into_iter()
         .find(|it| applies(it.0))?;
 
-    let interval_ms = settings(revision.settings.as_ref())
-        .telemetry
-        .map(|it| it.interval_ms);
+    let interval_ms = role_metrics_interval_ms(revision, &delivery.role);
     let since_ms = [delivery.offered_ms, row.link_since_ms, row.health_since_ms]
         .into_iter()
         .fold(partition.usage_since_ms(), u64::max);
@@ -225,11 +224,8 @@ fn intervals(documents: &Documents) -> BTreeMap<String, u64> {
         let revisions = [family.stable, family.target]
             .into_iter()
             .filter_map(|it| documents.revisions.get(&(family.name.clone(), it)));
-        let intervals = revisions.map(|it| {
-            settings(it.value.settings.as_ref())
-                .telemetry
-                .map_or(DEFAULT_INTERVAL_MS, |it| it.interval_ms)
-        });
+        let intervals =
+            revisions.map(|it| metrics_interval_ms(&it.value).unwrap_or(DEFAULT_INTERVAL_MS));
         Some((
             family.name.clone(),
             intervals.max().filter(|it| *it != DEFAULT_INTERVAL_MS)?,

@@ -35,6 +35,20 @@ async fn a_busy_family_waits_and_holds_no_other_up() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_familys_preview_keeps_the_overlay_that_it_is_receiving() {
+    let scene = three_families().await;
+    scene.apply(&overlay(PATTERN, ""));
+    let id = start(&scene, OVERLAY, "--plan held");
+    let has_child = |it: &Rollout| statuses(it).contains(&FamilyStatus::Running);
+    let parent = scene.until(&id, "the first family", has_child).await;
+    let first = &parent.overlay.unwrap().families[0].family;
+
+    scene.apply(&team(first, &config("second")));
+    let preview = json(&scene, &format!("preview {first}"));
+    assert_eq!(preview["overlays"][0]["name"], "mask", "{preview}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_skipped_family_is_a_named_exception() {
     let scene = three_families().await;
     let (_, id) = with_db_busy(&scene).await;

@@ -110,8 +110,18 @@ pub fn deliverable(
     }
     let family = documents.families.get(&revision.family);
     let owner = family.map_or("", |it| &it.value.owner);
-    let overlays = required(documents, (&revision.family, owner), &roles(revision));
+    let overlays = match arriving(documents, &revision.family) {
+        Some(composed) => uses(composed).to_vec(),
+        None => required(documents, (&revision.family, owner), &roles(revision)),
+    };
     with_overlays(documents, revision, overlays, None)
+}
+
+/// The revision that an overlay's rollout is delivering to this family. The family's own rollout can only start after it.
+fn arriving<'d>(documents: &'d Documents, family: &str) -> Option<&'d store::Revision> {
+    let mut open = documents.rollouts.matching(family, |it| it.is_open());
+    let child = open.find(|it| !it.value.parent.is_empty() && it.value.roll_back.is_none())?;
+    Some(&documents.revision(family, child.value.to)?.value)
 }
 
 /// A stable revision with another version of one overlay, or without it. The result may not be stored yet.

@@ -136,7 +136,7 @@ pub enum Waiting {
     )]
     SharedRegression { agents: u64, peers: u64, total: u64 },
     #[error(
-        "{} not delivering all data since the update. The rollout waits until that ends or an operator decides",
+        "{} not delivering all data since the update. The rollout waits to see whether that ends, and whether the config is the cause",
         count_verb(agents, "is", "are")
     )]
     Undelivered { agents: u64 },

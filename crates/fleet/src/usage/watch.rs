@@ -180,16 +180,18 @@ impl Watch {
         started_ms: Option<u64>,
         now_ms: u64,
     ) -> Option<Stretch> {
+        let is_masked = |verdict: AgentVerdict| verdict.protection == Protection::Protected;
         let was_decided = std::mem::replace(&mut self.is_decided, true);
         if !was_decided || self.verdict == verdict {
+            // A newly reported config shows what it has returned with, so a later one says nothing about its silence.
+            if was_decided && started_ms.is_some() && verdict.is_some_and(is_masked) {
+                self.heard_ms = self.heard_ms.max(now_ms);
+            }
             self.verdict = verdict;
             return None;
         }
 
-        let is_protected = |verdict: Option<AgentVerdict>| {
-            verdict.is_none_or(|it| it.protection == Protection::Protected)
-        };
-        let is_worse = is_protected(self.verdict) && !is_protected(verdict);
+        let is_worse = self.verdict.is_none_or(is_masked) && !verdict.is_none_or(is_masked);
         let ended = match started_ms {
             None if is_worse && self.gone_ms == u64::MAX => None,
             Some(started_ms) if is_worse => {

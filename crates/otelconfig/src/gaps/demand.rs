@@ -248,9 +248,10 @@ fn by_versions(config: &Value, versions: &[OverlayVersion], components: &[Value]
             let mut ids = Config::of(defined).defined(Kind::Processor);
             let is_absent = matches!(verdict, Verdict::Broken(_))
                 && ids.all(|id| config.at(&["processors", id]).is_none());
-            (is_absent.then_some(at), verdict)
+            // The version with the fewest breaches is the one that it runs.
+            (is_absent.then_some(at), verdict.breaches().len(), verdict)
         });
-    judged.min().map_or(Verdict::Met, |(_, verdict)| verdict)
+    judged.min().map_or(Verdict::Met, |(.., verdict)| verdict)
 }
 
 /// Whether the counter of a masking overlay is complete is a question of its own, since the data is masked either way.

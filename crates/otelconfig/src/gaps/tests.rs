@@ -182,6 +182,26 @@ fn an_overlay_needs_the_settings_of_one_of_its_versions() {
 }
 
 #[test]
+fn a_gap_is_described_by_the_version_that_a_config_comes_closest_to() {
+    let mut larger = version(1, "redaction", "mail");
+    larger
+        .overlay
+        .insert
+        .insert(0, version(1, "attributes", "mail").overlay.insert.remove(0));
+    let changing = Demand::Overlay(vec![larger, version(2, "redaction", "mail")]);
+
+    let unused = config(
+        "processors: {redaction: {blocked_values: [mail]}},",
+        "[]",
+        "otlp",
+    );
+    assert_eq!(
+        judge(&changing, &unused),
+        broken("pipeline logs lacks processor redaction")
+    );
+}
+
+#[test]
 fn an_added_setting_breaks_an_overlay_and_a_default_does_not() {
     let demand = Demand::Overlay(vec![version(1, "redaction", "mail")]);
     let with = |settings: &str| {

@@ -123,6 +123,25 @@ fn a_return_without_masking_makes_the_silence_unknown() {
 }
 
 #[test]
+fn a_return_with_another_masked_config_keeps_the_silence_protected() {
+    let mut agent = returned();
+    agent.set(MASKED, 1_001, 1_002);
+    agent.set(UNMASKED, 1_014, 1_015);
+    agent.advance(1_016);
+    assert!(
+        agent.1.iter().all(|it| !it.contains("Unknown")),
+        "{:?}",
+        agent.1
+    );
+    assert!(
+        agent
+            .1
+            .iter()
+            .any(|it| it.ends_with("-1016 no overlay Exposed"))
+    );
+}
+
+#[test]
 fn the_start_of_the_previous_collector_does_not_backdate_an_exposure() {
     let mut agent = returned();
     agent.set(UNMASKED, 100, 1_002);
