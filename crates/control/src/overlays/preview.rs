@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fleet::membership::reach_limit;
-use fleet::rollout::{PlanSpec, Rollout, expected_duration_ms};
+use fleet::rollout::{PlanSpec, Rollout, expected_canary_ms, expected_duration_ms};
 use otelconfig::exception::{self, Exception};
 use otelconfig::overlay::{Overlay, stages};
 use otelconfig::sensitive::branch;
@@ -65,7 +65,7 @@ pub(crate) fn compute(
     check_plan(cx, documents, &plan, request.back, &mut families);
     let first = Vec::from_iter(families.iter().flat_map(Candidate::before_canary));
     sort_into_stages(&mut families, plan.urgent);
-    let duration = |it: &Candidate| it.duration_ms(documents, &reach, &plan, request);
+    let duration = |it: &Candidate| it.duration(documents, &reach, &plan, request);
     let durations = Vec::from_iter(families.iter().filter_map(duration));
     findings.extend(fit::only_exceptions(&unchanged));
     let (families, previews) = listed_and_shown(documents, &request.family, families, unchanged);
@@ -77,7 +77,7 @@ pub(crate) fn compute(
     }
     compare_with_stable(documents, &overlay.name, &mut shown);
     shown.before_canary = canary::before_canary(&first);
-    shown.expected_duration_ms = staged_ms(&durations, plan.urgent);
+    shown.expected_duration_ms = stages::expected_duration_ms(&durations, plan.urgent);
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&families), is_urgent(&parent)),
         families: previews,
@@ -212,22 +212,6 @@ fn sort_into_stages(families: &mut [Candidate], is_urgent: bool) {
         let interval_ms = interval_ms.unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
         (!it.stored.changes, interval_ms, it.stored.agents)
     });
-}
-
-/// Each stage takes as long as its slowest family. `durations_ms` has the families that change, in stage order.
-fn staged_ms(durations_ms: &[u64], urgent: bool) -> u64 {
-    let family = stages::Family {
-        status: stages::Status::Pending,
-        changes: true,
-        has_passed_canary: false,
-    };
-    let sizes = stages::sizes(&vec![family; durations_ms.len()], urgent);
-    let mut left = durations_ms.iter().copied();
-    let slowest = |size: u32| left.by_ref().take(size as usize).max();
-    sizes
-        .into_iter()
-        .filter_map(slowest)
-        .fold(0, u64::saturating_add)
 }
 
 /// A new preview's identity and agent totals.
@@ -427,22 +411,24 @@ impl Candidate {
     }
 
     /// `None` if the family is blocked, or does not change.
-    fn duration_ms(
+    fn duration(
         &self,
         documents: &Documents,
         reach: &survey::Reach,
         plan: &PlanSpec,
         request: &api::PreviewRequest,
-    ) -> Option<u64> {
+    ) -> Option<stages::FamilyDuration> {
         let revision = self.revision.as_ref().filter(|_| self.will_run())?;
         let changed = &reach.families.get(&revision.family)?.changed_by_role;
         let counted = || from_counts(revision, plan, changed, request.back);
         let mut rollout = self.rollout.clone().unwrap_or_else(counted);
         rollout.plan = with_implied_checks(documents, revision, rollout.plan, request);
-        Some(expected_duration_ms(
-            &rollout,
-            metrics_interval_ms(revision),
-        ))
+
+        let interval_ms = metrics_interval_ms(revision);
+        Some(stages::FamilyDuration {
+            canary_ms: expected_canary_ms(&rollout, interval_ms),
+            total_ms: expected_duration_ms(&rollout, interval_ms),
+        })
     }
 
     fn will_run(&self) -> bool {
@@ -587,17 +573,4 @@ fn listed_and_shown(
     stored.extend(unchanged);
     inherit_rollback(documents, overlay, &mut stored);
     (stored, previews)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn each_stage_takes_as_long_as_its_slowest_family() {
-        let families = Vec::from_iter(1..=30);
-        assert_eq!(staged_ms(&families, false), 1 + 3 + 30);
-        assert_eq!(staged_ms(&families, true), 1 + 30);
-        assert_eq!(staged_ms(&[], false), 0);
-    }
 }

@@ -43,6 +43,13 @@ pub fn expected_duration_ms(rollout: &Rollout, interval_ms: Option<u64>) -> u64 
     completes_ms
 }
 
+/// Until the first wave of any role has passed.
+pub fn expected_canary_ms(rollout: &Rollout, interval_ms: Option<u64>) -> u64 {
+    let with_waves = rollout.roles.iter().filter(|it| !it.wave_ends.is_empty());
+    let gates_ms = with_waves.map(|role| gate_ms(&rollout.wave(role, 0), interval_ms));
+    gates_ms.min().unwrap_or(0)
+}
+
 /// The roles that a wave waits for, each with the number of its waves that must pass.
 fn awaited<'a>(
     rollout: &'a Rollout,

@@ -34,7 +34,7 @@ pub use checks::{
     Check, CheckResult, CheckSpec, Finding, HealthCounts, RESTART_LOOP, UNREADABLE, loops_until,
 };
 pub use complete::Outstanding;
-pub use duration::expected_duration_ms;
+pub use duration::{expected_canary_ms, expected_duration_ms};
 pub use gate::{Gate, Verdict, WaveView};
 pub use interleave::OutOfOrder;
 pub use pinned::HeldByPins;

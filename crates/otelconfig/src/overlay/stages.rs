@@ -95,3 +95,54 @@ pub fn next(families: &[Family], urgent: bool) -> Next {
     let stage = passed as u32 + 1;
     Next { stage, start }
 }
+
+/// How long one family's rollout is expected to take.
+#[derive(Clone, Copy, Debug)]
+pub struct FamilyDuration {
+    /// Until its first wave has passed.
+    pub canary_ms: u64,
+    pub total_ms: u64,
+}
+
+/// Each stage takes as long as its slowest family. `durations` has the families that change, in stage order.
+pub fn expected_duration_ms(durations: &[FamilyDuration], urgent: bool) -> u64 {
+    let pending = Family {
+        status: Status::Pending,
+        changes: true,
+        has_passed_canary: false,
+    };
+
+    let mut left = durations.iter();
+    let mut opens_ms: u64 = 0;
+    let mut ends_ms = 0;
+    for size in sizes(&vec![pending; durations.len()], urgent) {
+        let mut next_opens_ms = opens_ms;
+        for family in left.by_ref().take(size as usize) {
+            let awaited_ms = if urgent {
+                family.canary_ms
+            } else {
+                family.total_ms
+            };
+            next_opens_ms = next_opens_ms.max(opens_ms.saturating_add(awaited_ms));
+            ends_ms = opens_ms.saturating_add(family.total_ms).max(ends_ms);
+        }
+        opens_ms = next_opens_ms;
+    }
+    ends_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_stage_takes_as_long_as_its_slowest_family_and_urgent_stages_overlap() {
+        let families = Vec::from_iter((1..=30).map(|it| FamilyDuration {
+            canary_ms: it,
+            total_ms: 10 * it,
+        }));
+        assert_eq!(expected_duration_ms(&families, false), 10 + 30 + 300);
+        assert_eq!(expected_duration_ms(&families, true), 1 + 300);
+        assert_eq!(expected_duration_ms(&[], false), 0);
+    }
+}
