@@ -5,7 +5,7 @@ pub mod hosts;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::coverage::{Agent, Host, Status, fill_count, match_hosts, normalise};
 use fleet::drift::Drift;
@@ -85,7 +85,7 @@ pub fn report(node: &Node, expectation: &str, environment: &str) -> Result<Repor
     };
     let query = Matching {
         selectors: declared.iter().map(selector).collect(),
-        norms: control::drift::norms(node),
+        norms: control::survey::drift::norms(node),
     };
     let (mut found, mut connected) = (Vec::new(), 0);
     for (agents, count) in node.gather(&query) {

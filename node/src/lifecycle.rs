@@ -11,8 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use control::Context;
-use control::controller::external_checks;
+use control::{Context, external_checks};
 use futures::future::BoxFuture;
 use membership::{RegistryError, handover, registry};
 use partition::client::Partitions;

@@ -14,7 +14,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use control::controller::tally::{Counts, STEPS};
+use control::context::tally::{Counts, STEPS};
 use governance::Governance;
 use latencies::Latencies;
 use partition::client::Query;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::anyhow;
-use control::controller::external_checks::{Credentials, HeadersFile};
+use control::external_checks::{Credentials, HeadersFile};
 use gateway::Forward;
 use gateway::metrics::Exports;
 use node::usage::Backend;

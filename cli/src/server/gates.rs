@@ -4,7 +4,7 @@ use std::ffi::OsStr;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use control::controller::external_checks::{self, Credentials, HeadersFile};
+use control::external_checks::{self, Credentials, HeadersFile};
 
 #[derive(clap::Args, Clone, Debug)]
 pub struct Gates {

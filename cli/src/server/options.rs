@@ -118,7 +118,7 @@ pub struct Fleet {
 
     /// Comma-separated allowlist of hosts (HOST or HOST:PORT) from which agents may download collector packages
     #[arg(long, value_delimiter = ',', value_name = "HOST")]
-    pub package_hosts: Vec<control::controller::external_checks::Host>,
+    pub package_hosts: Vec<control::external_checks::Host>,
 }
 
 /// The timers that nodes and gateways share.

@@ -7,14 +7,14 @@ const source = (...files: string[]) =>
   files.map((file) => readFileSync(new URL(`../../../crates/${file}.rs`, import.meta.url), 'utf8')).join('\n')
 
 test.each(NOTES)('the server has a note that starts with %s', (start) => {
-  expect(source('control/src/leak_tests', 'control/src/overlays/fit')).toContain(`"${start}`)
+  expect(source('control/src/revisions/leak_tests', 'control/src/preview/overlay/fit')).toContain(`"${start}`)
 })
 
 const errors = source(
   'api/src/recipes',
   'api/src/recipes/base',
   'api/src/recipes/targets',
-  'control/src/ops/error',
+  'control/src/documents/refusals',
   'fleet/src/membership',
   ...['edit', 'insert', 'question', 'route'].map((name) => `formats/src/recipe/${name}`),
 )

@@ -3,7 +3,7 @@
 //! The reader's [`Allowance`] bounds what the manifests expand to. This adds what only a server holds: all problems, and the
 //! changed configs.
 
-use control::checks;
+use control::revisions::checks;
 use manifest::{self, Allowance, FamilySpec, Manifest};
 use partition::control::overlays::authored_hash;
 use partition::control::{Documents, digest};
@@ -19,7 +19,7 @@ const PROBLEM_BYTES_MAX: usize = 2 << 20;
 const CHANGED_BYTES_MAX: usize = raft::ENTRY_BYTES_MAX * 3 / 2;
 
 // `control` cannot depend on `raft`, so it has its own copy of the limit.
-const _: () = assert!(control::ops::ENTRY_BYTES_MAX == raft::ENTRY_BYTES_MAX);
+const _: () = assert!(control::documents::refusals::ENTRY_BYTES_MAX == raft::ENTRY_BYTES_MAX);
 
 impl Api {
     /// Checks an encoded request. Those of other methods, and those that do not decode, pass.

@@ -1,6 +1,7 @@
 //! Compliance of the connected agents with the policies and stable overlays.
 
-use control::survey::{self, Report, UnknownRule, Violator, gap_cause};
+use control::compliance::{self, Report, UnknownRule, Violator};
+use control::survey::gap_cause;
 use proto::api;
 use proto::uid::Uid;
 use tonic::Status;
@@ -20,7 +21,7 @@ impl Api {
             after.ok_or_else(|| cursor::invalid(&request.page_token))
         });
         let size = cursor::page_size(request.page_size);
-        let asked = survey::Request {
+        let asked = compliance::Request {
             selector: selector(&request.selector)?,
             rule: request.rule.clone(),
             // One more shows whether there is another page.
@@ -28,7 +29,9 @@ impl Api {
             after: after.transpose()?,
             skip_pending: false,
         };
-        let (report, unreadable) = self.node.partial(|| survey::compliance(&self.node, asked));
+        let (report, unreadable) = self
+            .node
+            .partial(|| compliance::compliance(&self.node, asked));
         let report = report.map_err(|known| unknown_rule(&request.rule, &known))?;
         Ok(api::Compliance {
             unreadable,

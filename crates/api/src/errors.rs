@@ -65,5 +65,5 @@ pub(crate) fn not_found(kind: &str, name: &str, list: &str) -> Status {
 }
 
 pub(crate) fn no_agent(uid: Uid) -> Status {
-    Status::not_found(control::ops::NotFound::Agent(uid).to_string())
+    Status::not_found(control::documents::refusals::NotFound::Agent(uid).to_string())
 }

@@ -46,7 +46,7 @@ mod watch;
 
 use std::sync::Arc;
 
-pub use control::preview_quota::PreviewQuota;
+pub use control::preview::quota::PreviewQuota;
 use fleet::governance::actor;
 pub use fleet::governance::actor::Role;
 pub use node::Actor;

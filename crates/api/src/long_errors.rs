@@ -1,5 +1,6 @@
 //! Keeps error messages within the metadata limits of gRPC clients and proxies, which otherwise reset the stream.
 
+use control::documents::refusals;
 use control::ops;
 use http::{HeaderMap, HeaderValue};
 use proto::api::{ExplainApplyResponse, Finding};
@@ -46,7 +47,7 @@ pub(super) fn in_full(message: &str) -> ExplainApplyResponse {
 
 /// The errors of validation as data.
 pub(super) fn findings(error: &ops::Error) -> Vec<Finding> {
-    let ops::Error::Invalid(ops::Invalid::Manifests(errors)) = error else {
+    let ops::Error::Invalid(refusals::Invalid::Manifests(errors)) = error else {
         return vec![];
     };
     let mut bytes = 0;

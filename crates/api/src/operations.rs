@@ -1,7 +1,8 @@
 //! Connects the handlers to [`control::ops`]: who is calling, and the gRPC status of each error.
 
 use control::controller::VerbError;
-use control::ops::{self, Caller, Conflict, Denied, Error, Refused};
+use control::documents::refusals::{self, Conflict, Denied, Refused};
+use control::ops::{self, Caller, Error};
 use control::preview;
 use fleet::governance::actor::{Act, Role};
 use manifest::Manifest;
@@ -75,7 +76,7 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
     let code = match &error {
         Error::Store(cause) | Error::Verb(VerbError::Store(cause)) => return write_error(cause),
         Error::NotFound(_) | Error::Verb(VerbError::Unknown(_)) => Code::NotFound,
-        Error::Invalid(ops::Invalid::Manifests(errors)) => {
+        Error::Invalid(refusals::Invalid::Manifests(errors)) => {
             return details::bad_manifests(chain(&error), errors);
         }
         Error::Invalid(_) => Code::InvalidArgument,

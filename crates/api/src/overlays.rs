@@ -1,7 +1,8 @@
 //! Handlers for overlays, fleet-wide policies and compliance.
 
-use control::ops::{self, Kind, deletion, lookup};
-use control::overlays::preview::redacted_manifest;
+use control::documents::lookup;
+use control::ops::{self, Kind, deletion};
+use control::revisions::overlay_manifest::redacted_manifest;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::Teams;
 use formats::render;

@@ -6,7 +6,7 @@ mod pieces;
 mod result;
 mod targets;
 
-use control::overlays::revisions::compose_spec;
+use control::revisions::compose::compose_spec;
 use fleet::governance::actor::Act;
 use formats::recipe::{self, Piece, Placement, Recipe, RemovalError};
 use otelconfig::family::split_owner;

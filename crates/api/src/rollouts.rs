@@ -8,9 +8,12 @@ mod waves;
 
 use std::time::Duration;
 
-use control::controller::{Verb, account, evidence, window};
-use control::folding::error_groups;
-use control::ops::{self, NotFound, approval, lookup, schedule_lines};
+use control::controller::Verb;
+use control::documents::lookup;
+use control::documents::refusals::NotFound;
+use control::ops::{self, approval, schedule_lines};
+use control::rollout::folding::error_groups;
+use control::rollout::{account, evidence, window};
 use control::{regions, typed};
 use fleet::bucket::{ALL, Counts};
 use fleet::governance::actor::Act;
@@ -160,8 +163,8 @@ impl Api {
         };
         let documents = self.node.control.read();
         approvals::add(&documents, stored, &mut shown);
-        shown.restart_risks = control::restart_risks::of(&documents, stored);
-        shown.recorded_failures = control::failures::of(&documents, stored);
+        shown.restart_risks = control::survey::restart_risks::of(&documents, stored);
+        shown.recorded_failures = control::rollout::failures::of(&documents, stored);
         shown
     }
 
@@ -208,7 +211,7 @@ impl Api {
             roles,
             total: Some(total),
             errors: errors(stored, &members),
-            packages: control::packages::progress(&self.node, stored),
+            packages: control::revisions::packages::progress(&self.node, stored),
             failed,
             ..api::Rollout::default()
         }
@@ -303,7 +306,7 @@ impl Api {
                 Some(view) if view.ended_ms != 0 => continue,
                 Some(view) => view,
                 None => self.with_unreadable(&stored, || api::Rollout {
-                    remaining: control::remaining::of(&self.node, &stored),
+                    remaining: control::rollout::remaining::of(&self.node, &stored),
                     ..self.describe_rollout(&stored)
                 }),
             };
@@ -430,7 +433,7 @@ impl RolloutService for Api {
         let stored = self.stored_rollout(&request.into_inner().id)?;
         let describe = || api::Rollout {
             left_behind: self.left_behind(&stored),
-            remaining: control::remaining::of(&self.node, &stored),
+            remaining: control::rollout::remaining::of(&self.node, &stored),
             convergence: window::curve(&self.node, &stored),
             ..self.describe_rollout(&stored)
         };

@@ -1,6 +1,6 @@
 //! Literal secrets in family configs: a warning for their author, and redaction for viewers.
 
-use control::checks;
+use control::revisions::checks;
 use fleet::governance::actor::Act;
 use fleet::rollout::Check;
 use manifest::{FamilySpec, Manifest};

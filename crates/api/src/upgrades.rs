@@ -1,7 +1,7 @@
 //! Handlers for the checks before a collector upgrade. Neither stores anything.
 
-use control::ops::NotFound;
-use control::upgrades::Inventory;
+use control::documents::refusals::NotFound;
+use control::survey::upgrades::Inventory;
 use fleet::governance::actor::Act;
 use node::otelcol::{Binary, Versions};
 use primitives::selector::Version;

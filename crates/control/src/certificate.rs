@@ -7,6 +7,7 @@ mod audit;
 mod caveats;
 mod counts;
 mod elsewhere;
+mod lines;
 mod overlay;
 mod period;
 mod record;

@@ -3,6 +3,7 @@
 mod counts;
 mod examiner;
 pub mod incidents;
+pub(crate) mod lost_agents;
 mod matches;
 mod period;
 mod query;
@@ -38,9 +39,8 @@ pub use recorder::{SharedRules, record};
 pub use report::{Agent, Report};
 pub use request::{InvalidPeriod, Request};
 
-use crate::Context;
-use crate::survey::accepted_versions;
-use crate::survey::scope::{Check, Scope};
+use crate::context::Context;
+use crate::survey::scope::{Check, Scope, accepted_versions};
 use query::Count;
 use versions::counter;
 

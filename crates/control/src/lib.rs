@@ -31,128 +31,23 @@
 //! - Revisions are ordered by `Documents::original_number`, because composing an old revision again gives it a new
 //!   number.
 
-pub mod approvals;
-pub mod authority;
-mod baseline;
 pub mod certificate;
-pub mod checks;
+pub mod compliance;
+pub mod context;
 pub mod controller;
-pub mod drift;
-pub mod failures;
-pub mod folding;
-pub mod history;
-pub mod leak_tests;
+pub mod documents;
+pub mod external_checks;
 pub mod leaks;
 pub mod ops;
-pub mod overlays;
-pub mod packages;
 pub mod preview;
-pub mod preview_quota;
 pub mod regions;
-pub mod remaining;
-pub mod restart_risks;
+pub mod revisions;
+pub mod rollout;
 pub mod survey;
 mod time;
 pub mod typed;
-pub mod upgrades;
-mod withheld;
 
-use std::sync::Arc;
-
-use partition::client::Partitions;
-use partition::ledger::Log;
-
-use controller::{StatusCache, evidence::Evidence, external_checks, tally::Tally};
-
-/// What the controller and the operator API share on one node. Cheap to clone; it dereferences to [`Partitions`].
-#[derive(Clone)]
-pub struct Context {
-    partitions: Partitions,
-    /// The control group.
-    pub control_ledger: Arc<dyn Log>,
-    /// What each open rollout waits for, as the controller saw it last.
-    pub waiting: StatusCache,
-    /// The controller's counters.
-    pub tally: Arc<Tally>,
-    /// Runs the external checks of gates.
-    pub check_runner: external_checks::CheckRunner,
-    /// What the collectors' own metrics show about open waves.
-    pub evidence: Evidence,
-    turns: Arc<controller::turns::Turns>,
-    /// `None` if the server has no collector binary.
-    tester: Option<Arc<dyn leak_tests::LeakTester>>,
-    package_hosts: Arc<[external_checks::Host]>,
-    /// What certificates call this installation. Empty if it has no name.
-    installation: Arc<str>,
-}
-
-impl Context {
-    pub fn new(
-        partitions: Partitions,
-        control_ledger: Arc<dyn Log>,
-        external_checks: external_checks::Config,
-    ) -> Self {
-        Context {
-            partitions,
-            control_ledger,
-            turns: Arc::default(),
-            waiting: StatusCache::default(),
-            tally: Arc::default(),
-            check_runner: external_checks::CheckRunner::new(external_checks),
-            evidence: Evidence::default(),
-            tester: None,
-            package_hosts: Arc::default(),
-            installation: Arc::default(),
-        }
-    }
-
-    pub fn with_tester(self, tester: Option<Arc<dyn leak_tests::LeakTester>>) -> Self {
-        Context { tester, ..self }
-    }
-
-    /// Allows packages whose URLs name these hosts.
-    pub fn with_package_hosts(mut self, hosts: Vec<external_checks::Host>) -> Self {
-        self.package_hosts = hosts.into();
-        self
-    }
-
-    pub fn with_installation(mut self, name: &str) -> Self {
-        self.installation = name.into();
-        self
-    }
-
-    /// For reading as if these documents were stored. Propose nothing that was decided on it.
-    fn assuming(&self, documents: partition::control::Documents) -> Self {
-        Context {
-            partitions: self.partitions.assuming(documents),
-            ..self.clone()
-        }
-    }
-
-    /// Whether this node leads the control group. Only the leader answers operators and moves rollouts.
-    pub fn leads(&self) -> bool {
-        self.control_ledger.leadership().leads
-    }
-
-    #[cfg(test)]
-    async fn in_memory() -> Self {
-        let partitions = partition::testing::partitions().await;
-        let log = partition::testing::MemoryLog::new(partitions.control.mirror());
-        Context::new(
-            partitions,
-            Arc::new(log),
-            external_checks::Config::default(),
-        )
-    }
-}
-
-impl std::ops::Deref for Context {
-    type Target = Partitions;
-
-    fn deref(&self) -> &Partitions {
-        &self.partitions
-    }
-}
+pub use context::Context;
 
 /// The control leader's background work. Boxed, so that it is compiled in this crate and not in the one that polls it.
 pub fn tasks(

@@ -3,6 +3,7 @@
 //! A rollout is started against a preview, and is refused if the fleet has changed too much since.
 
 mod addons;
+pub(crate) mod approvals;
 mod assignment;
 pub(crate) mod backlog;
 mod baseline;
@@ -15,6 +16,8 @@ mod keys;
 mod local_files;
 mod lost;
 mod matrix;
+pub mod overlay;
+pub mod quota;
 mod returns;
 mod settings;
 mod summary;
@@ -36,7 +39,10 @@ use primitives::digest::Digest;
 use prost::Message;
 use proto::{api, store};
 
-use crate::{Context, overlays, regions};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::regions;
+use crate::revisions::compose;
 
 pub(crate) use assignment::from_counts;
 pub use assignment::{Assignment, Unassignable, assign, mark_ahead};
@@ -98,7 +104,7 @@ pub struct Preview {
     /// What would be delivered: the requested revision, with the overlays that its family has now.
     pub revision: Arc<store::Revision>,
     /// Set in the preview of an overlay.
-    pub overlay: Option<overlays::preview::Planned>,
+    pub overlay: Option<overlay::Planned>,
 }
 
 /// The revision to preview and the agents that it affects.
@@ -154,8 +160,8 @@ fn compute(
     plan: PlanSpec,
     purpose: Purpose,
 ) -> Result<Preview, Error> {
-    if overlays::is_overlay(&request.family) {
-        return overlays::preview::compute(cx, request, plan, purpose);
+    if lookup::is_overlay(&request.family) {
+        return overlay::compute(cx, request, plan, purpose);
     }
     let inputs = Inputs::load(cx, request)?;
     let (revision, candidates) = (&inputs.revision, &inputs.candidates);
@@ -163,7 +169,7 @@ fn compute(
     inputs.check_revision(&plan, &mut shown);
     let mut against = inputs.check_policies(&mut shown);
     let keys = Vec::from_iter(inputs.unused_rows());
-    against.extend(crate::checks::errors(&request.family, &keys));
+    against.extend(crate::revisions::checks::errors(&request.family, &keys));
     shown.findings.extend(keys);
     shown.findings.extend(inputs.baseline_warnings());
 
@@ -217,8 +223,8 @@ pub(crate) fn with_implied_checks(
         Some(_) => plan.with_flow(request.back),
         None => plan,
     };
-    let parent = Some(request.family.as_str()).filter(|it| overlays::is_overlay(it));
-    match crate::controller::evidence::checks_leaks(documents, revision, parent.unwrap_or("")) {
+    let parent = Some(request.family.as_str()).filter(|it| lookup::is_overlay(it));
+    match crate::rollout::evidence::checks_leaks(documents, revision, parent.unwrap_or("")) {
         true => plan.with_leaks(request.back),
         false => plan,
     }
@@ -240,7 +246,7 @@ impl<'a> Inputs<'a> {
         // A revision that must be composed again gets its own number only when its rollout starts.
         let revision = Arc::new(store::Revision {
             number: requested.number,
-            ..crate::baseline::target(&documents, requested, request.baseline)?
+            ..crate::revisions::baseline::target(&documents, requested, request.baseline)?
         });
         let precedence = documents.precedence(&revision);
         let (mut candidates, unknown_builds) = cx
@@ -279,7 +285,7 @@ impl<'a> Inputs<'a> {
         shown.restart_risks = comparer.restart_risks(&destinations)?.into_api();
         for (role, cleared) in &comparer.cleared {
             if let Some(message) = otelconfig::host::describe_cleared(cleared) {
-                shown.findings.push(crate::checks::warning(
+                shown.findings.push(crate::revisions::checks::warning(
                     api::FindingKind::Agents,
                     role,
                     message,
@@ -309,7 +315,7 @@ impl<'a> Inputs<'a> {
             None if self.only_returns() => return None,
             None => by_target()?,
         };
-        shown.findings.push(crate::checks::warning(
+        shown.findings.push(crate::revisions::checks::warning(
             api::FindingKind::Overlay,
             "",
             how.clone(),
@@ -326,7 +332,7 @@ impl<'a> Inputs<'a> {
             family: self.request.family.clone(),
             revision: self.revision.number,
             revision_hash: control::digest(&self.revision.hash).to_string(),
-            overlays: overlays::revisions::refs(&self.revision),
+            overlays: compose::refs(&self.revision),
             request: Some(api::PreviewRequest {
                 revision: self.revision.number,
                 ..self.request.clone()

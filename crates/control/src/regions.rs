@@ -13,7 +13,7 @@ use primitives::selector::Selector;
 use proto::store;
 use state::layout::{DEFAULT_REGION, REGION_LABEL, Region, partition_name};
 
-use crate::Context;
+use crate::context::Context;
 
 /// Whether an admin has let the rollout proceed without this region.
 pub fn is_skipped(stored: &store::Rollout, region: &str) -> bool {

@@ -3,16 +3,18 @@
 //! The control leader describes the rules and the families' configs in a [`scope::Scope`]. Each partition then reads every
 //! distinct effective config once, and judges its agents in one pass.
 
-mod compliance;
+pub mod drift;
 mod groups;
 mod reach;
+pub mod restart_risks;
 pub(crate) mod scope;
 pub(crate) mod starts;
+pub(crate) mod successors;
+pub mod upgrades;
 pub(crate) mod verdicts;
 pub mod vocabulary;
+pub(crate) mod withheld;
 
-pub use compliance::{Report, Request, UnknownRule, Violator, compliance};
-pub(crate) use compliance::{accepted_versions, gaps_in};
 pub use groups::{Group, GroupKey, Groups, gap_cause};
 pub use reach::{FamilyReach, Reach, preview};
 

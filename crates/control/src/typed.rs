@@ -30,7 +30,7 @@ pub fn agent_state(name: &str) -> api::AgentState {
     by_name("AGENT_STATE", name, api::AgentState::from_str_name)
 }
 
-/// For one of [`crate::drift::KINDS`].
+/// For one of [`crate::survey::drift::KINDS`].
 pub fn drift_kind(name: &str) -> api::DriftKind {
     by_name("DRIFT_KIND", name, api::DriftKind::from_str_name)
 }
@@ -266,7 +266,7 @@ mod tests {
                 "{state:?}"
             );
         }
-        for kind in crate::drift::KINDS {
+        for kind in crate::survey::drift::KINDS {
             assert_ne!(drift_kind(kind), api::DriftKind::Unspecified, "{kind}");
         }
         for role in Role::ALL {

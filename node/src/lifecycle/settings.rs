@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use control::controller::external_checks::{self, Credentials};
+use control::external_checks::{self, Credentials};
 use membership::settings::{KEEP_STORAGE_FORMAT, SET, Settings, UNSET};
 
 use super::Config;

@@ -4,8 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use control::approvals::still_missing;
-use control::survey::{self, Group, GroupKey};
+use control::compliance;
+use control::revisions::pending_approvals::still_missing;
+use control::survey::{Group, GroupKey};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::Check;
 use otelconfig::gaps::Cause;
@@ -373,11 +374,11 @@ fn violations(node: &Node) -> Vec<Condition> {
         let documents = node.control.read();
         !(documents.policies.is_empty() && documents.overlays.is_empty())
     };
-    let request = survey::Request {
+    let request = compliance::Request {
         skip_pending: true,
-        ..survey::Request::default()
+        ..compliance::Request::default()
     };
-    let report = has_rules.then(|| survey::compliance(node, request).ok());
+    let report = has_rules.then(|| compliance::compliance(node, request).ok());
     let groups = report.flatten().unwrap_or_default().groups.sorted();
     // Leaks have a watcher of their own, which does not wait.
     let certain = groups

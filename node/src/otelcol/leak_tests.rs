@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use control::leak_tests::{Collectors, LeakTester};
+use control::context::tester::{Collectors, LeakTester};
 use futures::future::BoxFuture;
 use leaktest::Rig;
 use otelconfig::family::ConfigMap;

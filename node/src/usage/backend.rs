@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use control::controller::external_checks::{Credentials, Http};
+use control::external_checks::{Credentials, Http};
 use http::{Request, Uri, header};
 use http_body_util::Full;
 

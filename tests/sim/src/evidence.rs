@@ -7,6 +7,7 @@ mod pod;
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use control::documents::lookup;
 use control::ops;
 use openraft::async_runtime::AsyncRuntime;
 use partition::control::config_map;
@@ -135,7 +136,7 @@ async fn set_up(cluster: &Arc<Cluster>) -> ops::Result<World> {
     let family = families::manifests("base", 1, fleet::desired_state::OwnerChange::Ask, 0);
     operator::apply(cx, family, None, "family").await?;
     let documents = cx.control.read();
-    let revision = ops::lookup::revision(&documents, "base", 1)?;
+    let revision = lookup::revision(&documents, "base", 1)?;
     let merged = partition::merged_config(&config_map(&revision.roles[0].config));
     Ok(World {
         cluster: cluster.clone(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use control::Context;
 use control::controller::{Verb, VerbError};
+use control::documents::{lookup, refusals};
 use control::ops::{self, Caller, Error};
 use fleet::desired_state::OwnerChange;
 use fleet::governance::actor::Role;
@@ -228,7 +229,7 @@ async fn perform(server: &Server, order: Order, key: String) -> ops::Result<()> 
         }
         Order::Bootstrap(family) => {
             apply_revision(server, family, &key).await?;
-            let mut first = ops::lookup::revision(&cx.control.read(), family, 1)?.clone();
+            let mut first = lookup::revision(&cx.control.read(), family, 1)?.clone();
             first.set_state(RevisionState::Active);
             let write = put_any(table::REVISION, revision_key(family, 1), &first);
             edit(cx, family, key, vec![write], |it| {
@@ -294,7 +295,7 @@ async fn apply_revision(server: &Server, family: &str, key: &str) -> ops::Result
     if cx.control_ledger.has_done(&once("apply", "", key))? {
         return Ok(());
     }
-    let stored = ops::lookup::family(&cx.control.read(), family)
+    let stored = lookup::family(&cx.control.read(), family)
         .cloned()
         .unwrap_or_default();
     let (policy, approvals) = (
@@ -357,7 +358,7 @@ async fn edit(
     change: impl FnOnce(&mut store::Family),
 ) -> ops::Result<()> {
     let doc = cx.control.read().families.get(name).cloned();
-    let doc = doc.ok_or_else(|| ops::NotFound::Family(name.to_owned()))?;
+    let doc = doc.ok_or_else(|| refusals::NotFound::Family(name.to_owned()))?;
     let mut family = store::Family::clone(&doc.value);
     change(&mut family);
     writes.push(put(table::FAMILY, name, doc.version, &family));

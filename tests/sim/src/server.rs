@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use control::Context;
-use control::controller::{self, Controller};
+use control::controller::Controller;
 use fleet::bucket::Counts;
 use fleet::offer::{State, open_for_ms};
 use partition::client::Partitions;
@@ -156,7 +156,7 @@ impl Server {
         let rollouts = self.context.control.read().rollouts.clone();
         let rollouts = rollouts.values().map(|doc| &doc.value);
         for rollout in rollouts.filter(|rollout| rollout.state() == RolloutState::Running) {
-            let observe = || controller::observe(&self.context, rollout);
+            let observe = || control::rollout::members::observe(&self.context, rollout);
             let observed = self.process.round_trips.uncounted(observe);
             self.process.watch.note(Fact::Counted {
                 rollout: rollout.id.clone(),

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use control::controller::{observe, observe_paced};
+use control::rollout::members::{observe, observe_paced};
 use fleet::rollout::plan;
 use node::Node;
 use partition::ledger::{Mirror, entry, now_ms, put, table};

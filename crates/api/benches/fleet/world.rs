@@ -35,7 +35,7 @@ pub async fn start(dir: &std::path::Path) -> Arc<Node> {
         cluster: None,
         partition,
         group: raft::GroupConfig::default(),
-        external_checks: ::control::controller::external_checks::Config::default(),
+        external_checks: ::control::external_checks::Config::default(),
         otelcol: vec![],
         otelcol_candidates: vec![],
         package_hosts: vec![],

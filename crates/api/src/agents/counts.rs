@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use node::usage::errors::Logged;
 use partition::Partition;
 use partition::client::Query;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use control::drift::{Norms, Seen};
+use control::survey::drift::{Norms, Seen};
 use fleet::desired_state::{Desired, RevisionNumber};
 use fleet::drift::{Drift, Subject, drift};
 use fleet::offer::State;
@@ -36,7 +36,7 @@ impl Api {
         effective: &[api::ConfigFile],
     ) -> Vec<api::Drift> {
         let norms = match row.owner() {
-            Some((family, _)) => control::drift::norms_of(&self.node, family),
+            Some((family, _)) => control::survey::drift::norms_of(&self.node, family),
             None => Norms::default(),
         };
         let seen = Seen::of(row);
@@ -73,7 +73,7 @@ impl Api {
             .collect();
         added.dedup();
         if !added.is_empty() && !row.many_collectors() {
-            let detail = control::checks::summed(&added);
+            let detail = control::revisions::checks::summed(&added);
             conditions.push(AgentCondition::LocalConfig { detail });
         }
         if agent.attributes_dropped > 0 {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::drift::{KINDS, Norms};
+use control::survey::drift::{KINDS, Norms};
 use fleet::desired_state::Condition;
 use fleet::reasons::DeliveryFilter;
 use fleet::versions::is_unvalidated;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use partition::Partition;
 use partition::client::agents::GetRow;
 use partition::client::{Located, Query, Unreadable, track};
@@ -196,7 +196,7 @@ impl Api {
     ) -> Result<Vec<(Located, u64)>, Unreadable> {
         let replies = self.node.complete(|| {
             self.node
-                .gather_each(&Matching(filter, control::drift::norms(&self.node)))
+                .gather_each(&Matching(filter, control::survey::drift::norms(&self.node)))
         })?;
         let agents = replies.into_iter().enumerate().flat_map(|(at, reply)| {
             let agents = reply.into_iter().flatten();

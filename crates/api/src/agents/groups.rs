@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::hash::BuildHasher;
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use hashbrown::hash_table::{Entry, HashTable};
 use partition::client::Query;
 use partition::{Partition, is_failing};
@@ -236,7 +236,7 @@ impl Api {
             filter: self
                 .filter(&request.selector, &request.text, &request.state)?
                 .with_family(&request.family),
-            norms: control::drift::norms(&self.node),
+            norms: control::survey::drift::norms(&self.node),
             by: request.by.clone(),
             prefix: request.prefix.clone(),
             config: ConfigFilter::parse(request.config.as_ref())?,

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use control::typed;
 use fleet::bucket::Bucket;
 use otelconfig::redact::redact_text;
@@ -309,7 +309,7 @@ impl Api {
         });
         let scan = Scan {
             filter,
-            norms: control::drift::norms(&self.node),
+            norms: control::survey::drift::norms(&self.node),
             members: listed.map(|rollout| (rollout, in_bucket)),
             by: by.to_owned(),
             descending: by != sort,

@@ -91,7 +91,7 @@ fn conditions(
         .chain(flags.into_iter().flatten())
         .chain(claims.into_iter().map(AgentCondition::from))
         .chain(doubt_condition(row, snapshot))
-        .chain(control::packages::condition(row))
+        .chain(control::revisions::packages::condition(row))
         .chain(
             assignment
                 .and_then(|assignment| excluded_condition(row, snapshot, &assignment, desired)),
@@ -163,7 +163,7 @@ impl Query for Describe {
 impl Api {
     /// Adds a condition if the agent runs a collector version with which its revision was not validated.
     pub(super) fn with_version_warning(&self, mut shown: api::Agent) -> api::Agent {
-        let unvalidated = control::drift::unvalidated(&self.node.control.read(), &shown);
+        let unvalidated = control::survey::drift::unvalidated(&self.node.control.read(), &shown);
         shown.add_conditions(unvalidated);
         shown
     }

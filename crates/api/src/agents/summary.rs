@@ -90,7 +90,7 @@ impl Api {
     }
 
     fn add_up(&self, tallies: Vec<Tally>, troubled: &[(DeliveryFilter, u64)]) -> api::FleetSummary {
-        let norms = control::drift::norms(&self.node);
+        let norms = control::survey::drift::norms(&self.node);
         let mut summary = api::FleetSummary::default();
         let [mut states, mut drift, mut conditions]: [BTreeMap<&str, u64>; 3] = Default::default();
         let mut versions: BTreeMap<String, u64> = BTreeMap::new();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use partition::Partition;
 use partition::client::Query;
 use proto::store::Link;

@@ -4,9 +4,10 @@ mod sample;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::checks;
-use control::leak_tests::Distributions;
-use control::ops::validation::{Findings, not_checked};
+use control::ops::outcome::Findings;
+use control::ops::unchecked::not_checked;
+use control::revisions::checks;
+use control::revisions::leak_tests::Distributions;
 use manifest::FamilySpec;
 use node::otelcol::{Binary, Verdict, Versions};
 use otelconfig::collector::Collector;

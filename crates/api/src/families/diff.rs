@@ -3,8 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use control::ops::{NotFound, lookup};
-use control::{checks, typed};
+use control::documents::lookup;
+use control::documents::refusals::NotFound;
+use control::revisions::checks;
+use control::typed;
 use manifest::text_diff::{self, invisible_change, normalized};
 use manifest::{setting_changes, spec_of};
 use otelconfig::diff::{Change, EffectKind, Kind, masked_effects};

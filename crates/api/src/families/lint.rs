@@ -1,7 +1,8 @@
 //! Decides whether collectors validate an apply, and reports the configs that none did.
 
-use control::leak_tests::Distributions;
-use control::ops::validation::{Findings, not_checked};
+use control::ops::outcome::Findings;
+use control::ops::unchecked::not_checked;
+use control::revisions::leak_tests::Distributions;
 use fleet::governance::actor::{Act, Role};
 use manifest::FamilySpec;
 

@@ -1,7 +1,8 @@
 //! Manifests for editors: exported from a stored object, or imported from an agent.
 
+use control::documents::lookup;
+use control::documents::refusals::NotFound;
 use control::ops::edits;
-use control::ops::{NotFound, lookup};
 use formats::import;
 use manifest::{Manifest, inline, spec_of};
 use partition::control::{BUDGET_KEY, Documents};

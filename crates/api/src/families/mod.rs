@@ -9,7 +9,8 @@ mod show;
 #[cfg(test)]
 mod tests;
 
-use control::ops::{self, Caller, Kind, Outcome, deletion, lookup, rehearsal, sources, validation};
+use control::documents::lookup;
+use control::ops::{self, Caller, Kind, Outcome, deletion, rehearsal, sources, validation};
 use control::preview;
 use fleet::governance::actor::Act;
 use partition::control::BUDGET_KEY;

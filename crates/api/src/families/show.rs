@@ -3,11 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use control::approvals::check_approvals;
-use control::ops::{edits, lookup};
-use control::overlays::revisions::refs;
+use control::documents::lookup;
+use control::ops::edits;
 use control::preview::plan_of;
-use control::{checks, drift, history, typed};
+use control::revisions::approvals::check_approvals;
+use control::revisions::compose::refs;
+use control::revisions::{checks, history};
+use control::survey::drift;
+use control::typed;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::Size;
@@ -99,7 +102,7 @@ impl Api {
                 config: r.config.iter().map(file).collect(),
                 delivery_hash: delivery_hash(&config).to_hex(),
                 matched,
-                collector: r.collector.as_ref().map(control::packages::view),
+                collector: r.collector.as_ref().map(control::revisions::packages::view),
                 feature_gates: r.feature_gates.clone(),
                 addons: r.addons.iter().map(addon_view).collect(),
                 replaces_local_config: LocalConfig::of(&config) == LocalConfig::Replace,

@@ -1,7 +1,7 @@
 //! The stored revision that a recipe or a removal is written into.
 
+use control::documents::lookup;
 use control::ops::edits::{self, Fate};
-use control::ops::lookup;
 use formats::recipe::{family_in, has_piece, roles_of};
 use manifest::{FamilySpec, Manifest, inline, spec_of};
 use otelconfig::family::split_owner;

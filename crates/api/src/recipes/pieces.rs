@@ -1,7 +1,7 @@
 //! `ListPieces`: what a family collects, filters and sends, with the current rates.
 
+use control::documents::lookup;
 use control::ops::edits;
-use control::ops::lookup;
 use formats::recipe::{inventory, roles_of};
 use manifest::spec_of;
 use otelconfig::family::split_owner;

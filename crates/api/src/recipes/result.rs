@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use control::ops::{last_own_change, lookup};
+use control::documents::lookup;
+use control::ops::last_own_change;
 use formats::recipe::{Listed, additions};
 use manifest::spec_of;
 use node::usage::errors::Logged;

@@ -1,7 +1,8 @@
 //! What a rollout shows about its review: the preview, the author and the approvals.
 
-use control::approvals::{approval_request, demanded_now};
 use control::preview;
+use control::revisions::approvals::approval_request;
+use control::revisions::pending_approvals::demanded_now;
 use partition::control::{Documents, plan_spec};
 use proto::{api, store};
 

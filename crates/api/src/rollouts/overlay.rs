@@ -1,6 +1,6 @@
 //! The families of an overlay's rollout as the API shows them.
 
-use control::overlays::progress::{Progress, is_urgent, listed, results};
+use control::revisions::overlay_progress::{Progress, is_urgent, listed, results};
 use fleet::bucket::{Bucket, Counts};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;

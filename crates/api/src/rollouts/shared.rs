@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use control::controller::shown::Counted;
-use control::controller::window;
-use control::ops::lookup;
+use control::documents::lookup;
+use control::rollout::counts::Counted;
+use control::rollout::window;
 use partition::client::Batch;
 use partition::client::rollouts::CountLate;
 use partition::control::Documents;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use control::controller::evidence::total_cost;
+use control::rollout::evidence::total_cost;
 use control::typed;
 use fleet::bucket::{Bucket, Counts};
 use fleet::offer::Failure;

@@ -4,7 +4,7 @@
 //! in `metadata.owner`, as long as its stable revision and open rollouts select only that team's agents. A refusal does
 //! not reveal whether the object exists.
 
-use control::packages;
+use control::revisions::packages;
 use fleet::governance::actor::Act;
 use fleet::governance::grants::{TEAM_LABEL, Teams, is_confined, team_term};
 use fleet::rollout::State;
@@ -44,7 +44,7 @@ fn changes_packages(family: &str) -> Status {
 }
 
 fn check_overlay_secrets(documents: &Documents, family: &str, owner: &str) -> Checked {
-    match control::overlays::revisions::secret_by_name(documents, family, owner) {
+    match control::revisions::compose::secret_by_name(documents, family, owner) {
         None => Ok(()),
         Some(overlay) => Err(outside(format!(
             "overlay {overlay} has secrets, and would select family {family} by its name alone: choose another name, or \
@@ -66,7 +66,7 @@ fn is_confined_revision(documents: &Documents, family: &store::Family, number: u
 fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d store::Family> {
     let family = &*documents.families.get(name)?.value;
     let delivers_inside = || {
-        let open = control::ops::lookup::open_rollouts(documents, name);
+        let open = control::documents::lookup::open_rollouts(documents, name);
         let delivered = open.flat_map(|rollout| [rollout.from, rollout.to]);
         let mut delivered = delivered.chain([family.stable]);
         delivered.all(|number| is_confined_revision(documents, family, number))

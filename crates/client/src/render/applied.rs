@@ -161,8 +161,8 @@ family/old pruned
     #[test]
     fn the_server_still_words_its_notes_this_way() {
         let server = concat!(
-            include_str!("../../../control/src/leak_tests.rs"),
-            include_str!("../../../control/src/overlays/fit.rs")
+            include_str!("../../../control/src/revisions/leak_tests.rs"),
+            include_str!("../../../control/src/preview/overlay/fit.rs")
         );
         for start in NOTE_STARTS {
             assert!(server.contains(&format!("\"{start}")), "{start}");

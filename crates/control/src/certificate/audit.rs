@@ -10,11 +10,13 @@ use proto::api::LeakTestResult;
 use proto::store::Rollout;
 
 use super::overlay::{test, with_tests};
-use super::period::LISTED_MAX;
 use super::second;
-use crate::Context;
+use crate::context::Context;
 use crate::leaks::Leaks;
 use crate::leaks::roster::{Listed, ReadRoster};
+
+/// Agents, covered names, and gaps by family.
+pub(super) const LISTED_MAX: usize = 200_000;
 
 /// `rollouts` are the overlay's in the period, and `family` is empty for all. Blocks like any read of the partitions.
 pub(super) fn of(

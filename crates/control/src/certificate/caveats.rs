@@ -6,9 +6,11 @@ use primitives::wording::plural;
 use proto::api;
 use proto::store;
 
-use crate::controller::evidence::stop_waiting;
-use crate::controller::{account, observe};
-use crate::{Context, failures, regions};
+use crate::context::Context;
+use crate::regions;
+use crate::rollout::evidence::stop_waiting;
+use crate::rollout::members::observe;
+use crate::rollout::{account, failures};
 
 pub(super) const NOT_VERIFIED: &str = "not verified";
 const NOT_ENFORCED: &str = "not enforced";

@@ -11,9 +11,9 @@ use proto::api::{LeakGap, LeakGapCause, Protection};
 use proto::store;
 
 use super::caveats::NOT_VERIFIED;
-use super::survey::ACCEPTED;
+use super::lines::ACCEPTED;
 use super::{elsewhere, second, timestamp};
-use crate::Context;
+use crate::context::Context;
 use crate::leaks::{self, Leaks, Request};
 
 /// Agents that one caveat names. Their lines name all.

@@ -35,7 +35,7 @@ pub(super) fn judge(line: &mut Line, counts: Option<&crate::leaks::Agent>) {
     let (kind, status, detail) = match counts.map(|it| it.status) {
         Some(Status::Clean | Status::Matched) => return VERIFIED.clone_into(&mut line.status),
         Some(Status::Idle | Status::Leaking | Status::Leaked) => return,
-        Some(Status::Excepted) => (Kind::LeftOut, super::survey::ACCEPTED, detail.to_owned()),
+        Some(Status::Excepted) => (Kind::LeftOut, super::lines::ACCEPTED, detail.to_owned()),
         Some(Status::Uncounted | Status::Blind | Status::Waiting) | None => (
             Kind::Exception,
             Cause::ReportOnly.name(),

@@ -21,11 +21,11 @@ use state::control::overlays::version_in;
 
 use super::caveats::{self, NOT_VERIFIED};
 use super::counts;
-use super::survey::ACCEPTED;
-use crate::Context;
+use super::lines::ACCEPTED;
+use crate::context::Context;
 use crate::leaks::Leaks;
-use crate::overlays::preview::redacted_manifest;
-use crate::overlays::progress::listed;
+use crate::revisions::overlay_manifest::redacted_manifest;
+use crate::revisions::overlay_progress::listed;
 
 /// The statement must fit in one entry, however many families there are.
 const CAVEATS_MAX: usize = 2_000;

@@ -17,15 +17,14 @@ use proto::store::{Rollout, RolloutState};
 use state::control::history::RolloutSummary;
 use state::control::overlays::{exceptions, version_in};
 
+use super::audit::LISTED_MAX;
 use super::caveats::OVERRIDDEN;
+use super::lines::ACCEPTED;
 use super::second;
-use super::survey::ACCEPTED;
+use crate::context::Context;
 use crate::leaks::{self, Counts, Request};
-use crate::overlays::preview::redacted_manifest;
-use crate::{Context, failures};
-
-/// Agents, covered names, and gaps by family.
-pub(super) const LISTED_MAX: usize = 200_000;
+use crate::revisions::overlay_manifest::redacted_manifest;
+use crate::rollout::failures;
 
 /// `None` if the overlay has never counted. Blocks like any read of the partitions.
 pub fn of_period(

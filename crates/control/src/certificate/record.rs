@@ -6,30 +6,28 @@ use fleet::bucket::Bucket;
 use fleet::desired_state::{Condition, RevisionNumber, Snapshot, SnapshotRole};
 use fleet::offer::Reported;
 use formats::certificate::document::{
-    Approval, Caveat, Group, Kind, Line, Role, Statement, StatusCount, TREE,
+    Approval, Caveat, Kind, Line, Role, Statement, StatusCount, TREE,
 };
 use formats::certificate::overlay::OverlayVersion;
 use partition::client::{Query, StoreError};
-use partition::ledger::{Fatal, Log, ProposeError, entry, now_ms, put, put_any, table};
+use partition::ledger::{Fatal, ProposeError, entry, now_ms, put, put_any, table};
 use partition::{Partition, chain, desired_of};
 use primitives::wording::plural;
 use proto::store::{self, Link, Write};
-use proto::uid::Uid;
 use state::control::overlays::uses;
 use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
+use super::lines::{NOT_APPLIED, Observed, line, position};
 use super::retention::{of_stable, removals};
 use super::survey::Survey;
 use super::{counts, lines_key, timestamp};
-use crate::Context;
-use crate::controller::account;
-use crate::withheld::Withheld;
+use crate::context::Context;
+use crate::rollout::account;
+use crate::survey::withheld::Withheld;
 
 /// Lines in one stored chunk. With the longest names, a chunk is still well below the entry limit.
 const CHUNK_LINES: usize = 2_000;
-const NAME_BYTES_MAX: usize = 253;
-pub(super) const NOT_APPLIED: &str = "not applied";
 /// The family owns the agent, but no role of the revision matches it.
 const NOT_SELECTED: &str = "not selected";
 
@@ -237,30 +235,10 @@ fn statement(cx: &Context, rollout: &store::Rollout, lines: &[Line]) -> Statemen
     }
 }
 
-pub(super) fn position(ledger: &dyn Log) -> Result<Group, Fatal> {
-    let head = ledger.chain_head()?;
-    Ok(Group {
-        audit_hash: match head.seq {
-            0 => String::new(),
-            _ => head.digest.to_hex(),
-        },
-        audit_seq: head.seq,
-        log_index: ledger.applied(),
-        name: ledger.name().to_owned(),
-    })
-}
-
 /// A line for every member of a rollout, and for every other agent that its revision selects or its family owns.
 #[derive(serde::Serialize, serde::Deserialize)]
 struct Evidence {
     rollout: store::Rollout,
-}
-
-#[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct Observed {
-    pub lines: Vec<Line>,
-    pub group: Group,
-    pub roles: Vec<Role>,
 }
 
 partition::client::register!(Evidence, "certificate_lines");
@@ -408,46 +386,4 @@ const NOT_UPGRADED: &str = "not upgraded";
 
 fn has_applied(row: &Row, role: &SnapshotRole) -> bool {
     matches!(row.reported, Some((hash, Reported::Applied)) if role.delivers(hash))
-}
-
-pub(super) fn line(
-    uid: Uid,
-    row: Option<&Row>,
-    role: Option<&SnapshotRole>,
-    kind: Kind,
-    status: &str,
-) -> Line {
-    let listed = Line {
-        kind,
-        role: role.map(|role| role.name.clone()).unwrap_or_default(),
-        status: status.to_owned(),
-        uid: uid.to_string(),
-        ..Line::default()
-    };
-    let Some(row) = row else {
-        return listed;
-    };
-    let delivery = row.delivery.as_deref();
-    let delivery =
-        delivery.filter(|delivery| role.is_some_and(|role| role.delivers(delivery.hash)));
-    let mut name = row.name();
-    name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
-    let connection = match row.link {
-        Link::Connected => "connected",
-        Link::Lost => "lost",
-        Link::Left => "left",
-        Link::Unspecified => "",
-    };
-    Line {
-        connection: connection.to_owned(),
-        converged_at: timestamp(delivery.map_or(0, |delivery| delivery.converged_ms)),
-        healthy: row.counts_as_healthy(),
-        name,
-        reported_hash: row
-            .reported
-            .map(|(hash, _)| hash.to_hex())
-            .unwrap_or_default(),
-        seen_at: timestamp(row.last_seen_ms),
-        ..listed
-    }
 }

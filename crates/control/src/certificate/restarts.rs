@@ -3,7 +3,8 @@
 use formats::certificate::document::{Caveat, RestartRisk};
 use proto::{api, store};
 
-use crate::{Context, restart_risks};
+use crate::context::Context;
+use crate::survey::restart_risks;
 
 pub(super) fn risks(cx: &Context, rollout: &store::Rollout) -> Vec<RestartRisk> {
     let documents = cx.control.read();

@@ -67,7 +67,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_certificate_of_a_stable_revision_outlasts_newer_ones() {
-        let cx = crate::Context::in_memory().await;
+        let cx = crate::context::Context::in_memory().await;
         let large = store::Certificate {
             agents: LINES_KEPT,
             ..Default::default()

@@ -12,13 +12,12 @@ use partition::control::Documents;
 use proto::store::{self, Link};
 use state::inventory::Row;
 
-use super::record::{NOT_APPLIED, Observed, line, position};
+use super::lines::{ACCEPTED, NOT_APPLIED, Observed, line, position};
 use super::{elsewhere, timestamp};
 use crate::survey::scope::{Agent, Check, Scope, Stage, runs_no_collector};
 use crate::survey::short;
 
 const APPLIED: &str = "applied";
-pub(super) const ACCEPTED: &str = "accepted exception";
 
 #[derive(serde::Serialize, serde::Deserialize)]
 pub(super) struct Survey {

@@ -11,10 +11,10 @@ use super::churn::Next;
 use super::memory::Memory;
 use super::pass::{Open, Seen, is_active};
 use super::steps::apply;
-use super::{missed, run_blocking, tally};
-use crate::authority;
-use crate::overlays::reconcile;
-use crate::{Context, regions};
+use super::{missed, overlay, run_blocking};
+use crate::context::{Context, tally};
+use crate::regions;
+use crate::revisions::authority;
 
 pub(super) async fn advance(
     open: &mut Open,
@@ -128,7 +128,7 @@ async fn commit(
     }
     // One halt and one fence stop every family of an overlay.
     if let Some(cause) = stop.filter(|_| !stored.parent.is_empty()) {
-        if !reconcile::halt(cx, change, (&stored, version), (&stored.family, &cause)).await? {
+        if !overlay::halt(cx, change, (&stored, version), (&stored.family, &cause)).await? {
             return Ok(false);
         }
     } else {

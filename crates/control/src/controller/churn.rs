@@ -20,7 +20,7 @@ use proto::store;
 use proto::uid::Uid;
 
 use super::run_blocking;
-use crate::Context;
+use crate::context::Context;
 use partition::ChurnAgent;
 use partition::client::rollouts::{ChurnAgents, CountChunks, HasChurn, WaveMatcher, outline};
 use partition::client::{Batch, Info};

@@ -16,33 +16,23 @@ use proto::cluster::PartitionSummary;
 use proto::edge::notice;
 use proto::store::{self, Link};
 use proto::uid::Uid;
-use state::inheritance::{
-    Newcomer, Predecessors, inherit, labels_evade_approvals, pass_pin, return_pin,
-};
+use state::inheritance::{Predecessors, inherit, labels_evade_approvals, pass_pin, return_pin};
 use tokio_util::sync::CancellationToken;
 
+use super::pacing::{CONCURRENCY, PAUSE, PAUSE_FACTOR};
 use super::{moves, run_blocking};
-use crate::Context;
+use crate::context::Context;
+use crate::survey::successors::{identity_keys, newcomer};
 use partition::client::agents::GetRow;
 use partition::client::{Located, PartitionClient, Query};
-use partition::control::revision_settings;
 use partition::ledger::{act, entry, now_ms, put, table};
 use partition::runtime::Instant;
 use partition::{Error, Partition, chain, merge};
 use state::inventory::Row;
 
-/// The shortest pause between two scans.
-pub(super) const PAUSE: Duration = Duration::from_millis(500);
-
-/// In a large fleet, the pause is this many times as long as the scan.
-pub(super) const PAUSE_FACTOR: u32 = 30;
-
 /// How long an agent can still inherit after its first offer would have stopped waiting. This covers an outage of the
 /// control group.
 const LATE_MS: u64 = 600_000;
-
-/// Concurrent record updates, so that they share their fsyncs.
-pub(super) const CONCURRENCY: usize = 64;
 
 /// Follows successors and moves between regions until `stop` is cancelled.
 pub async fn run(cx: Context, stop: CancellationToken) {
@@ -228,14 +218,6 @@ fn pair(cx: &Context, predecessors: &Predecessors, replies: &Replies) -> Vec<(Lo
     pairs
 }
 
-pub(super) fn newcomer(row: &Row) -> Newcomer<'_> {
-    Newcomer {
-        token: &row.token,
-        facts: row,
-        arrived_ms: row.first_seen_ms,
-    }
-}
-
 /// Visits the new agents that share their identity with one of these predecessors.
 fn each_newcomer(partition: &Partition, predecessors: &Predecessors, visit: impl FnMut(&Row)) {
     let (now_ms, limit_ms) = (now_ms(), partition.hold_ms() + LATE_MS);
@@ -269,23 +251,6 @@ impl Query for Newcomers {
         });
         (rows, partition.lost_after_ms())
     }
-}
-
-/// By family, the attributes that identify a workload.
-pub(super) fn identity_keys(
-    documents: &partition::control::Documents,
-) -> BTreeMap<String, Vec<String>> {
-    let families = documents.families.iter().filter_map(|(name, family)| {
-        let family = &family.value;
-        let number = [family.stable, family.target]
-            .into_iter()
-            .find(|number| *number != 0)?;
-        Some((
-            name.clone(),
-            revision_settings(family, &documents.revision(name, number)?.value).identity,
-        ))
-    });
-    families.collect()
 }
 
 fn index(cx: &Context, replies: &Replies) -> Predecessors {

@@ -9,10 +9,10 @@ use proto::store::{self, RolloutState};
 
 use super::memory::Memory;
 use super::pass::Open;
-use super::{advance, prepare, verbs};
-use crate::Context;
-use crate::approvals::still_missing;
-use crate::overlays::{progress, reconcile};
+use super::{advance, overlay, prepare, verbs};
+use crate::context::Context;
+use crate::revisions::overlay_progress;
+use crate::revisions::pending_approvals::still_missing;
 
 /// A family has one job at a time, because opening a rollout ends the previous one and drops its lists.
 pub(super) struct Job {
@@ -73,10 +73,10 @@ async fn step(open: &mut Open) -> Result<(), ProposeError> {
         return Ok(());
     }
     if stored.overlay.is_some() {
-        return Box::pin(reconcile::step(cx, version, stored)).await;
+        return Box::pin(overlay::step(cx, version, stored)).await;
     }
     if stored.roll_back.as_ref().is_none_or(|it| !it.all)
-        && progress::is_unwanted(&cx.control.read(), &stored)
+        && overlay_progress::is_unwanted(&cx.control.read(), &stored)
     {
         return verbs::undo_child(cx, version, stored).await;
     }

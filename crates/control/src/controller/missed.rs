@@ -9,7 +9,7 @@ use otelconfig::family::Role;
 use proto::store::{self, Link};
 use proto::uid::Uid;
 
-use crate::Context;
+use crate::context::Context;
 use partition::client::{Located, Query, Unreadable, track};
 use partition::control::role;
 use partition::ledger::now_ms;

@@ -10,29 +10,22 @@
 //! most 2 s, so a suspended machine does not soak. Manual check results are stored; PromQL and webhook results are
 //! fetched again after failover.
 
-pub mod account;
 mod advance;
 mod churn;
-pub mod evidence;
-pub mod external_checks;
 pub mod inheritance;
 mod job;
 mod memory;
 mod missed;
 mod moves;
-mod observe;
+mod overlay;
+mod pacing;
 mod pass;
 pub mod prepare;
 mod quotas;
 pub(crate) mod replaced;
 mod roster;
-pub mod shown;
-mod status;
 mod steps;
-pub mod tally;
-pub(crate) mod turns;
 pub mod verbs;
-pub mod window;
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -50,14 +43,13 @@ use partition::{chain, millis};
 use proto::store;
 use tokio_util::sync::CancellationToken;
 
-pub use observe::{observe, observe_paced};
 pub use roster::QUICK_FOR;
-pub use status::StatusCache;
 pub(crate) use steps::promote;
 pub use steps::{restored, set_state};
 pub use verbs::{Verb, VerbError};
 
-use crate::{Context, regions};
+use crate::context::{Context, status};
+use crate::regions;
 use job::Job;
 use pass::Open;
 use roster::{Pass, Roster};

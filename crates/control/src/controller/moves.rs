@@ -17,9 +17,9 @@ use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 use state::inheritance::{carry_over, has_moved, rank};
 
-use super::inheritance::{CONCURRENCY, PAUSE, PAUSE_FACTOR};
+use super::pacing::{CONCURRENCY, PAUSE, PAUSE_FACTOR};
 use super::run_blocking;
-use crate::Context;
+use crate::context::Context;
 
 /// The longest pause between two scans. It is shorter than the time for which a moved agent's first offer waits.
 const PAUSE_MAX: Duration = Duration::from_secs(5);

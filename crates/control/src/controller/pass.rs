@@ -13,9 +13,12 @@ use proto::store;
 use state::layout::Region;
 
 use super::memory::Memory;
-use super::shown::Counted;
-use super::{account, evidence, observe_paced};
-use crate::{Context, authority, regions};
+use crate::context::Context;
+use crate::regions;
+use crate::revisions::authority;
+use crate::rollout::counts::Counted;
+use crate::rollout::members::observe_paced;
+use crate::rollout::{account, evidence};
 
 /// The rollouts whose samples and churn one pass reads. With more, they take turns. Members are counted in every pass.
 const SAMPLED_MAX: usize = 128;

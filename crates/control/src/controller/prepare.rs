@@ -32,11 +32,14 @@ use state::inventory::Columns;
 
 pub use succession::{rollback_target, supersede_with};
 
+use super::run_blocking;
 use super::steps::{ended_counts, set_state};
 use super::verbs::abort;
-use super::{observe, run_blocking, window};
-use crate::ops::lookup;
-use crate::{Context, preview};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::preview;
+use crate::rollout::members::observe;
+use crate::rollout::window;
 use lists::Lists;
 
 /// A start is bound to a preview that was made just before it. After this long, as after a wait for approvals, the preview
@@ -295,7 +298,7 @@ async fn with_final_counts(
     };
     let (shared, old) = (cx.clone(), open.value);
     let count = move |cx: &Context| {
-        let loss = super::account::Status::read(cx, &old).handed_over(&old);
+        let loss = crate::rollout::account::Status::read(cx, &old).handed_over(&old);
         (ended_counts(&observe(cx, &old)), window::of(cx, &old), loss)
     };
     let counted = run_blocking(move || shared.complete(|| count(&shared))).await;

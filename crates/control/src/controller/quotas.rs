@@ -28,8 +28,8 @@ use state::partition::millis;
 use state::partition::occupancy::Occupancy;
 use state::partition::quota::QuotaKey;
 
-use super::status::QuotaStatus;
-use crate::Context;
+use crate::context::Context;
+use crate::context::status::QuotaStatus;
 use partition::client::{Info, Query, Uncounted};
 use partition::runtime::Instant;
 use partition::{Counted, Partition};

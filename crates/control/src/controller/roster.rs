@@ -14,7 +14,7 @@ use proto::store::{self, RolloutState};
 
 use super::job::Job;
 use super::memory::Memory;
-use super::tally::Gates;
+use crate::context::tally::Gates;
 
 /// Above this many open rollouts, up to a quarter as many get quick passes.
 const MANY: usize = 128;

@@ -10,9 +10,10 @@ use primitives::wording::plural;
 use proto::api::Reason;
 use proto::store::{self, RevisionState};
 
-use super::{evidence, window};
-use crate::withheld::{self, CountWithheld};
-use crate::{Context, failures};
+use crate::context::Context;
+use crate::documents::lookup::{halts_after_rollback, open_waves};
+use crate::rollout::{evidence, failures, window};
+use crate::survey::withheld::{self, CountWithheld};
 use partition::client::rollouts::Failed;
 use partition::control::{
     Documents, revision_settings, rollout_state, settings_to_store, stored_rollout_state,
@@ -32,7 +33,7 @@ pub fn apply(
     let object = format!("rollout/{}", stored.id);
     if steps.iter().any(|step| matches!(step, Step::Stop { .. })) {
         let members: Vec<_> = cx.gather(&Failed(stored.clone())).flatten().collect();
-        stored.stopped_errors = crate::folding::error_groups(&members);
+        stored.stopped_errors = crate::rollout::folding::error_groups(&members);
     }
     for step in steps {
         let (action, detail) = perform(cx, &mut stored, step, observed);
@@ -44,7 +45,7 @@ pub fn apply(
     if state.is_final() {
         stored.window = Some(window::of(cx, &stored));
         stored.late = cx.late(&stored.id);
-        super::account::record_sent(cx, &mut stored);
+        crate::rollout::account::record_sent(cx, &mut stored);
     }
     let documents = cx.control.read();
     if let Some(family) = documents.families.get(&stored.family)
@@ -214,10 +215,6 @@ fn open_wave(progress: &mut store::RoleProgress, wave: u32) -> u64 {
     end(wave) - first.checked_sub(1).map_or(0, end)
 }
 
-fn open_waves(stored: &store::Rollout) -> u32 {
-    stored.roles.iter().map(|role| role.open_waves).sum()
-}
-
 fn open_rollback(stored: &mut store::Rollout, role: &str) {
     let Some(back) = &mut stored.roll_back else {
         return;
@@ -230,15 +227,6 @@ fn open_rollback(stored: &mut store::Rollout, role: &str) {
             progress.way_back = 0;
         }
     }
-}
-
-/// The rollout only halts if other waves still run the revision. It keeps the cause of the rollback.
-/// After the rollback of one wave among several, the rollout stays open.
-pub(super) fn halts_after_rollback(stored: &store::Rollout) -> bool {
-    stored
-        .roll_back
-        .as_ref()
-        .is_some_and(|it| !it.all && open_waves(stored) > 1)
 }
 
 fn finish_rollback(stored: &mut store::Rollout, result: &RollbackCounts) -> State {

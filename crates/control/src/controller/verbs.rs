@@ -11,11 +11,13 @@ use proto::store::{self, Entry};
 
 pub(super) use self::overlay::undo_child;
 use self::overlay::{for_child, retry_families, target_of};
+use super::run_blocking;
 use super::steps::set_state;
-use super::{observe, run_blocking};
-use crate::approvals::still_missing;
-use crate::overlays::progress;
-use crate::{Context, failures};
+use crate::context::Context;
+use crate::revisions::overlay_progress;
+use crate::revisions::pending_approvals::still_missing;
+use crate::rollout::failures;
+use crate::rollout::members::observe;
 
 /// More than for other actions, because the controller writes an open rollout every few seconds, and an order to
 /// an overlay's rollout conflicts with a write of any of its children.
@@ -178,7 +180,7 @@ async fn stage_children(
     by: (&str, &str),
 ) -> Result<Vec<Entry>, VerbError> {
     let mut staging = Vec::new();
-    for child in progress::open_children(documents, parent) {
+    for child in overlay_progress::open_children(documents, parent) {
         if let Some(verb) = for_child(documents, parent, &child.value, verb) {
             staging.push(stage(cx, documents, child, verb, by).boxed());
         }
@@ -255,7 +257,7 @@ fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, 
 async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option<Observed> {
     let rollout = cx.control.read().domain(stored);
     let mut seen = count_members(cx, stored).await;
-    super::evidence::add_findings(&cx.evidence.shown(stored), &mut seen.findings);
+    crate::rollout::evidence::add_findings(&cx.evidence.shown(stored), &mut seen.findings);
     if !rollout.accepts(&seen) {
         return None;
     }
@@ -418,11 +420,11 @@ fn resume(
     }
     failures::accept(stored, actor, reason);
     if seen.is_some() {
-        super::evidence::accept_differences(stored);
+        crate::rollout::evidence::accept_differences(stored);
     }
     // A wave that was rolled back is tried again, so its other checks are too.
     if seen.is_some() && stored.roll_back.is_none() {
-        super::evidence::accept_failures(stored);
+        crate::rollout::evidence::accept_failures(stored);
     }
     cx.evidence.forget(&stored.id);
     stored.held_by_person = false;
@@ -439,7 +441,7 @@ fn resume(
     }
     stored.inconclusive_ms = 0;
     stored.stopped_by.clear();
-    crate::restart_risks::keep_rollback(stored);
+    crate::survey::restart_risks::keep_rollback(stored);
     stored.roll_back = None;
 }
 

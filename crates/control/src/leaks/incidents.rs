@@ -15,7 +15,7 @@ use state::leaks::DAY_S;
 
 use super::counts::protection;
 use super::{Leaks, Report, Request};
-use crate::Context;
+use crate::context::Context;
 
 pub const EXPLANATION_BYTES_MAX: usize = 2_000;
 /// Of one overlay. Those of the oldest incidents go first.

@@ -18,7 +18,7 @@ use super::request::Period;
 use super::timeline::{Line, Timeline};
 use super::totals::CleanRecords;
 use super::{Counts, Report, Request, versions};
-use crate::Context;
+use crate::context::Context;
 
 /// The newest ones are kept.
 const ROLLOUTS_MAX: usize = 200;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use state::leaks::roster;
 
 use super::matches::checkpoint;
-use crate::Context;
+use crate::context::Context;
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Roster {

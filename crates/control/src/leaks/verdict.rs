@@ -15,7 +15,7 @@ use super::period::{NEARLY_ALL, examined_since};
 use super::report::NamedGap;
 use super::request::Period;
 use super::{Counts, Leaks, Request, incidents};
-use crate::Context;
+use crate::context::Context;
 use crate::survey::starts::{REMEDY, Start, Starts};
 
 /// Blocks like any read of the partitions.

@@ -8,11 +8,15 @@ use primitives::wording::plural;
 use proto::api::{ApplyRequest, Finding, FindingKind, PreviewResponse, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 
-use super::error::{Error, Refused};
-use super::objects::{self, Outcome};
+use super::error::Error;
+use super::outcome::Outcome;
 use super::start::start;
-use super::{Caller, lookup, validation};
-use crate::{Context, checks, preview};
+use super::{Caller, objects, validation};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::Refused;
+use crate::preview;
+use crate::revisions::checks;
 
 /// A start confirms an exact number of agents, which can change between two attempts.
 const REACH_ATTEMPTS: usize = 3;
@@ -236,7 +240,7 @@ pub(super) fn not_started(error: &Error, family: &str, plan: &str) -> String {
             format!(", from: [{names}]"),
         ),
     };
-    let in_manifest = match crate::overlays::is_overlay(family) {
+    let in_manifest = match crate::documents::lookup::is_overlay(family) {
         true => String::new(),
         false => {
             format!("add `reach: {{upTo: {members}{from}}}` to its metadata, or after the apply ")

@@ -19,10 +19,11 @@ use proto::store;
 pub use forget::{forget, forget_all};
 pub use owner::resolve;
 
-use super::error::{Invalid, Result};
+use super::error::Result;
 use super::retry::clear_failures;
 use super::{Caller, ownership, pins};
-use crate::Context;
+use crate::context::Context;
+use crate::documents::refusals::Invalid;
 use each::{Change, Order, change_each, decide_each};
 use guards::Guards;
 

@@ -12,15 +12,18 @@ use partition::runtime::block_in_place;
 use proto::api::{ApplyRequest, Finding, FindingKind};
 use proto::store;
 
-use super::error::{Conflict, ENTRY_BYTES_MAX, Error, Invalid, Refused, Result};
-use super::objects::{self, Outcome, object_of};
+use super::error::{Error, Result};
+use super::objects::{self, object_of};
+use super::outcome::{self, Findings, Outcome};
 use super::transaction::{Transaction, commit};
+use super::unchecked::take_not_checked;
 use super::usage::{self, Usage};
-use super::validation::{self, Findings};
-use super::{Caller, deletion, edits, expected, lookup, overlays, releases, sources};
-use crate::Context;
-use crate::checks::{self, Precedences};
-use crate::overlays::revisions::compose_spec;
+use super::{Caller, deletion, edits, expected, overlays, releases, sources, validation};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Conflict, ENTRY_BYTES_MAX, Invalid, Refused};
+use crate::revisions::checks::{self, Precedences};
+use crate::revisions::compose::{compose_spec, revision_of};
 
 /// Of the list of changes in one audit event.
 const AUDITED_BYTES_MAX: usize = 16 << 10;
@@ -166,17 +169,17 @@ pub(super) fn stage(
     for manifest in manifests {
         let object = object_of(manifest);
         let change = changes[&object];
-        let mut outcome = objects::outcome(&object, change_name(change));
+        let mut outcome = outcome::outcome(&object, change_name(change));
         match manifest {
             Manifest::Family(spec) => {
                 outcome.findings = findings.remove(&spec.name).unwrap_or_default();
-                outcome.not_checked = validation::take_not_checked(&mut outcome.findings);
+                outcome.not_checked = take_not_checked(&mut outcome.findings);
                 stage_family(tx, request, spec, change, &mut outcome);
             }
             Manifest::Overlay { owner, spec } => {
                 let trials = slow_findings.get(&otelconfig::overlay::qualified(&spec.name));
                 let mut trials = trials.cloned().unwrap_or_default();
-                outcome.not_checked = validation::take_not_checked(&mut trials);
+                outcome.not_checked = take_not_checked(&mut trials);
                 overlays::stage(tx, request, (owner, spec), &mut outcome)
             }
             _ if change == Change::Keep => {}
@@ -484,7 +487,7 @@ fn new_revision(
         created_ms: now_ms(),
         note: request.note.clone(),
         commit: request.commit.clone(),
-        ..validation::revision_of(&composed, composition)
+        ..revision_of(&composed, composition)
     }
 }
 

@@ -9,13 +9,17 @@ use proto::api::{ApproveRequest, Finding, FindingKind, RejectRequest, ReviewRoll
 use proto::store::{self, RevisionState, RolloutState};
 use state::control::operators::{Relation, relation};
 
-use super::error::{Invalid, Refused, Result};
+use super::error::Result;
 use super::transaction::{Transaction, commit, with_reason};
-use super::{lookup, validation};
-use crate::approvals::{approval_request, demanded_now, given, still_missing};
-use crate::overlays::revisions::deliverable;
+use super::validation;
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, Refused};
 use crate::preview::plan_of;
-use crate::{Context, checks};
+use crate::revisions::approvals::{approval_request, given};
+use crate::revisions::checks;
+use crate::revisions::compose::deliverable;
+use crate::revisions::pending_approvals::{demanded_now, still_missing};
 
 pub struct Approved {
     pub revision: store::Revision,

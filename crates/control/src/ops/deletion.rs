@@ -9,12 +9,14 @@ use proto::store::{self, RevisionState};
 use state::control::deletion as approvals;
 use state::control::operators::is_one_operator;
 
-use super::error::{Invalid, NotFound, Refused, Result};
-use super::objects::{self, Outcome};
+use super::error::Result;
+use super::outcome::{self, Outcome, outcome};
 use super::transaction::{Transaction, commit, with_reason};
 use super::usage::{self, Usage};
-use super::{lookup, pins, sources};
-use crate::Context;
+use super::{objects, pins, sources};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, NotFound, Refused};
 
 /// Deletes an object that no source owns and nothing uses. For a family, it returns once no agent can be offered its
 /// configs any more.
@@ -56,7 +58,7 @@ async fn remove(
     stage: impl Fn(&mut Transaction<'_>, &Usage) -> Result<()>,
 ) -> Result<Vec<Outcome>> {
     let family = (object.kind == Kind::Family).then_some(object.name.as_str());
-    let mut outcome = objects::outcome(object, change);
+    let mut outcome = outcome::outcome(object, change);
     if !cx.control_ledger.has_done(key)? {
         let removed = commit(cx, actor, key, |tx| {
             let mut usage = usage::count(cx, tx.documents, family.as_slice())?;
@@ -180,7 +182,7 @@ pub(super) fn prune(
     let in_use = overlay.filter(|it| it.value.stable != 0 || it.value.target != 0);
     Ok(Outcome {
         revision: in_use.map_or(0, |it| it.value.latest + 1),
-        ..objects::outcome(object, "pruned")
+        ..outcome(object, "pruned")
     })
 }
 

@@ -5,8 +5,8 @@ use partition::control::Documents;
 use proto::api::{Finding, FindingKind, RevisionFailure};
 use proto::store::{self, RolloutState};
 
-use super::lookup;
-use crate::{checks, history};
+use crate::documents::lookup;
+use crate::revisions::{checks, history};
 
 /// How many of the revisions since the stable one are compared with a new one. Each comparison parses their configs.
 const COMPARED_MAX: usize = 4;

@@ -7,11 +7,12 @@ use partition::ledger::now_ms;
 use primitives::selector::Selector;
 use proto::store;
 
-use super::error::Denied;
-use crate::Context;
-use crate::controller::evidence::has_open_leak;
+use crate::context::Context;
+use crate::documents::refusals::Denied;
 use crate::preview::Preview;
-use crate::survey::{accepted_versions, starts};
+use crate::rollout::evidence::has_open_leak;
+use crate::survey::scope::accepted_versions;
+use crate::survey::starts;
 
 /// The versions of each overlay that agents can run, and its latest, so that a team cannot get ahead of that rollout.
 fn overlays(documents: &Documents) -> impl Iterator<Item = (&String, &store::OverlaySpec)> {
@@ -94,7 +95,7 @@ pub fn check_removal(cx: &Context, documents: &Documents, family: &str) -> Resul
 /// Refuses a team's resume that would accept a failed `leaks` check, or try it again.
 pub(super) fn check_resume(cx: &Context, rollout: &store::Rollout) -> Result<(), Denied> {
     let continues_rollback = rollout.roll_back.as_ref().is_some_and(|it| it.halted);
-    let is_refused = super::lookup::is_open(rollout)
+    let is_refused = crate::documents::lookup::is_open(rollout)
         && !rollout.back
         && !continues_rollback
         && has_open_leak(cx, rollout);

@@ -8,8 +8,10 @@ use manifest::Manifest;
 use partition::control::Documents;
 use proto::api::ApplyRequest;
 
-use super::error::{Conflict, Invalid, Result};
-use super::{lookup, objects, validation};
+use super::error::Result;
+use super::{objects, validation};
+use crate::documents::lookup;
+use crate::documents::refusals::{Conflict, Invalid};
 
 pub(super) fn check(
     documents: &Documents,

@@ -8,10 +8,11 @@ use partition::ledger::{delete_any, now_ms, once, table};
 use proto::api::{EndFreezeRequest, SetFreezeRequest};
 use proto::store::Freeze;
 
-use super::error::{Error, Invalid, NotFound, Result};
-use super::lookup;
+use super::error::{Error, Result};
 use super::transaction::{Transaction, commit, timestamp, with_reason};
-use crate::Context;
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, NotFound};
 
 /// Every wave is checked against each freeze that has not ended.
 const LIVE_MAX: usize = 1_000;

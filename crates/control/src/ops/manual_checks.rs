@@ -6,12 +6,13 @@ use partition::ledger::{now_ms, once};
 use proto::{api, store};
 
 use super::approval::{check_independent, with_caveat};
-use super::error::{Invalid, NotFound, Refused, Result};
-use super::lookup;
+use super::error::Result;
 use super::transaction::{Transaction, commit, with_reason};
-use crate::Context;
+use crate::context::Context;
 use crate::controller::verbs::already_applied_to;
-use crate::overlays::progress::open_children;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, NotFound, Refused};
+use crate::revisions::overlay_progress::open_children;
 
 const ACTION: &str = "check.answer";
 

@@ -11,9 +11,10 @@ use partition::merged_config;
 use primitives::selector::Selector;
 use proto::api::{Finding, FindingKind};
 
-use super::validation::not_checked;
+use super::unchecked::not_checked;
+use crate::context::Context;
+use crate::revisions::checks;
 use crate::survey::vocabulary::{self, Builds, Settings};
-use crate::{Context, checks};
 
 /// Agents of each partition whose builds are read for a role. All are read before a type is reported.
 const SAMPLE: usize = 64;

@@ -12,28 +12,10 @@ use partition::ledger::{now_ms, put, table};
 use primitives::digest::Digest;
 use proto::store;
 
+use super::pins;
 use super::transaction::Transaction;
 use super::usage::Usage;
-use super::{lookup, pins};
-
-/// What an action did to one object.
-pub type Outcome = proto::api::apply_response::Result;
-
-pub(super) fn outcome(object: &Object, change: &str) -> Outcome {
-    let kind = match object.kind {
-        Kind::Budget => "Budget",
-        Kind::Family => "Family",
-        Kind::Overlay => "Overlay",
-        Kind::Plan => "Plan",
-        Kind::Policy => "Policy",
-    };
-    Outcome {
-        kind: kind.to_owned(),
-        name: object.name.clone(),
-        change: change.to_owned(),
-        ..Outcome::default()
-    }
-}
+use crate::documents::lookup;
 
 pub(super) fn object_of(manifest: &Manifest) -> Object {
     match manifest {

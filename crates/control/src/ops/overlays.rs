@@ -15,15 +15,16 @@ use partition::ledger::{now_ms, once};
 use proto::api::{ApplyRequest, FindingKind, SkipFamiliesRequest, StartRolloutRequest};
 use proto::store::{self, OverlayFamily, RevisionState};
 
-use super::error::{Invalid, NotFound, Refused, Result};
-use super::lookup;
-use super::objects::Outcome;
+use super::error::Result;
+use super::outcome::{Findings, Outcome};
 use super::transaction::{Transaction, commit};
-use super::validation::Findings;
-use crate::overlays::progress::{Progress, listed};
-use crate::overlays::revisions::with_version;
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, NotFound, Refused};
 use crate::preview::Preview;
-use crate::{Context, checks};
+use crate::revisions::checks;
+use crate::revisions::compose::with_version;
+use crate::revisions::overlay_progress::{Progress, listed};
 
 /// The stable revisions of the selected families, except those for which only the exceptions would change.
 fn affected<'d>(
@@ -152,7 +153,7 @@ pub(super) fn stage(
     }
     outcome
         .findings
-        .extend(crate::overlays::fit::outdated(overlay));
+        .extend(crate::preview::overlay::fit::outdated(overlay));
     outcome.revision = head.latest;
     if outcome.change == "unchanged" {
         return;
@@ -219,7 +220,9 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
     });
     globs
         .chain(native)
-        .chain(crate::overlays::fit::masked_earlier(documents, overlay))
+        .chain(crate::preview::overlay::fit::masked_earlier(
+            documents, overlay,
+        ))
         .chain(unknown)
         .chain(idle)
         .chain(owners)

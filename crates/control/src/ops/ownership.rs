@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use state::inventory::{Columns, Interner, Row, StoredOverride};
 
 use super::error::{Error, Result};
-use crate::Context;
-use crate::authority::{self, Change};
+use crate::context::Context;
+use crate::revisions::authority::{self, Change};
 
 /// An override with its description, or why the agent gets none. Partitions send the error as text.
 type Resolution = Result<(StoredOverride, String), String>;

@@ -16,11 +16,12 @@ use proto::api::{RemovePinRequest, SetPinRequest};
 use proto::store::Pin;
 use proto::uid::Uid;
 
-use super::error::{Error, Invalid, NotFound, Refused, Result};
-use super::lookup;
+use super::error::{Error, Result};
 use super::transaction::{Transaction, commit, timestamp, with_reason};
-use crate::Context;
-use crate::authority::{self, Change};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, NotFound, Refused};
+use crate::revisions::authority::{self, Change};
 
 /// Every agent is checked against each pin that has not ended.
 const LIVE_MAX: usize = 1_000;

@@ -11,13 +11,17 @@ use partition::runtime::{block_in_place, unblock};
 use proto::api::{self, FindingKind, PreviewRequest, PreviewResponse};
 use proto::store::{self, RevisionState};
 
-use super::error::{Invalid, Refused, Result};
-use super::{lookup, regions, validation};
-use crate::approvals::{check_approvals, demanded};
-use crate::authority::{self, Change, Exempt};
+use super::error::Result;
+use super::{regions, validation};
+use crate::context::Context;
 use crate::controller::prepare::rollback_target;
-use crate::preview::{self, Preview, Purpose, plan_of};
-use crate::{Context, checks, history, leak_tests, overlays};
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, Refused};
+use crate::preview::approvals::demanded;
+use crate::preview::{self, Preview, Purpose, overlay, plan_of};
+use crate::revisions::approvals::check_approvals;
+use crate::revisions::authority::{self, Change, Exempt};
+use crate::revisions::{checks, history, leak_tests};
 
 /// Computes a preview and saves it, so that a start can be bound to it.
 pub async fn preview(cx: &Context, mut request: PreviewRequest) -> Result<PreviewResponse> {
@@ -102,7 +106,7 @@ pub(super) async fn compute(
     let returning: u64 = shown.returns.iter().map(|it| it.agents).sum();
     let all_return = returning > 0 && returning == shown.members;
     if let Some(planned) = &mut preview.overlay {
-        overlays::preview::add_tests(cx, &documents, planned, shown).await;
+        overlay::add_tests(cx, &documents, planned, shown).await;
     } else if !is_draft(&preview.revision) && !all_return {
         shown.tests = leak_tests::run(cx, &documents, &preview.revision).await;
         let findings = leak_tests::findings(&documents, &shown.tests);
@@ -234,7 +238,7 @@ pub(super) fn resolve_rollback(documents: &Documents, request: &mut PreviewReque
 fn resolve_baseline(documents: &Documents, request: &mut PreviewRequest) -> Result<()> {
     let name = request.family.clone();
     let stable = documents.last_stable(lookup::head(documents, &name)?);
-    if overlays::is_overlay(&name) {
+    if lookup::is_overlay(&name) {
         return Err(Refused::OverlayBaseline(name).into());
     } else if stable == 0 {
         return Err(Refused::NoBaseline(name).into());

@@ -6,12 +6,13 @@ use partition::control::Documents;
 use partition::ledger::{now_ms, once};
 use proto::{api, store};
 
-use super::error::{Invalid, Refused, Result};
-use super::lookup;
+use super::error::Result;
 use super::transaction::{Transaction, commit, with_reason};
-use crate::Context;
+use crate::context::Context;
 use crate::controller::verbs::{Verb, already_applied_to, order};
-use crate::overlays::progress::listed;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, Refused};
+use crate::revisions::overlay_progress::listed;
 
 const ACTION: &str = "rollout.promote";
 

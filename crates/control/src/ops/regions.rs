@@ -6,11 +6,14 @@ use proto::api::{PreviewResponse, RolloutVerb, StartRolloutRequest};
 use proto::store::SkippedRegion;
 use state::layout::Region;
 
-use super::error::{Denied, Error, Invalid, NotFound, Refused, Result};
+use super::Caller;
+use super::error::{Error, Result};
 use super::transaction::{Transaction, commit};
-use super::{Caller, lookup};
-use crate::overlays::progress::open_children;
-use crate::{Context, regions};
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Denied, Invalid, NotFound, Refused};
+use crate::regions;
+use crate::revisions::overlay_progress::open_children;
 
 /// A start must name every region that its preview could not read.
 pub(super) fn skipped_at_start(

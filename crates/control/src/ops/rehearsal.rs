@@ -9,11 +9,11 @@ use proto::api::{ApplyRequest, DiffManifestsRequest, PreviewResponse, StartRollo
 use proto::store;
 
 use super::activate::{confirmed_reach, name_of, not_started, order, plan_to_start, source_plan};
-use super::error::{Denied, Error, Result};
-use super::objects::{self, Outcome};
-use super::validation::Findings;
-use super::{Caller, Kind, apply, sources, start};
-use crate::Context;
+use super::error::{Error, Result};
+use super::outcome::{self, Findings, Outcome};
+use super::{Caller, Kind, apply, objects, sources, start};
+use crate::context::Context;
+use crate::documents::refusals::Denied;
 
 /// Of all previews in one rehearsal. Later rollouts are still checked.
 const PREVIEW_BYTES_MAX: usize = 8 << 20;
@@ -49,7 +49,7 @@ impl Rehearsal {
     /// An object's manifest before and after the apply. `None`: it does not exist then.
     pub fn manifests(&self, outcome: &Outcome) -> [Option<Manifest>; 2] {
         let mut named = Kind::ALL.into_iter().map(|kind| kind.named(&outcome.name));
-        let object = named.find(|it| objects::outcome(it, "").kind == outcome.kind);
+        let object = named.find(|it| outcome::outcome(it, "").kind == outcome.kind);
         [&self.before, &self.documents].map(|it| objects::manifest_of(it, object.as_ref()?))
     }
 }

@@ -4,8 +4,9 @@
 use manifest::{FamilySpec, Manifest};
 use partition::control::Documents;
 
-use super::error::{Refused, Result};
+use super::error::Result;
 use super::objects;
+use crate::documents::refusals::Refused;
 
 /// A feature that the previous release lacks.
 struct Feature {

@@ -11,10 +11,12 @@ use primitives::wording::plural;
 use proto::api::{AdoptRequest, ApplyRequest, DeleteSourceRequest, SetSourceRequest};
 use proto::store;
 
-use super::error::{Denied, Invalid, NotFound, Refused, Result};
-use super::objects::{self, Outcome};
+use super::error::Result;
+use super::objects;
+use super::outcome::{self, Outcome};
 use super::transaction::{Transaction, commit};
-use crate::Context;
+use crate::context::Context;
+use crate::documents::refusals::{Denied, Invalid, NotFound, Refused};
 
 /// Enough for any hash or tag.
 const COMMIT_CHARS_MAX: usize = 200;
@@ -232,7 +234,7 @@ pub(super) fn stage_adoption(
 fn transfer(tx: &mut Transaction<'_>, object: &Object, to: &str) -> Outcome {
     let from = objects::source_of(tx.documents, object).unwrap_or_default();
     if from == to {
-        return objects::outcome(object, "unchanged");
+        return outcome::outcome(object, "unchanged");
     }
     let [old, new] = [from, to].map(|source| match source {
         "" => "API and console".to_owned(),
@@ -240,7 +242,7 @@ fn transfer(tx: &mut Transaction<'_>, object: &Object, to: &str) -> Outcome {
     });
     objects::set_source(tx, object, to);
     objects::audit(tx, object, "adopt", format!("from {old} to {new}"));
-    objects::outcome(object, "adopted")
+    outcome::outcome(object, "adopted")
 }
 
 /// Deletes a source that owns nothing, or with `request.orphan` transfers its objects to the API first.

@@ -13,18 +13,21 @@ use proto::api::{self, PreviewRequest, StartRolloutRequest};
 use proto::store::{self, RolloutState};
 use state::ledger::unchanged;
 
-use super::error::{Conflict, Denied, Error, Invalid, Refused, Result, RevisionName};
+use super::error::{Error, Result};
 use super::preview::{
     check_forward, check_overlays, check_rollback_has_effect, compute, described, parse_supersede,
     previous_owners, reach, resolve_rollback, save,
 };
 use super::transaction::Transaction;
-use super::{Caller, lookup, overlays, regions, validation};
-use crate::Context;
-use crate::approvals::{check_approvals, demanded};
+use super::{Caller, overlays, regions, validation};
+use crate::context::Context;
 use crate::controller::prepare::supersede_with;
-use crate::failures::{check_empty_roles, check_retestable};
+use crate::documents::lookup;
+use crate::documents::refusals::{Conflict, Denied, Invalid, Refused, RevisionName};
+use crate::preview::approvals::demanded;
 use crate::preview::{self, Preview, Purpose, plan_of, short_id};
+use crate::revisions::approvals::check_approvals;
+use crate::rollout::failures::{check_empty_roles, check_retestable};
 
 /// A request that has passed the checks against its preview.
 struct Start<'a> {
@@ -381,7 +384,8 @@ impl Start<'_> {
         requested: &store::Revision,
     ) -> Result<store::Revision> {
         let documents = tx.documents;
-        let revision = crate::baseline::target(documents, requested, self.request.baseline);
+        let revision =
+            crate::revisions::baseline::target(documents, requested, self.request.baseline);
         let revision = revision.map_err(preview::Error::from)?;
         if revision.hash != self.preview.revision.hash {
             return Err(Conflict::Family(revision.family).into());
@@ -451,7 +455,7 @@ impl Start<'_> {
             takes_from: previous_owners(&self.preview),
             skipped_regions: self.skipped_regions.clone(),
             flow_by_default: state::control::metrics_interval_ms(revision).is_some(),
-            checks_leaks: crate::controller::evidence::checks_leaks(documents, revision, ""),
+            checks_leaks: crate::rollout::evidence::checks_leaks(documents, revision, ""),
             ..store::Rollout::default()
         }
     }

@@ -3,10 +3,12 @@
 use proto::api::RolloutVerb;
 use proto::store;
 
-use super::error::{Invalid, Result};
-use super::{Caller, exemptions, lookup, regions};
-use crate::Context;
+use super::error::Result;
+use super::{Caller, exemptions, regions};
+use crate::context::Context;
 use crate::controller::verbs::{Verb, order};
+use crate::documents::lookup;
+use crate::documents::refusals::Invalid;
 
 /// Returns the rollout once no offer that contradicts the verb can be sent any more.
 pub async fn steer(

@@ -27,10 +27,11 @@ use proto::api::{self, ApplyRequest};
 use proto::store::{self, RevisionState, RolloutState};
 use proto::uid::Uid;
 
+use super::outcome::Findings;
 use super::transaction::{Document, Transaction};
 use super::usage::{TakenOver, Usage};
-use super::validation::Findings;
-use super::{Error, Outcome, Result, lookup, objects};
+use super::{Error, Outcome, Result, objects};
+use crate::documents::lookup;
 
 #[derive(Default)]
 struct Fleet {

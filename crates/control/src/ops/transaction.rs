@@ -6,8 +6,8 @@ use partition::runtime::block_in_place;
 use proto::store::{self, Entry};
 
 use super::error::{Error, Result};
-use crate::Context;
-use crate::overlays::is_overlay;
+use crate::context::Context;
+use crate::documents::lookup::is_overlay;
 
 /// Attempts before a conflict with another writer is reported.
 const ATTEMPTS: usize = 10;

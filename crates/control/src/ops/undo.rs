@@ -14,13 +14,15 @@ use proto::api::{
 use proto::store;
 
 use self::choice::{Choice, KEY_PREFIX, choose, is_undo};
-use super::error::{Invalid, Refused, Result};
+use super::error::Result;
 use super::preview::preview;
 use super::start::start;
 use super::steer::steer;
-use super::{Caller, deletion, lookup};
-use crate::Context;
+use super::{Caller, deletion};
+use crate::context::Context;
 use crate::controller::verbs::{Verb, already_applied_to};
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, Refused};
 
 /// The fields are those of [`proto::api::UndoRolloutResponse`].
 pub struct Undone {

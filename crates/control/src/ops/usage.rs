@@ -12,8 +12,8 @@ use serde::{Deserialize, Serialize};
 use state::inventory::{Columns, List};
 use state::partition::assignment::came_from;
 
-use super::lookup;
-use crate::Context;
+use crate::context::Context;
+use crate::documents::lookup;
 
 /// Agents that a message names.
 const EXAMPLES_MAX: usize = 3;

@@ -1,15 +1,11 @@
 //! Validates manifests and drafts. Only new content is validated, so applying a stored object again succeeds and keeps
 //! its hash even if the rules or the agents have changed.
 
-use std::collections::BTreeMap;
-
 use fleet::rollout::{PlanSpec, UNREADABLE};
 use manifest::text_diff::{invisible_change, normalized};
 use manifest::{FamilySpec, Manifest, spec_of};
 use partition::client::{Unreadable, track};
-use partition::control::overlays::leak_tests_to_store;
-use partition::control::variables;
-use partition::control::{Documents, is_draft, policy_to_store, role_to_store, settings_to_store};
+use partition::control::{Documents, is_draft};
 use partition::ledger::once;
 use partition::runtime::unblock;
 use primitives::selector::Selector;
@@ -17,34 +13,19 @@ use primitives::wording::plural;
 use proto::api::{self, Finding, FindingKind};
 use proto::store;
 
-use super::error::{Invalid, Refused, Result};
+use super::error::Result;
 use super::near_misses::NearMisses;
+use super::objects;
+use super::outcome::Findings;
 use super::transaction::{Transaction, commit};
-use super::{lookup, objects};
-use crate::checks::{self, Precedences};
-use crate::controller::external_checks;
-use crate::overlays::revisions::{self, compose_spec};
-use crate::{Context, leak_tests, packages};
-
-/// By family.
-pub type Findings = BTreeMap<String, Vec<Finding>>;
-
-/// The severity of [`not_checked`]. Such a finding is never stored or shown as one.
-const NOT_CHECKED: &str = "not checked";
-
-/// Among the slow findings, it becomes a line of `Result.not_checked`. It has the form `What: why`.
-pub fn not_checked(message: String) -> Finding {
-    Finding {
-        severity: NOT_CHECKED.to_owned(),
-        message,
-        ..Finding::default()
-    }
-}
-
-pub(super) fn take_not_checked(findings: &mut Vec<Finding>) -> Vec<String> {
-    let taken = findings.extract_if(.., |it| it.severity == NOT_CHECKED);
-    taken.map(|it| it.message).collect()
-}
+use super::unchecked::take_not_checked;
+use crate::context::Context;
+use crate::documents::lookup;
+use crate::documents::refusals::{Invalid, Refused};
+use crate::external_checks;
+use crate::revisions::checks::{self, Precedences};
+use crate::revisions::compose::{self, compose_spec, revision_of};
+use crate::revisions::{leak_tests, packages};
 
 /// Parses all files, or reports the mistakes in all of them.
 pub(super) fn parse(
@@ -197,28 +178,6 @@ pub(super) async fn against_fleet<F: Future<Output = Findings>>(
     Ok(findings)
 }
 
-/// The content of a composed manifest as a revision, without number, author or findings.
-pub(crate) fn revision_of(
-    composed: &FamilySpec,
-    composition: Option<store::Composition>,
-) -> store::Revision {
-    let overlays = composition.as_ref().map_or(&[][..], |it| &it.overlays);
-    store::Revision {
-        family: composed.name.clone(),
-        hash: revisions::hash(composed, overlays).as_bytes().to_vec(),
-        roles: composed.roles.iter().map(role_to_store).collect(),
-        policies: composed.policies.iter().map(policy_to_store).collect(),
-        tests: leak_tests_to_store(&composed.tests),
-        precedence: composed.precedence,
-        owner: composed.owner.clone(),
-        approvals: composed.approvals,
-        settings: Some(settings_to_store(&composed.settings).unwrap_or_default()),
-        composition,
-        variables: composed.variables.as_ref().map(variables::to_store),
-        ..store::Revision::default()
-    }
-}
-
 /// The checks that need no agents, of a manifest with the overlays of its family.
 pub(super) fn by_itself(
     documents: &Documents,
@@ -229,7 +188,7 @@ pub(super) fn by_itself(
         Ok((composed, _)) => {
             let mut findings = checks::by_itself(precedences, &composed);
             if is_needed(documents, family) {
-                findings.extend(revisions::escape(documents, &family.name, &composed.roles));
+                findings.extend(compose::escape(documents, &family.name, &composed.roles));
             }
             return findings;
         }

@@ -3,7 +3,7 @@
 use proto::api::{AddonPreview, FindingKind, PreviewResponse};
 
 use super::{Assignment, EXAMPLES, Inputs, members};
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 impl Inputs<'_> {
     /// Also warns of a new selector that matches no member, and of a changed add-on that the first wave does not try.

@@ -12,7 +12,7 @@ use proto::uid::Uid;
 use proto::{api, store};
 
 use super::EXAMPLES;
-use crate::Context;
+use crate::context::Context;
 use partition::client::Query;
 use partition::client::rollouts::WaveMatcher;
 use partition::control::{self, role};

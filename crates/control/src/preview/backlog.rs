@@ -15,8 +15,8 @@ use proto::store::Link;
 use proto::uid::Uid;
 use state::inventory::Row;
 
-use crate::Context;
-use crate::checks::warning;
+use crate::context::Context;
+use crate::revisions::checks::warning;
 
 /// The agents that would restart.
 #[derive(serde::Serialize, serde::Deserialize)]

@@ -7,7 +7,7 @@ use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 
 use super::Inputs;
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 use partition::Candidate;
 use partition::control::overlays::uses;
 

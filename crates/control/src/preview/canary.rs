@@ -6,7 +6,7 @@ use fleet::rollout::{Check, PlanSpec};
 use primitives::wording::plural;
 use proto::api::{BeforeCanary, Finding, FindingKind};
 
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 const ROLES_SHOWN: usize = 10;
 

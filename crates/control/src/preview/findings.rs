@@ -14,10 +14,12 @@ use proto::api::{Finding, FindingKind, PreviewResponse};
 use proto::uid::Uid;
 
 use super::{Inputs, settings, telemetry};
-use crate::checks::{self, warning};
-use crate::overlays::drops;
-use crate::overlays::revisions::escape;
-use crate::{Context, drift, packages, typed};
+use crate::context::Context;
+use crate::revisions::checks::{self, warning};
+use crate::revisions::compose::escape;
+use crate::revisions::{drops, packages};
+use crate::survey::drift;
+use crate::typed;
 
 impl Inputs<'_> {
     /// Adds the changed settings, the members' collector versions, and warnings about both and about the plan.

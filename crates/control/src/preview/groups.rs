@@ -19,7 +19,7 @@ use proto::uid::Uid;
 use super::changes::{Before, Cohort, RoleChanges, Written};
 use super::returns::Destination;
 use super::{EXAMPLES, Error, located};
-use crate::Context;
+use crate::context::Context;
 use crate::typed::Effects;
 use partition::client::agents::{GetBody, GetRecord};
 use partition::client::{Located, Query, StoreError};

@@ -8,8 +8,8 @@ use prost::Message;
 use proto::{api, store};
 
 use super::Error;
-use crate::Context;
-use crate::preview_quota::PreviewQuota;
+use super::quota::PreviewQuota;
+use crate::context::Context;
 use partition::control::Documents;
 use partition::ledger::{entry, now_ms, put, table};
 

@@ -11,7 +11,7 @@ use partition::control::variables;
 use proto::api::{Finding, FindingKind};
 
 use super::Inputs;
-use crate::checks::{error, warning};
+use crate::revisions::checks::{error, warning};
 
 impl Inputs<'_> {
     /// A mistyped key would otherwise go unnoticed, because its agents get the default row. It is an error if the whole table

@@ -6,7 +6,7 @@ use otelconfig::host::{Overlap, Removal};
 use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 #[derive(Default)]
 pub(super) struct LocalFiles {

@@ -10,7 +10,7 @@ use proto::uid::Uid;
 use proto::{api, store};
 
 use super::members;
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 /// A rollout stores at most this many for a role.
 const LOST_MAX: usize = 1_000;

@@ -8,7 +8,7 @@ use otelconfig::collector::Need;
 use otelconfig::components;
 use proto::store;
 
-use crate::Context;
+use crate::context::Context;
 use partition::client::agents::GetRow;
 use partition::client::{Batch, Located, Query, StoreError};
 use partition::control::snapshot_roles;

@@ -4,7 +4,8 @@ use manifest::{setting_changes, spec_of};
 use partition::control::{Documents, is_draft};
 use proto::{api, store};
 
-use crate::{checks, typed};
+use crate::revisions::checks;
+use crate::typed;
 
 /// Adds the changed settings, and warnings for lost safeguards and for a flow check that cannot see.
 pub(super) fn describe(

@@ -10,7 +10,7 @@ use proto::api::{self, FindingKind};
 use proto::uid::Uid;
 
 use super::Inputs;
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 impl Inputs<'_> {
     /// The number of agents, absent ones included, by their current family.

@@ -9,8 +9,8 @@ use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 use proto::uid::Uid;
 
-use crate::Context;
-use crate::checks::warning;
+use crate::context::Context;
+use crate::revisions::checks::warning;
 use partition::Partition;
 use partition::client::Query;
 

@@ -11,7 +11,7 @@ use primitives::wording::plural;
 use proto::api::{Effect, EffectKind, FindingKind, PreviewResponse};
 
 use super::{EXAMPLES, Inputs, located};
-use crate::checks::warning;
+use crate::revisions::checks::warning;
 
 /// Agents choose the names of their platforms, so there can be any number of them.
 const WARNINGS_MAX: usize = 10;

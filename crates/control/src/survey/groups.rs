@@ -35,7 +35,7 @@ pub struct Group {
 pub struct Groups(BTreeMap<GroupKey, Group>);
 
 impl Group {
-    pub(super) fn add(&mut self, row: &Row, detail: &str) {
+    pub(crate) fn add(&mut self, row: &Row, detail: &str) {
         if self.agents == 0 {
             short(detail).clone_into(&mut self.detail);
         }
@@ -45,7 +45,7 @@ impl Group {
         }
     }
 
-    pub(super) fn merge(&mut self, other: Group) {
+    pub(crate) fn merge(&mut self, other: Group) {
         if self.agents == 0 {
             self.detail = other.detail;
         }
@@ -56,7 +56,7 @@ impl Group {
 }
 
 impl Groups {
-    pub(super) fn add(&mut self, rule: &str, cause: Cause, family: &str, row: &Row, detail: &str) {
+    pub(crate) fn add(&mut self, rule: &str, cause: Cause, family: &str, row: &Row, detail: &str) {
         let (rule, family) = (rule.to_owned(), family.to_owned());
         let key = GroupKey {
             rule,
@@ -66,7 +66,7 @@ impl Groups {
         self.0.entry(key).or_default().add(row, detail);
     }
 
-    pub(super) fn merge(&mut self, other: Groups) {
+    pub(crate) fn merge(&mut self, other: Groups) {
         for (key, other) in other.0 {
             self.0.entry(key).or_default().merge(other);
         }

@@ -28,12 +28,12 @@ use state::control::overlays::uses;
 use state::control::{addons, config_map, needs, variables};
 use state::inventory::Row;
 
+use super::restart_risks::Hosts;
 use super::scope::{Owner, is_out_of_reach, runs_no_collector};
 use super::verdicts::Judge;
+use super::withheld::Withheld;
 use super::{Groups, short};
-use crate::Context;
-use crate::restart_risks::Hosts;
-use crate::withheld::Withheld;
+use crate::context::Context;
 
 /// Distinct configs that a partition names for one role. It is more than a preview reads.
 const RESTARTS_MAX: usize = 256;

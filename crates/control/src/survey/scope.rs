@@ -26,7 +26,7 @@ use state::control::{config_map, files};
 use state::inventory::Row;
 
 use super::verdicts::Judge;
-use crate::withheld::Withheld;
+use super::withheld::Withheld;
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Scope {
@@ -589,7 +589,7 @@ impl Agent<'_> {
     }
 
     /// Whether a running rollout is expected to close a gap with this cause.
-    pub(super) fn awaits_fix(&self, at: usize, cause: Cause) -> bool {
+    pub(crate) fn awaits_fix(&self, at: usize, cause: Cause) -> bool {
         let fixes = |it: &RoleConfig| {
             it.stage == Stage::Coming && it.role == self.owner.role && !it.fails.contains(&at)
         };
@@ -619,4 +619,17 @@ impl Agent<'_> {
             )
         })
     }
+}
+
+/// The stable version of `overlay/NAME`, and the one that a rollout is moving agents on to. Either may be missing.
+pub(crate) fn accepted_versions(documents: &Documents, rule: &str) -> Vec<u64> {
+    let stable = documents.head(rule).map(|it| it.value.stable);
+    let open = documents
+        .rollouts
+        .matching(rule, |it| it.is_open())
+        .rev()
+        .map(|it| &it.value)
+        .find(|it| it.state() != RolloutState::AwaitingApproval);
+    let numbers = stable.into_iter().chain(open.map(|it| it.to));
+    numbers.filter(|it| *it != 0).collect()
 }

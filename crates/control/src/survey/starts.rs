@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use state::control::config_map;
 use state::control::overlays::uses;
 
-use crate::Context;
+use crate::context::Context;
 
 pub(crate) const REMEDY: &str = "print their Supervisor's config again with `muster supervisor-config --safe-start`, or unset the chart's `fallbackConfig`";
 /// In one partition's reply.

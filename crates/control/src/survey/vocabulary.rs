@@ -11,7 +11,7 @@ use primitives::selector::Selector;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
 
-use crate::Context;
+use crate::context::Context;
 
 /// Distinct effective configs that one partition reads for one query.
 const CONFIGS_MAX: usize = 256;

@@ -1,6 +1,6 @@
 //! The columns that judge an agent under an overlay: preview, compliance, certificate, leak report, recorder and gate.
 
-use control::{certificate, leaks, survey};
+use control::{certificate, compliance, leaks};
 use otelconfig::value::{Map, Value};
 use primitives::selector::Selector;
 use proto::api;
@@ -68,20 +68,20 @@ fn compliance(situation: &Situation<'_>) -> String {
     let selector = Selector::parse(&format!("host.name = {}", host(situation.subject.id))).unwrap();
     let mut parts = Vec::new();
     for rule in [OVERLAY, "policy/masked"] {
-        let request = survey::Request {
+        let request = compliance::Request {
             selector: Some(selector.clone()),
             rule: rule.to_owned(),
             limit: 1,
             ..Default::default()
         };
-        if let Ok(report) = survey::compliance(&situation.server().cx, request) {
+        if let Ok(report) = compliance::compliance(&situation.server().cx, request) {
             parts.push(format!("{rule} {}", compliance_status(&report)));
         }
     }
     list_or("no rule", parts)
 }
 
-fn compliance_status(report: &survey::Report) -> String {
+fn compliance_status(report: &compliance::Report) -> String {
     let counts = [
         (report.compliant, "compliant"),
         (report.violating, "violating"),

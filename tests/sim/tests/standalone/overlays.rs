@@ -1,7 +1,8 @@
 //! Random rollouts of an overlay. Teams release and go back, operators halt, canaries fail, and the controller is replaced.
 
 use control::controller::Verb;
-use control::ops::{self, Caller, lookup};
+use control::documents::lookup;
+use control::ops::{self, Caller};
 use fleet::governance::actor::Role;
 use otelconfig::overlay::FILE;
 use partition::control::Documents;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use control::controller::observe;
+use control::rollout::members::observe;
 use fleet::bucket::ALL;
 use fleet::rollout::RollbackCounts;
 use partition::control::rollout_state;
@@ -64,7 +64,7 @@ pub fn status(world: &World, rollout: &Rollout) -> String {
             "\nrollback: {returned} returned, {in_flight} in flight, {failed} failed, {excepted} excepted"
         );
     }
-    if let Some(remaining) = control::remaining::of(cx, rollout) {
+    if let Some(remaining) = control::rollout::remaining::of(cx, rollout) {
         text += &format!("\nremaining: {}", remaining.agents);
     }
     for reason in cx.waiting.of(&rollout.id) {

@@ -499,7 +499,8 @@ fn check_returned(
     };
     let remaining: Vec<Id> = world.agents.keys().copied().filter(runs_bad).collect();
     let is_newest = documents.families[family].value.rollout == rollout.id;
-    let named = control::remaining::of(&world.server.cx, rollout).map_or(0, |it| it.agents);
+    let named =
+        control::rollout::remaining::of(&world.server.cx, rollout).map_or(0, |it| it.agents);
     ensure!(
         !is_newest || named >= remaining.len() as u64,
         "return: hosts {remaining:?} run an undone revision, and the rollout names {named}"

@@ -18,6 +18,7 @@
 use std::collections::BTreeMap;
 
 use control::controller::Verb;
+use control::documents::refusals;
 use control::ops::{self, Caller};
 use fleet::desired_state::PinTarget;
 use fleet::governance::actor::Role;
@@ -111,7 +112,7 @@ impl Script {
                 let done = Box::pin(self.act(verb, rest)).await;
                 // Lets the partitions take the new desired state.
                 sleep_ms(1).await;
-                if let (Err(ops::Error::Refused(ops::Refused::NoAgents { .. })), "back") =
+                if let (Err(ops::Error::Refused(refusals::Refused::NoAgents { .. })), "back") =
                     (&done, verb)
                 {
                     return Err("return: it is refused without agents".to_owned());

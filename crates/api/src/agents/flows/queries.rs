@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use control::drift::Norms;
+use control::survey::drift::Norms;
 use fleet::flows::address::{ADDRESSES, declared, split};
 use fleet::flows::{Cohort, Gateways};
 use foldhash::{HashMap, HashSet};

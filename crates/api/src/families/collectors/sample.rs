@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use control::leak_tests::Distributions;
-use control::overlays::revisions::compose_spec;
+use control::revisions::compose::compose_spec;
+use control::revisions::leak_tests::Distributions;
 use manifest::Manifest;
 use otelconfig::family::ConfigMap;
 use partition::control::Documents;

@@ -12,8 +12,8 @@ use primitives::selector::Facts;
 use proto::store::{self, Member};
 use proto::uid::Uid;
 
-use crate::Context;
-use crate::ops::lookup;
+use crate::context::Context;
+use crate::documents::lookup;
 use crate::preview::{self, Assignment};
 
 /// A rollout's member lists, before they are stored.

@@ -6,8 +6,9 @@ use partition::ledger::{ProposeError, act, entry, put, table};
 use proto::store;
 
 use super::{Verb, VerbError, abort, change, is_halted_in_rollback};
-use crate::overlays::progress;
-use crate::{Context, failures};
+use crate::context::Context;
+use crate::revisions::overlay_progress;
+use crate::rollout::failures;
 
 /// The rollout that an order changes. Halting the child of an overlay's rollout halts the parent, and other orders must
 /// name the parent, which a team's role cannot.
@@ -44,14 +45,14 @@ pub(super) fn for_child(
     match (verb, rollout_state(child.state())) {
         (Verb::Resume, State::Halted) if is_halted_in_rollback(child) => Some(verb),
         (Verb::Resume, State::Halted | State::Paused) => {
-            (!progress::is_unwanted(documents, child)).then_some(verb)
+            (!overlay_progress::is_unwanted(documents, child)).then_some(verb)
         }
         (Verb::Resume, _) => None,
         // A child that is undoing a failed canary continues.
         (Verb::Halt, State::RollingBack) => is_returning.then_some(verb),
         (_, State::RollingBack) => None,
         // It already delivers the earlier version.
-        (Verb::RollBack, _) if is_returning && !progress::is_unwanted(documents, child) => {
+        (Verb::RollBack, _) if is_returning && !overlay_progress::is_unwanted(documents, child) => {
             (child.state() != store::RolloutState::Running
                 && child.state() != store::RolloutState::Planned)
                 .then_some(Verb::Resume)

@@ -18,8 +18,7 @@ use state::inventory::Row;
 use crate::leaks::examiner::Examiner;
 use crate::leaks::versions::{self, Counters};
 use crate::leaks::{intervals, team};
-use crate::survey::accepted_versions;
-use crate::survey::scope::{Agent, Check, Scope};
+use crate::survey::scope::{Agent, Check, Scope, accepted_versions};
 use crate::survey::verdicts::Judge;
 
 /// By overlay.

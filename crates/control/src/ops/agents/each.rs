@@ -10,7 +10,7 @@ use partition::{Decided, chain};
 use proto::api::{self, ChangedAgents};
 use proto::store;
 
-use crate::Context;
+use crate::context::Context;
 
 pub(super) const CONCURRENT_CHANGES: usize = 256;
 

@@ -9,8 +9,9 @@ use proto::api::ChangedAgents;
 
 use super::each::CONCURRENT_CHANGES;
 use super::guards::Guards;
-use crate::Context;
-use crate::ops::{Caller, Conflict, Error, NotFound, Refused, Result};
+use crate::context::Context;
+use crate::documents::refusals::{Conflict, NotFound, Refused};
+use crate::ops::{Caller, Error, Result};
 
 /// Attempts before a conflict with another writer is reported.
 const ATTEMPTS: usize = 3;

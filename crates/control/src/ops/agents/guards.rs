@@ -17,10 +17,10 @@ use proto::store::{self, Link};
 use proto::uid::Uid;
 use state::inventory::{Interner, Row};
 
-use crate::Context;
-use crate::authority::{self, Change};
+use crate::context::Context;
 use crate::ops::ownership::check_handover;
 use crate::ops::{Caller, exemptions};
+use crate::revisions::authority::{self, Change};
 
 /// Judges the changes of one call by the desired state at its start.
 pub(super) struct Guards<'a> {

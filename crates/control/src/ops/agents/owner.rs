@@ -14,11 +14,11 @@ use state::partition::subject_of;
 
 use super::each::{Change, Order, decide_each};
 use super::guards::{self, Guards};
-use crate::Context;
+use crate::context::Context;
 use crate::ops::ownership::{self, Overrides};
 use crate::ops::transaction::with_reason;
 use crate::ops::{Caller, Result, pins};
-use crate::withheld::Withheld;
+use crate::survey::withheld::Withheld;
 
 /// `unreadable` is the result of [`ownership::sync`], which must have run before the agents were selected.
 pub async fn resolve(

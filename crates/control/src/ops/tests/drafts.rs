@@ -1,6 +1,6 @@
 use super::*;
-use crate::checks;
 use crate::ops::validation::{check_usable, load};
+use crate::revisions::checks;
 use proto::api::FindingKind;
 
 fn as_draft() -> ApplyRequest {

@@ -6,7 +6,7 @@ use partition::ledger::once;
 use proto::api::UndoAction;
 use proto::store::{Rollout, RolloutState};
 
-use crate::ops::lookup::is_open;
+use crate::documents::lookup::is_open;
 
 /// Begins the idempotency key of a rollout that an undo starts. An overlay's removal has no other mark, since it goes forward.
 pub(super) const KEY_PREFIX: &str = "undo/";

@@ -15,9 +15,8 @@ use super::super::changes::Written;
 use super::super::returns::{Destination, destinations};
 use super::super::{Error, located};
 use super::{Base, Comparer, Delivered, addresses, unread};
-use crate::Context;
-use crate::restart_risks::Hosts;
-use crate::restart_risks::Risks;
+use crate::context::Context;
+use crate::survey::restart_risks::{Hosts, Risks};
 
 /// Effective configs that are read for one role. Its other agents are judged by what they were sent.
 const READ_MAX: usize = 128;

@@ -1,0 +1,111 @@
+//! What open rollouts wait for, kept in memory for the API and for metrics.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use fleet::reasons::{Located, Waiting};
+use state::partition::allocation::Load;
+
+use super::tally;
+use crate::rollout::counts::Counted;
+
+/// What each open rollout waits for, and how much of each budget is in use.
+#[derive(Clone, Default)]
+pub struct StatusCache {
+    waiting: Arc<Mutex<HashMap<String, Vec<Located<Waiting>>>>>,
+    quotas: Arc<Mutex<QuotaStatus>>,
+    churn: Arc<Mutex<HashMap<String, ChurnFindings>>>,
+    last_pass: Arc<Mutex<HashMap<String, Arc<Counted>>>>,
+}
+
+/// By role and wave.
+type ChurnFindings = BTreeMap<(String, u32), fleet::churn::Findings>;
+
+/// The result of the last division of quotas.
+#[derive(Clone, Debug, Default)]
+pub struct QuotaStatus {
+    /// The number of members that wait for quota, by rollout and role.
+    pub blocked: BTreeMap<(String, String), u64>,
+    /// The load of each failure domain, by name. `None` until this controller has counted.
+    pub loads: Option<BTreeMap<String, Load>>,
+}
+
+// === impl StatusCache ===
+
+impl StatusCache {
+    /// Empty if the rollout is not open, or has just taken a step.
+    pub fn of(&self, rollout: &str) -> Vec<Located<Waiting>> {
+        let mut all = self.waiting().get(rollout).cloned().unwrap_or_default();
+        let quotas = self.quotas();
+        for Located { role, reason, .. } in &mut all {
+            if let Waiting::Converging { .. } = reason
+                && let Some(&agents) = quotas.blocked.get(&(rollout.to_owned(), role.clone()))
+            {
+                *reason = Waiting::Quota { agents };
+            }
+        }
+        all
+    }
+
+    /// The result of the last division of quotas.
+    pub fn quotas(&self) -> MutexGuard<'_, QuotaStatus> {
+        self.quotas.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The number of rollouts for each kind of wait.
+    pub fn kinds(&self) -> BTreeMap<&'static str, u64> {
+        let mut kinds = BTreeMap::new();
+        for waiting in self.waiting().values() {
+            let names = waiting.iter().map(|it| tally::waiting_name(&it.reason));
+            for name in names.collect::<BTreeSet<_>>() {
+                *kinds.entry(name).or_default() += 1;
+            }
+        }
+        kinds
+    }
+
+    /// After an operator's action, the reasons are out of date until the next pass.
+    pub(crate) fn clear(&self, rollout: &str) {
+        self.write(rollout, vec![]);
+    }
+
+    pub(crate) fn write(&self, rollout: &str, waiting: Vec<Located<Waiting>>) {
+        self.waiting().insert(rollout.to_owned(), waiting);
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, HashMap<String, Vec<Located<Waiting>>>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// What departures meant for this rollout's gates in the last pass, so that the API shows the controller's verdicts.
+    pub fn churn(&self, rollout: &str) -> ChurnFindings {
+        self.churn_findings()
+            .get(rollout)
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    pub(crate) fn write_churn(&self, rollout: &str, findings: ChurnFindings) {
+        self.churn_findings().insert(rollout.to_owned(), findings);
+    }
+
+    fn churn_findings(&self) -> MutexGuard<'_, HashMap<String, ChurnFindings>> {
+        self.churn.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn last_pass(&self) -> MutexGuard<'_, HashMap<String, Arc<Counted>>> {
+        self.last_pass
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets the rollouts that have ended. `open` is sorted.
+    pub(crate) fn keep(&self, open: &[String]) {
+        self.churn_findings()
+            .retain(|id, _| open.binary_search(id).is_ok());
+        self.waiting()
+            .retain(|rollout, _| open.binary_search(rollout).is_ok());
+        self.last_pass()
+            .retain(|id, _| open.binary_search(id).is_ok());
+    }
+}

@@ -1,0 +1,516 @@
+//! Moves an overlay's rollout: starts a child for each family that lacks the version, stage by stage.
+//!
+//! The overlay's rollout, the parent, is a `Rollout` without roles, so approvals, previews, restore and retention need no
+//! second form. A child is an ordinary rollout. It has no preview of its own, and takes no agents from other families.
+//!
+//! Each pass derives a family's status from its stable revision and its rollouts, then starts children until the open
+//! stage is full. A rollback changes only the version that each family must end with. The entry that stops one child
+//! also halts the parent and the other children, so one fence covers them.
+
+use fleet::reasons::{Cause, Waiting};
+use fleet::rollout::{PlanSpec, State, rollback_plan};
+use otelconfig::overlay::stages::{self, Status};
+use partition::control::files;
+use partition::control::{Doc, Documents, plan_to_store, revision_key, rollout_state};
+use partition::ledger::{ProposeError, act, entry, now_ms, put, table};
+use prost::Message;
+use proto::store::{self, Entry, OverlayFamily, RolloutState};
+use state::ledger::unchanged;
+
+use super::prepare::supersede_with;
+use super::{promote, set_state, verbs};
+use crate::context::Context;
+use crate::preview::short_id;
+use crate::revisions::compose::with_version;
+use crate::revisions::overlay_progress::{Progress, is_urgent, listed, open_children, results};
+use crate::revisions::pending_approvals::still_missing;
+use crate::rollout::evidence::checks_leaks;
+use crate::survey::withheld::{self, CountWithheld};
+
+/// Further children start in the next pass once an entry is this large. The log accepts four times as much.
+const BATCH_BYTES: usize = 1 << 20;
+
+/// One pass over a parent that has not ended.
+pub(crate) async fn step(
+    cx: &Context,
+    version: u64,
+    parent: store::Rollout,
+) -> Result<(), ProposeError> {
+    let documents = cx.control.read().clone();
+    let waiting = match rollout_state(parent.state()) {
+        State::Planned | State::AwaitingApproval => {
+            return open(cx, &documents, version, parent).await;
+        }
+        State::Running | State::RollingBack => {
+            return advance(cx, &documents, version, &parent).await;
+        }
+        _ if !parent.prepared => Waiting::NotStarted,
+        _ if parent.roll_back.is_some() => Waiting::RollbackHalted,
+        _ => Waiting::Decision,
+    };
+    cx.waiting.write(&parent.id, vec![waiting.into()]);
+    Ok(())
+}
+
+async fn open(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    mut parent: store::Rollout,
+) -> Result<(), ProposeError> {
+    let target = documents.revision(&parent.family, parent.to);
+    let rejected = target
+        .map(|doc| doc.value.rejected.as_str())
+        .unwrap_or_default();
+    if !rejected.is_empty() {
+        let why = format!("version {} was rejected {rejected}", parent.to);
+        return verbs::abort(cx, version, parent, "controller", &why, "").await;
+    }
+    if let Some(missing) = still_missing(documents, &parent) {
+        let waiting = missing.waiting().into_iter().map(Into::into);
+        cx.waiting.write(&parent.id, waiting.collect());
+        return Ok(());
+    }
+    let replaced = documents.rollouts.get(&parent.supersedes);
+    let replaced = replaced.filter(|it| !rollout_state(it.value.state()).is_final());
+    if replaced.is_some_and(|it| it.value.state() == RolloutState::RollingBack) {
+        return Ok(());
+    }
+    let total = listed(&parent).len() as u64;
+    (parent.prepared, parent.started_ms) = (true, now_ms());
+    parent.from = documents
+        .head(&parent.family)
+        .map_or(0, |it| it.value.stable);
+    set_state(&mut parent, State::Running, Cause::OverlayStarted { total });
+    let mut change = entry(vec![], vec![]);
+    // Its open children are then rolled back, and their families start again with this rollout.
+    if let Some(replaced) = replaced {
+        let (write, event) = supersede_with(replaced, State::Superseded, &parent, &parent.actor);
+        change.writes.push(write);
+        change.acts.push(event);
+    }
+    let key = revision_key(&parent.family, parent.to);
+    change
+        .writes
+        .extend(target.map(|doc| unchanged(table::REVISION, key, doc.version)));
+    save(&mut change, version, &parent, "rollout.open");
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+async fn advance(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    parent: &store::Rollout,
+) -> Result<(), ProposeError> {
+    let progress = Progress::new(documents, parent);
+    let mut families = progress.families();
+    let statuses = progress.for_stages(&families);
+    if let Some(at) = statuses.iter().position(|it| it.status == Status::Failed) {
+        let detail = failure_detail(&progress, &families[at]);
+        halt(
+            cx,
+            entry(vec![], vec![]),
+            (parent, version),
+            (&families[at].family, &detail),
+        )
+        .await?;
+        return cx.fence().await;
+    }
+    let count =
+        |wanted: fn(Status) -> bool| statuses.iter().filter(|it| wanted(it.status)).count() as u64;
+    let (done, open) = (count(|it| it == Status::Done), count(|it| !it.is_settled()));
+    let mut next = parent.clone();
+    if open == 0 && open_children(documents, parent).next().is_none() {
+        next.overlay = Some(store::OverlayProgress { families });
+        if awaits_counts(cx, documents, &next).await {
+            return Ok(());
+        }
+        return finish(
+            cx,
+            documents,
+            version,
+            next,
+            (done, count(|it| it != Status::Gone)),
+        )
+        .await;
+    }
+    let needed = done + open;
+    let mut waiting = vec![Waiting::Families { done, needed }.into()];
+    let approvals = still_missing(documents, parent).and_then(|it| it.waiting());
+    waiting.extend(approvals.map(Into::into));
+    cx.waiting.write(&parent.id, waiting);
+
+    let due = stages::next(&statuses, is_urgent(parent));
+    let mut change = start_children(cx, &progress, &mut families, due).await;
+    if families == listed(parent) {
+        return Ok(());
+    }
+    next.overlay = Some(store::OverlayProgress { families });
+    change
+        .writes
+        .push(put(table::ROLLOUT, parent.id.as_str(), version, &next));
+    cx.propose_in_turn(change).await.map(drop)
+}
+
+/// The entry that starts as many of the due children as one pass allows.
+async fn start_children(
+    cx: &Context,
+    progress: &Progress<'_>,
+    families: &mut [OverlayFamily],
+    stages::Next { stage, start }: stages::Next,
+) -> Entry {
+    let mut change = entry(vec![], vec![]);
+    for at in start {
+        let (before, mut own) = (families[at].clone(), entry(vec![], vec![]));
+        let family = &mut families[at];
+        let has_tested = start_child(cx, progress, (family, stage), &mut own).await;
+        // A large child waits for an entry of its own.
+        if !change.writes.is_empty() && own.encoded_len() > BATCH_BYTES {
+            *family = before;
+            break;
+        }
+        change.writes.append(&mut own.writes);
+        change.acts.append(&mut own.acts);
+        // Tests take seconds, for which the children so far should not wait.
+        if has_tested || !family.error.is_empty() || change.encoded_len() > BATCH_BYTES {
+            break;
+        }
+    }
+    change
+}
+
+/// The certificate of an overlay that counts should have counts to state.
+async fn awaits_counts(cx: &Context, documents: &Documents, parent: &store::Rollout) -> bool {
+    let spec = documents.overlay_spec(&parent.family, parent.to);
+    if parent.roll_back.is_some() || spec.is_none_or(|it| it.sensitive.is_none()) {
+        return false;
+    }
+    let read = partition::runtime::unblock({
+        let (cx, documents, parent) = (cx.clone(), documents.clone(), parent.clone());
+        move || crate::leaks::awaited(&cx, &documents, &parent)
+    });
+    let agents = read.await.unwrap_or(0);
+    if agents > 0 {
+        cx.waiting
+            .write(&parent.id, vec![Waiting::Metrics { agents }.into()]);
+    } else {
+        // Once the overlay is stable, a lost agent is unknown unless it has been replaced.
+        crate::controller::replaced::mark_replaced(cx).await;
+    }
+    agents > 0
+}
+
+/// Why a family failed: the error that kept its child from starting, or else the reason why the child ended.
+fn failure_detail(progress: &Progress<'_>, family: &OverlayFamily) -> String {
+    match progress.child(family) {
+        Some(child) if family.error.is_empty() => child.cause.clone(),
+        _ => family.error.clone(),
+    }
+}
+
+/// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
+async fn start_child(
+    cx: &Context,
+    progress: &Progress<'_>,
+    (family, stage): (&mut OverlayFamily, u32),
+    change: &mut Entry,
+) -> bool {
+    let (documents, parent) = (progress.documents, progress.parent);
+    let (wanted, back) = (progress.wanted(family), progress.is_return(family));
+    let (Some(head), Some(stable)) = (
+        documents.families.get(&family.family),
+        documents.stable_revision(&family.family),
+    ) else {
+        return false;
+    };
+    let overlay = documents.overlay(&parent.family, wanted);
+    let revision = match with_version(
+        documents,
+        stable,
+        &parent.family,
+        overlay.as_ref().map(|it| (wanted, it)),
+    ) {
+        Ok(revision) => revision,
+        Err(error) => {
+            family.error = error.to_string();
+            return false;
+        }
+    };
+    if let Some(why) = crate::preview::overlay::fit::too_large(documents, stable, &revision) {
+        family.error = why;
+        return false;
+    }
+    // The family's config has changed since the preview, or the family is new.
+    let must_test = parent.roll_back.is_none() && !is_tested(family, &revision);
+    if must_test {
+        let (results, failure) =
+            crate::preview::overlay::test(cx, documents, &parent.family, &revision).await;
+        family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
+        family.error = failure.filter(|_| !back).unwrap_or_default();
+    }
+    if family.error.is_empty() {
+        let child = child_of(documents, parent, (stable, &revision), back);
+        (family.child, family.retry) = (child.id.clone(), false);
+        family.stage = if parent.roll_back.is_some() {
+            family.stage
+        } else {
+            stage
+        };
+        add_child(documents, head, &revision, &child, change);
+    }
+    must_test && results(family).any(|it| it.binary.is_some())
+}
+
+/// Whether every role's config has stored results, and none of them is a failure.
+fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
+    let results: Vec<_> = results(family).collect();
+    let has_result = |role: &store::Role| {
+        let hash = files::delivery(&role.config).to_hex();
+        results
+            .iter()
+            .any(|it| it.role == role.name && it.delivery_hash == hash)
+    };
+    revision.roles.iter().all(has_result)
+        && results
+            .iter()
+            .all(|it| it.outcome() != proto::api::TestOutcome::Failed)
+}
+
+fn child_of(
+    documents: &Documents,
+    parent: &store::Rollout,
+    (stable, revision): (&store::Revision, &store::Revision),
+    back: bool,
+) -> store::Rollout {
+    let progress = |role: &store::Role| store::RoleProgress {
+        role: role.name.clone(),
+        ..store::RoleProgress::default()
+    };
+    let mut child = store::Rollout {
+        id: format!("ro-{:011x}-{}", now_ms(), short_id()),
+        parent: parent.id.clone(),
+        family: revision.family.clone(),
+        from: stable.number,
+        to: revision.number,
+        plan: match parent.roll_back {
+            Some(_) => Some(plan_to_store("rollback", &undo_plan())),
+            None => parent.plan.clone(),
+        },
+        state: RolloutState::Planned.into(),
+        actor: parent.actor.clone(),
+        roles: revision.roles.iter().map(progress).collect(),
+        created_ms: now_ms(),
+        opening_epoch: documents.epoch().0,
+        back,
+        skipped_regions: parent.skipped_regions.clone(),
+        flow_by_default: state::control::metrics_interval_ms(revision).is_some(),
+        checks_leaks: parent.roll_back.is_none()
+            && checks_leaks(documents, revision, &parent.family),
+        ..store::Rollout::default()
+    };
+    child.set_reasons([Cause::Requested {
+        actor: parent.actor.clone(),
+    }
+    .into()]);
+    child
+}
+
+/// One canary, then all agents. Like the rollback of a family's own rollout, it does not soak.
+fn undo_plan() -> PlanSpec {
+    let mut plan = rollback_plan();
+    plan.waves.iter_mut().for_each(|wave| wave.soak_ms = 0);
+    plan
+}
+
+/// The write of the family conflicts with any start or apply that this snapshot has missed.
+fn add_child(
+    documents: &Documents,
+    head: &Doc<store::Family>,
+    revision: &store::Revision,
+    child: &store::Rollout,
+    change: &mut Entry,
+) {
+    let name = &child.family;
+    if documents.revision(name, revision.number).is_none() {
+        documents.put_revision(revision.clone(), &mut change.writes);
+    }
+    let family = store::Family {
+        target: child.to,
+        ..store::Family::clone(&head.value)
+    };
+    change
+        .writes
+        .push(put(table::FAMILY, name.as_str(), head.version, &family));
+    change
+        .writes
+        .push(put(table::ROLLOUT, child.id.as_str(), 0, child));
+    let detail = format!(
+        "family {name} revision {}, composed from revision {} for rollout {}",
+        child.to, child.from, child.parent
+    );
+    change.acts.push(act(
+        "controller",
+        "rollout.start",
+        format!("rollout/{}", child.id),
+        detail,
+    ));
+}
+
+/// `None` if a partition did not respond. The next pass tries again.
+async fn count_withheld(cx: &Context, parent: &store::Rollout) -> Option<u64> {
+    let Some(query) = CountWithheld::new(cx, parent) else {
+        return Some(0);
+    };
+    let cx = cx.clone();
+    let read = partition::runtime::unblock(move || cx.current(|| query.read(&cx)).ok());
+    read.await.ok().flatten()
+}
+
+/// Ends a parent whose families have all settled.
+async fn finish(
+    cx: &Context,
+    documents: &Documents,
+    version: u64,
+    mut parent: store::Rollout,
+    (done, total): (u64, u64),
+) -> Result<(), ProposeError> {
+    let mut change = entry(vec![], vec![]);
+    let action = if parent.roll_back.is_some() {
+        mark_rolled_back(&mut parent);
+        "rollback.finish"
+    } else {
+        let Some(left_out) = count_withheld(cx, &parent).await else {
+            return Ok(());
+        };
+        change.writes = crate::certificate::record(cx, &parent, version).await?;
+        // An ended rollout counts each family that it lists as done or skipped.
+        let is_active = |it: &OverlayFamily| {
+            documents.stable_revision(&it.family).is_some() || !it.skipped_by.is_empty()
+        };
+        parent
+            .overlay
+            .iter_mut()
+            .for_each(|it| it.families.retain(is_active));
+        // A family that was activated while the certificate was recorded still needs the version.
+        let now = cx.control.read().clone();
+        let progress = Progress::new(&now, &parent);
+        if !progress
+            .families()
+            .iter()
+            .all(|it| progress.status(it).is_settled())
+        {
+            return Ok(());
+        }
+        let inactive = now.families.iter().filter(|(_, it)| it.value.stable == 0);
+        change
+            .writes
+            .extend(inactive.map(|(name, it)| unchanged(table::FAMILY, name.as_str(), it.version)));
+        let cause = Cause::OverlayCompleted { done, total };
+        set_state(&mut parent, State::Completed, cause);
+        withheld::add_cause(&mut parent, left_out);
+        "rollout.complete"
+    };
+    if let Some(head) = documents.overlays.get(&parent.family) {
+        let mut next = store::Family::clone(&head.value);
+        if parent.roll_back.is_none() {
+            change.writes.extend(promote(documents, &mut next, &parent));
+        }
+        next.target = documents.target(&next, &parent.id);
+        change.writes.push(put(
+            table::OVERLAY,
+            parent.family.as_str(),
+            head.version,
+            &next,
+        ));
+    }
+    parent.ended_ms = now_ms();
+    save(&mut change, version, &parent, action);
+    cx.control_ledger.propose(change).await.map(drop)
+}
+
+/// Keeps the earlier reasons, which say why the rollback started.
+fn mark_rolled_back(parent: &mut store::Rollout) {
+    let earlier = parent.reasons();
+    let started = listed(parent).iter().filter(|it| !it.child.is_empty());
+    let done = started.count() as u64;
+    set_state(parent, State::RolledBack, Cause::OverlayRolledBack { done });
+    parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
+}
+
+/// Commits `change`, and with it halts a parent and its other children because of one family. The caller fences after it.
+/// `decided` is the parent or the child that the halt was decided on. Returns false if that has changed since.
+pub(crate) async fn halt(
+    cx: &Context,
+    change: Entry,
+    (decided, version): (&store::Rollout, u64),
+    cause: (&str, &str),
+) -> Result<bool, ProposeError> {
+    let _alone = cx.turns.writes.write().await;
+    if !cx.still_decides(&decided.id, version) {
+        return Ok(false);
+    }
+    let parent = if decided.overlay.is_some() {
+        &decided.id
+    } else {
+        &decided.parent
+    };
+    let (change, siblings) = with_halts(&cx.control.read(), change, parent, cause);
+    cx.propose_with_children(change, siblings)
+        .await
+        .map(|()| true)
+}
+
+fn with_halts(
+    documents: &Documents,
+    mut change: Entry,
+    parent: &str,
+    (family, detail): (&str, &str),
+) -> (Entry, Vec<Entry>) {
+    let Some(parent) = documents.rollouts.get(parent) else {
+        return (change, vec![]);
+    };
+    let moves = |it: &store::Rollout| {
+        matches!(
+            rollout_state(it.state()),
+            State::Planned | State::Running | State::Paused
+        )
+    };
+    let siblings = open_children(documents, &parent.value)
+        .filter(|it| it.value.family != family && moves(&it.value));
+    let is_moving = moves(&parent.value) || parent.value.state() == RolloutState::RollingBack;
+    let add_halt = |doc: &Doc<store::Rollout>, mut change| {
+        let mut halted = store::Rollout::clone(&doc.value);
+        let (family, detail) = (family.to_owned(), detail.to_owned());
+        set_state(
+            &mut halted,
+            State::Halted,
+            Cause::FamilyStopped { family, detail },
+        );
+        // No gate may resume or roll back a sibling by itself.
+        halted.held_by_person |= !halted.parent.is_empty();
+        save(&mut change, doc.version, &halted, "rollout.stop");
+        change
+    };
+    if is_moving {
+        change = add_halt(parent, change);
+    }
+    (
+        change,
+        siblings
+            .map(|it| add_halt(it, entry(vec![], vec![])))
+            .collect(),
+    )
+}
+
+fn save(change: &mut Entry, version: u64, rollout: &store::Rollout, action: &str) {
+    change
+        .writes
+        .push(put(table::ROLLOUT, rollout.id.as_str(), version, rollout));
+    change.acts.push(act(
+        "controller",
+        action,
+        format!("rollout/{}", rollout.id),
+        rollout.cause.clone(),
+    ));
+}

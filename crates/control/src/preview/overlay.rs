@@ -1,0 +1,558 @@
+//! Previews an overlay's rollout, in one pass over the agents.
+
+mod details;
+pub(crate) mod fit;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use fleet::membership::reach_limit;
+use fleet::rollout::{PlanSpec, Rollout, expected_canary_ms, expected_duration_ms};
+use otelconfig::exception::{self, Exception};
+use otelconfig::overlay::{Overlay, stages};
+use otelconfig::sensitive::branch;
+use otelconfig::value::Value;
+use partition::client::Batch;
+use partition::control::{
+    Documents, config_map, digest, metrics_interval_ms, plan_to_store, rollout_state, variables,
+};
+use partition::ledger::now_ms;
+use partition::merged_config;
+use primitives::digest::Digest;
+use primitives::selector::Version;
+use prost::Message;
+use proto::api::{self, FamilyPreview, FindingKind};
+use proto::store::{self, OverlayFamily};
+
+use super::{Error, Preview, Purpose, assign, canary, from_counts, short_id, with_implied_checks};
+use crate::context::Context;
+use crate::revisions::compose::{roles, with_version};
+use crate::revisions::overlay_manifest::redacted_manifest;
+use crate::revisions::overlay_progress::{Progress, is_urgent, listed};
+use crate::revisions::{checks, leak_tests};
+use crate::{compliance, survey, typed};
+
+/// What a start needs from the preview of an overlay.
+pub struct Planned {
+    /// Those of [`api::OverlayPreview::families`] in that order, then those for which only the exceptions change.
+    pub families: Vec<OverlayFamily>,
+    /// The composed revisions, by family.
+    revisions: BTreeMap<String, store::Revision>,
+    /// The oldest collector that would get it, unless the overlay states which it supports.
+    oldest: Option<Version>,
+}
+
+pub(crate) fn compute(
+    cx: &Context,
+    request: &api::PreviewRequest,
+    plan: PlanSpec,
+    purpose: Purpose,
+) -> Result<Preview, Error> {
+    let documents = &cx.control.read().clone();
+    let (version, overlay) = load(documents, request)?;
+    let parent = planned_parent(request, &version, &plan);
+    let progress = Progress::new(documents, &parent);
+    let (mut families, unchanged) = candidates(&progress, &overlay);
+    let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
+    let reach = survey::preview(cx, documents, &overlay, &revisions);
+    let gaps = compliance::gaps_in(cx, documents, &version, &unchanged);
+    let mut findings = Vec::from_iter(fit::not_previewed(documents, &progress.families()));
+    let oldest = fit::oldest(&overlay, &reach);
+    for family in &mut families {
+        family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
+        family.count(documents, &reach, request.back);
+        findings.extend(family.check_policies(cx, documents, request.back));
+    }
+    check_plan(cx, documents, &plan, request.back, &mut families);
+    let first = Vec::from_iter(families.iter().flat_map(Candidate::before_canary));
+    sort_into_stages(&mut families, plan.urgent);
+    let duration = |it: &Candidate| it.duration(documents, &reach, &plan, request);
+    let durations = Vec::from_iter(families.iter().filter_map(duration));
+    findings.extend(fit::only_exceptions(&unchanged));
+    let (families, previews) = listed_and_shown(documents, &request.family, families, unchanged);
+    let mut shown = response(request, &version, &previews);
+    shown.findings = findings;
+    if purpose == Purpose::Show {
+        let composed = (&revisions, &reach, &*previews);
+        details::add(cx, documents, (&overlay, &plan), composed, &mut shown)?;
+    }
+    compare_with_stable(documents, &overlay.name, &mut shown);
+    shown.before_canary = canary::before_canary(&first);
+    shown.expected_duration_ms = stages::expected_duration_ms(&durations, plan.urgent);
+    shown.overlay = Some(api::OverlayPreview {
+        stages: stages::sizes(&progress.for_stages(&families), is_urgent(&parent)),
+        families: previews,
+        escapes: [reach.escapes, gaps].concat(),
+        ..describe(documents, &overlay, version.number)
+    });
+    Ok(Preview {
+        ends_masking: None,
+        kept: record(&shown, &version, &parent, &families),
+        rollout: documents.domain(&parent),
+        overlay: Some(Planned {
+            families,
+            revisions,
+            oldest,
+        }),
+        revision: version,
+        shown,
+        takeovers: vec![],
+        blocked: None,
+        against: vec![],
+    })
+}
+
+/// The part of the preview that does not depend on agents.
+fn describe(documents: &Documents, overlay: &Overlay, version: u64) -> api::OverlayPreview {
+    api::OverlayPreview {
+        limits: overlay.limits().unwrap_or_default(),
+        excluded: excluded(documents, overlay),
+        manifest: redacted_manifest(documents, &overlay.name, version),
+        removal: overlay.is_removal(),
+        ..api::OverlayPreview::default()
+    }
+}
+
+/// A first version and a removal have nothing to compare.
+fn compare_with_stable(documents: &Documents, name: &str, shown: &mut api::PreviewResponse) {
+    let stable = documents
+        .head(&shown.family)
+        .map_or(0, |it| it.value.stable);
+    let manifests =
+        [stable, shown.revision].map(|it| manifest::overlay_manifest(documents, name, it));
+    if let (1.., [Some(before), Some(after)]) = (stable, manifests) {
+        shown.compared_revision = stable;
+        shown.setting_changes = manifest::overlay_changes(&before, &after)
+            .iter()
+            .map(typed::change)
+            .collect();
+    }
+}
+
+fn planned_parent(
+    request: &api::PreviewRequest,
+    version: &store::Revision,
+    plan: &PlanSpec,
+) -> store::Rollout {
+    store::Rollout {
+        family: request.family.clone(),
+        to: version.number,
+        back: request.back,
+        plan: Some(plan_to_store("", plan)),
+        ..store::Rollout::default()
+    }
+}
+
+/// Composes the next revision of each family that the rollout concerns. Also returns those for which only the exceptions change.
+fn candidates(progress: &Progress<'_>, overlay: &Overlay) -> (Vec<Candidate>, Vec<OverlayFamily>) {
+    let all = progress.families().into_iter();
+    let (unchanged, others): (Vec<_>, _) = all.partition(|it| progress.keeps_version(it));
+    let candidate = |family: OverlayFamily| {
+        let wanted = progress.wanted(&family);
+        Candidate::new(progress.documents, family, overlay, wanted)
+    };
+    (others.into_iter().map(candidate).collect(), unchanged)
+}
+
+/// Blocks the families whose agents cannot fill the plan's waves.
+fn check_plan(
+    cx: &Context,
+    documents: &Documents,
+    plan: &PlanSpec,
+    back: bool,
+    families: &mut [Candidate],
+) {
+    const FAMILIES_PER_ROUND_TRIP: usize = 64;
+    for families in families.chunks_mut(FAMILIES_PER_ROUND_TRIP) {
+        let batch = Batch::default();
+        let ask = |it: &Candidate| {
+            fit::candidates(
+                cx,
+                &batch,
+                documents,
+                it.revision.as_ref().filter(|_| it.will_run() && !back)?,
+                plan,
+            )
+        };
+        for (asked, family) in Vec::from_iter(families.iter().map(ask))
+            .into_iter()
+            .zip(families)
+        {
+            let Some(((candidates, _), revision)) =
+                asked.and_then(|it| it().ok()).zip(family.revision.as_ref())
+            else {
+                continue;
+            };
+            match assign(cx, &candidates, revision, plan, false) {
+                Ok(assignment) => family.rollout = Some(assignment.rollout),
+                Err(error) => {
+                    family.shown.blocked = format!(
+                        "family {} cannot use this plan: {}",
+                        revision.family,
+                        partition::chain(&error)
+                    )
+                }
+            }
+        }
+    }
+}
+
+fn sort_into_stages(families: &mut [Candidate], is_urgent: bool) {
+    // After a preview during an outage, the agents may be back by the start. They still need stages.
+    if families.iter().all(|it| !it.stored.changes) {
+        for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
+            family.stored.changes = !family.shown.roles.is_empty();
+        }
+    }
+
+    // The smallest family that changes is the canary. All others wait for its first export, so in an emergency the
+    // shortest interval counts first.
+    families.sort_by_cached_key(|it| {
+        let revision = it.revision.as_ref().filter(|_| is_urgent);
+        let interval_ms = revision.and_then(metrics_interval_ms);
+        let interval_ms = interval_ms.unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
+        (!it.stored.changes, interval_ms, it.stored.agents)
+    });
+}
+
+/// A new preview's identity and agent totals.
+fn response(
+    request: &api::PreviewRequest,
+    version: &store::Revision,
+    families: &[FamilyPreview],
+) -> api::PreviewResponse {
+    let members = families.iter().map(|it| it.agents).sum();
+    api::PreviewResponse {
+        id: format!("pv-{}", short_id()),
+        created_ms: now_ms(),
+        family: request.family.clone(),
+        revision: version.number,
+        revision_hash: digest(&version.hash).to_string(),
+        request: Some(api::PreviewRequest {
+            revision: version.number,
+            ..request.clone()
+        }),
+        members,
+        owned: members,
+        reach_limit: reach_limit(members),
+        changed: families.iter().map(|it| it.changed).sum(),
+        ..api::PreviewResponse::default()
+    }
+}
+
+/// The active families that the overlay does not select. Empty for a removal.
+fn excluded(documents: &Documents, overlay: &Overlay) -> Vec<String> {
+    let is_excluded = |name: &&String| {
+        !overlay.is_removal()
+            && !documents.selects(overlay, name)
+            && documents.stable_revision(name).is_some()
+    };
+    let names = documents.families.keys();
+    names.filter(is_excluded).cloned().collect()
+}
+
+fn load(
+    documents: &Documents,
+    request: &api::PreviewRequest,
+) -> Result<(Arc<store::Revision>, Overlay), Error> {
+    let name = &request.family;
+    let head = documents
+        .head(name)
+        .ok_or_else(|| Error::Overlay(name.clone()))?;
+    let found = documents.revision(name, request.revision);
+    let found = found.and_then(|doc| {
+        Some((
+            doc.value.clone(),
+            documents.overlay(name, doc.value.number)?,
+        ))
+    });
+    found.ok_or_else(|| Error::Revision {
+        family: name.clone(),
+        revision: request.revision,
+        latest: head.value.latest,
+    })
+}
+
+/// A rollback of a rollout that replaces an open one undoes both.
+fn inherit_rollback(documents: &Documents, name: &str, families: &mut [OverlayFamily]) {
+    let mut rollouts = documents.of_family(name).map(|doc| &doc.value);
+    let Some(replaced) = rollouts.find(|it| it.prepared && !rollout_state(it.state()).is_final())
+    else {
+        return;
+    };
+    let had: BTreeMap<&str, u64> = listed(replaced)
+        .iter()
+        .map(|it| (&*it.family, it.had))
+        .collect();
+    for family in families {
+        family.had = had.get(&*family.family).copied().unwrap_or(family.had);
+    }
+}
+
+/// A start is refused if it would change a family that this preview did not show.
+fn record(
+    shown: &api::PreviewResponse,
+    version: &store::Revision,
+    parent: &store::Rollout,
+    families: &[OverlayFamily],
+) -> store::Preview {
+    let plan = parent.plan.clone().unwrap_or_default().encode_to_vec();
+    let group =
+        |it: &OverlayFamily| Digest::of("muster.preview.family.v1", &[it.family.as_bytes()]);
+    store::Preview {
+        id: shown.id.clone(),
+        family: shown.family.clone(),
+        revision: shown.revision,
+        revision_hash: version.hash.clone(),
+        created_ms: shown.created_ms,
+        diff_groups: families
+            .iter()
+            .map(|it| group(it).as_bytes().to_vec())
+            .collect(),
+        plan_hash: Digest::of("muster.preview.plan.v1", &[&plan])
+            .as_bytes()
+            .to_vec(),
+        ..store::Preview::default()
+    }
+}
+
+/// One family while the preview is computed.
+struct Candidate {
+    stored: OverlayFamily,
+    shown: FamilyPreview,
+    /// `None` if it cannot be composed, or if the family's first rollout is still open.
+    revision: Option<store::Revision>,
+    /// Its waves, if its agents had to be read to check the plan.
+    rollout: Option<Rollout>,
+}
+
+impl Candidate {
+    fn new(documents: &Documents, stored: OverlayFamily, overlay: &Overlay, wanted: u64) -> Self {
+        let name = &stored.family;
+        let mut shown = FamilyPreview {
+            family: name.clone(),
+            owner: documents
+                .families
+                .get(name)
+                .map(|it| it.value.owner.clone())
+                .unwrap_or_default(),
+            exception: exception::of_family(&overlay.exceptions, name, now_ms())
+                .map(Exception::terms)
+                .unwrap_or_default(),
+            ..FamilyPreview::default()
+        };
+        let mut revision = None;
+        if let Some(stable) = documents.stable_revision(name) {
+            shown.revision = stable.number;
+            match with_version(
+                documents,
+                stable,
+                &overlay.name,
+                (wanted != 0).then_some((wanted, overlay)),
+            ) {
+                Ok(composed) => {
+                    shown.blocked =
+                        fit::too_large(documents, stable, &composed).unwrap_or_default();
+                    shown.roles = role_changes(stable, &composed);
+                    revision = Some(composed);
+                }
+                Err(error) => shown.blocked = error.to_string(),
+            }
+        }
+        Candidate {
+            stored,
+            shown,
+            revision,
+            rollout: None,
+        }
+    }
+
+    fn composed(&self) -> Option<(String, store::Revision)> {
+        Some((self.stored.family.clone(), self.revision.clone()?))
+    }
+
+    fn count(&mut self, documents: &Documents, reach: &survey::Reach, back: bool) {
+        let name = &self.stored.family;
+        let (Some(counts), Some(revision)) = (reach.families.get(name), &self.revision) else {
+            return;
+        };
+        (self.shown.agents, self.shown.changed) = (counts.agents, counts.changed);
+        self.stored.agents = counts.agents;
+        self.stored.changes =
+            counts.changed > 0 && counts.agents > counts.lacking && !self.shown.roles.is_empty();
+        if !back && !self.shown.roles.is_empty() && self.shown.blocked.is_empty() {
+            self.shown.blocked = fit::obstacle(documents, revision, counts).unwrap_or_default();
+        }
+    }
+
+    /// See [`Rollout::before_canary`].
+    fn before_canary(&self) -> Vec<(String, u64)> {
+        let named = |(role, agents)| (format!("{}/{role}", self.stored.family), agents);
+        let roles = self.rollout.iter().flat_map(Rollout::before_canary);
+        roles.map(named).collect()
+    }
+
+    /// `None` if the family is blocked, or does not change.
+    fn duration(
+        &self,
+        documents: &Documents,
+        reach: &survey::Reach,
+        plan: &PlanSpec,
+        request: &api::PreviewRequest,
+    ) -> Option<stages::FamilyDuration> {
+        let revision = self.revision.as_ref().filter(|_| self.will_run())?;
+        let changed = &reach.families.get(&revision.family)?.changed_by_role;
+        let counted = || from_counts(revision, plan, changed, request.back);
+        let mut rollout = self.rollout.clone().unwrap_or_else(counted);
+        rollout.plan = with_implied_checks(documents, revision, rollout.plan, request);
+
+        let interval_ms = metrics_interval_ms(revision);
+        Some(stages::FamilyDuration {
+            canary_ms: expected_canary_ms(&rollout, interval_ms),
+            total_ms: expected_duration_ms(&rollout, interval_ms),
+        })
+    }
+
+    fn will_run(&self) -> bool {
+        self.stored.changes && self.shown.blocked.is_empty()
+    }
+
+    /// An overlay may fix one violation and leave another, so only violations that it causes block it.
+    fn check_policies(
+        &mut self,
+        cx: &Context,
+        documents: &Documents,
+        back: bool,
+    ) -> Vec<api::Finding> {
+        let name = &self.stored.family;
+        let (Some(stable), Some(revision)) = (documents.stable_revision(name), &self.revision)
+        else {
+            return vec![];
+        };
+        let check = |it| {
+            checks::fleet_policies(cx, documents, name, &roles(it), variables::of(it).as_ref())
+        };
+        let mut found = check(revision);
+        if !found.is_empty() {
+            let before = check(stable);
+            found.retain(|it| !before.contains(it));
+        }
+        let errors = checks::errors(name, &found);
+        if !errors.is_empty() && !back {
+            self.shown.blocked = checks::summed(&errors);
+        }
+        let warning = |it: &api::Finding| {
+            checks::warning(
+                FindingKind::Policy,
+                "",
+                format!("family {name}, role {}: {}", it.role, it.message),
+            )
+        };
+        found
+            .iter()
+            .filter(|it| !checks::is_error(it))
+            .map(warning)
+            .collect()
+    }
+}
+
+fn merged(role: &store::Role) -> Value {
+    merged_config(&config_map(&role.config)).unwrap_or_default()
+}
+
+/// The changes to each role's own pipelines. The components' settings are the same everywhere, and the manifest shows them.
+fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api::RoleChanges> {
+    let service = |role: &store::Role| {
+        let mut service = branch::without(&merged(role))
+            .at(&["service"])
+            .cloned()
+            .unwrap_or_default();
+        if let Value::Map(service) = &mut service {
+            // The preview has a sentence for a counter's reader.
+            service.remove("telemetry");
+        }
+        Value::Map([("service".to_owned(), service)].into())
+    };
+    let changed = stable
+        .roles
+        .iter()
+        .zip(&composed.roles)
+        .filter(|(old, new)| old.config != new.config);
+    let changes = |(old, new): (&store::Role, &store::Role)| api::RoleChanges {
+        role: new.name.clone(),
+        changes: otelconfig::diff::diff(&service(old), &service(new))
+            .changes()
+            .iter()
+            .map(typed::change)
+            .collect(),
+    };
+    changed.map(changes).collect()
+}
+
+/// Runs the leak tests of every composed config. A failure blocks its family.
+pub(crate) async fn add_tests(
+    cx: &Context,
+    documents: &Documents,
+    planned: &mut Planned,
+    shown: &mut api::PreviewResponse,
+) {
+    let back = shown.request.as_ref().is_some_and(|it| it.back);
+    let name = &shown.family;
+    let runs =
+        planned
+            .families
+            .iter()
+            .map(async |family| match planned.revisions.get(&family.family) {
+                Some(revision) => test(cx, documents, name, revision).await,
+                None => (vec![], None),
+            });
+    let results = futures::future::join_all(runs).await;
+    let previews = shown.overlay.iter_mut().flat_map(|it| &mut it.families);
+    for ((family, preview), (results, failure)) in
+        planned.families.iter_mut().zip(previews).zip(results)
+    {
+        family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
+        if let Some(failure) = failure.filter(|_| preview.blocked.is_empty() && !back) {
+            preview.blocked = failure;
+        }
+        shown.tests.extend(results);
+    }
+    shown
+        .findings
+        .extend(fit::untested_version(planned.oldest.as_ref(), &shown.tests));
+}
+
+/// The results for one composed revision, and why they block it. Only the overlay's own tests do: another test that fails
+/// must not keep a fix from a family, nor the removal of an overlay.
+pub(crate) async fn test(
+    cx: &Context,
+    documents: &Documents,
+    overlay: &str,
+    revision: &store::Revision,
+) -> (Vec<api::LeakTestResult>, Option<String>) {
+    let results = leak_tests::run(cx, documents, revision).await;
+    let own: Vec<_> = results
+        .iter()
+        .filter(|it| it.origin == overlay)
+        .cloned()
+        .collect();
+    let errors = checks::errors(&revision.family, &leak_tests::findings(documents, &own));
+    (
+        results,
+        (!errors.is_empty()).then(|| checks::summed(&errors)),
+    )
+}
+
+/// The `unchanged` families are listed too, so that their approvals are still needed.
+fn listed_and_shown(
+    documents: &Documents,
+    overlay: &str,
+    families: Vec<Candidate>,
+    unchanged: Vec<store::OverlayFamily>,
+) -> (Vec<store::OverlayFamily>, Vec<api::FamilyPreview>) {
+    let (mut stored, previews): (Vec<_>, Vec<_>) =
+        families.into_iter().map(|it| (it.stored, it.shown)).unzip();
+    stored.extend(unchanged);
+    inherit_rollback(documents, overlay, &mut stored);
+    (stored, previews)
+}

@@ -1,0 +1,298 @@
+//! Every check that a revision has to pass: what is wrong with a family as it is written, and with the agents that there
+//! are now. All findings at once; a revision is validated if no error is among them.
+//!
+//! Validation runs before the revision is proposed. An apply overtaken by another is refused, so nothing is stored
+//! unchecked.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::source::{Kind, Object};
+use otelconfig::census::Census;
+use otelconfig::durability;
+use otelconfig::family::{Role, check_precedence};
+use otelconfig::validate::Policy;
+use otelconfig::variables::Variables;
+use primitives::memo::Memo;
+use proto::api::{Finding, FindingKind};
+use proto::store::{self, RevisionState};
+use state::control::config_map;
+use state::partition::merged_config;
+
+use crate::context::Context;
+use manifest::{FamilySpec, Manifest};
+use partition::Partition;
+use partition::client::Query;
+use partition::control::{Documents, files, is_draft};
+
+mod hosts;
+mod ports;
+
+pub use hosts::incomplete;
+pub use manifest::checks::{
+    blind_spots, conditional, configs, error, is_error, paste_warnings, warning,
+};
+pub use ports::closed_ports;
+
+/// Errors that a message repeats; all of them stand with the revision.
+const ERRORS_TOLD: usize = 5;
+
+/// No policy or test blocks a return to an earlier revision, so their errors become warnings.
+pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
+    let soften = |it: Finding| match back {
+        true => Finding {
+            path: it.path.clone(),
+            ..warning(it.kind(), &it.role, it.message)
+        },
+        false => it,
+    };
+    findings.into_iter().map(soften).collect()
+}
+
+/// Everything that stands in the way, a line each.
+pub fn errors(family: &str, findings: &[Finding]) -> Vec<String> {
+    refusals(family, findings).map(|it| it.message).collect()
+}
+
+/// The errors among the findings, with messages that name their family and role.
+pub fn refusals(family: &str, findings: &[Finding]) -> impl Iterator<Item = Finding> {
+    findings
+        .iter()
+        .filter(|it| is_error(it))
+        .map(move |it| Finding {
+            message: match it.role.as_str() {
+                // What is about the whole family names it.
+                "" => it.message.clone(),
+                role => format!("family {family}, role {role}: {}", it.message),
+            },
+            object: format!("family/{family}"),
+            ..it.clone()
+        })
+}
+
+/// Why a draft is neither approved nor started, with the way out; none: it is no draft.
+pub fn draft_refusal(revision: &store::Revision) -> Option<String> {
+    let store::Revision { family, number, .. } = revision;
+    is_draft(revision).then(|| {
+        format!(
+            "{family} revision {number} is a draft: {}; fix that and apply it again, or, if the cause has gone since, let \
+             it be checked again with `muster families validate {family} --revision {number}`",
+            summed(&errors(family, &found(revision)))
+        )
+    })
+}
+
+/// A few errors in a line.
+pub fn summed(errors: &[String]) -> String {
+    let more = errors.len().saturating_sub(ERRORS_TOLD);
+    let told = errors.iter().take(ERRORS_TOLD).cloned();
+    let more = (more > 0).then(|| format!("and {more} more"));
+    match told.chain(more).collect::<Vec<_>>().join("; ") {
+        none if none.is_empty() => "its checks did not run".to_owned(),
+        some => some,
+    }
+}
+
+/// What the checks of a revision found when they last ran.
+pub fn found(revision: &store::Revision) -> Vec<Finding> {
+    let shown = |stored: &store::Finding| Finding {
+        kind: match stored.kind {
+            0 => kind_before_0_4(stored).into(),
+            kind => kind,
+        },
+        level: crate::typed::severity(&stored.severity).into(),
+        severity: stored.severity.clone(),
+        path: stored.path.clone(),
+        message: stored.message.clone(),
+        role: stored.role.clone(),
+        ..Finding::default()
+    };
+    revision.findings.iter().map(shown).collect()
+}
+
+/// Earlier releases stored no kind, but their wording can no longer change.
+fn kind_before_0_4(stored: &store::Finding) -> FindingKind {
+    match stored {
+        _ if stored.message.contains("(policy/") => FindingKind::Policy,
+        _ if stored.message.contains(" was not validated: ") => FindingKind::Collector,
+        _ if !stored.path.is_empty() => FindingKind::Config,
+        _ => FindingKind::Unspecified,
+    }
+}
+
+/// The same revision with what its checks have found now.
+pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revision {
+    let state = match findings.iter().any(is_error) {
+        true => RevisionState::Draft,
+        false => RevisionState::Validated,
+    };
+    let mut errors_first = findings.to_vec();
+    errors_first.sort_by_key(|finding| !is_error(finding));
+    let stored = errors_first.iter().map(|finding| store::Finding {
+        kind: finding.kind,
+        severity: finding.severity.clone(),
+        path: finding.path.clone(),
+        message: finding.message.clone(),
+        role: finding.role.clone(),
+    });
+    store::Revision {
+        state: state.into(),
+        findings: stored.collect(),
+        ..revision.clone()
+    }
+}
+
+/// What is to be said of a family without asking its agents: precedence, configs, and rules that count for every role.
+pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = precedences
+        .conflict(family)
+        .map(|message| Finding {
+            path: "spec.precedence".to_owned(),
+            ..error(FindingKind::Manifest, "", message)
+        })
+        .into_iter()
+        .collect();
+    findings.extend(manifest::checks::by_itself(family));
+    findings
+}
+
+/// What the composed roles violate. It scans the agents only if a role breaks a rule that has a condition.
+pub fn fleet_policies(
+    cx: &Context,
+    documents: &Documents,
+    family: &str,
+    roles: &[Role],
+    variables: Option<&Variables>,
+) -> Vec<Finding> {
+    let (policies, now_ms) = (
+        documents.fleet_policies().into_iter(),
+        partition::ledger::now_ms(),
+    );
+    let policies: Vec<_> = policies.map(|it| it.for_family(family, now_ms)).collect();
+    manifest::checks::fleet_policies(&policies, roles, variables, |roles, rules| {
+        census(cx, roles, rules)
+    })
+}
+
+/// Warns of the safeguards of revision `number`, which is `before`, that `after` removes or loosens.
+pub fn weakened(number: u64, before: &FamilySpec, after: &FamilySpec) -> Vec<Finding> {
+    let found = manifest::weakened(before, after).into_iter();
+    found
+        .map(|what| {
+            warning(
+                FindingKind::Safeguard,
+                "",
+                format!("compared with r{number}, {what}"),
+            )
+        })
+        .collect()
+}
+
+/// The families that use each precedence once an apply is stored. Drafts use none.
+pub struct Precedences(BTreeMap<i64, Vec<String>>);
+
+impl Precedences {
+    /// `all` are the manifests of the apply, and `gone` is what it prunes.
+    pub fn new(documents: &Documents, all: &[Manifest], gone: &[&Object]) -> Self {
+        let sent = all.iter().filter_map(|manifest| match manifest {
+            Manifest::Family(other) => Some((other.name.as_str(), other.precedence)),
+            _ => None,
+        });
+        let pruned = gone
+            .iter()
+            .filter(|object| object.kind == Kind::Family)
+            .map(|object| object.name.as_str());
+        let replaced: BTreeSet<&str> = sent.clone().map(|(name, _)| name).chain(pruned).collect();
+        let stored = documents.families.values().flat_map(|found| {
+            let name = found.value.name.as_str();
+            let latest = documents
+                .revisions
+                .summaries(name)
+                .rfind(|it| it.has_passed());
+            // Without any that has passed, what is in force is a draft's, too.
+            let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
+            both.into_iter().flatten().map(move |number| (name, number))
+        });
+        let stored = stored.filter(|(name, _)| !replaced.contains(name));
+        let mut users: BTreeMap<i64, Vec<String>> = BTreeMap::new();
+        for (name, precedence) in stored.chain(sent) {
+            users.entry(precedence).or_default().push(name.to_owned());
+        }
+        Precedences(users)
+    }
+
+    fn conflict(&self, family: &FamilySpec) -> Option<String> {
+        let others = self
+            .0
+            .get(&family.precedence)?
+            .iter()
+            .map(|name| (name.as_str(), family.precedence));
+        let checked = check_precedence(&family.name, family.precedence, others);
+        checked.err().map(|error| error.to_string())
+    }
+}
+
+/// Agents that match two roles of the family.
+pub fn overlaps(family: &str, census: &Census<'_>) -> Vec<Finding> {
+    let overlaps = census.overlaps(family).into_iter();
+    overlaps
+        .map(|overlap| error(FindingKind::Agents, "", overlap.to_string()))
+        .collect()
+}
+
+/// The fleet as it is now. Scans every agent, if there is anything to ask of them.
+pub fn census<'a>(cx: &Context, roles: &'a [Role], policies: &'a [Policy]) -> Census<'a> {
+    let mut census = Census::of(roles, policies);
+    if !census.asks() {
+        return census;
+    }
+    for seen in cx.gather(&TakeCensus(roles.to_vec(), policies.to_vec())) {
+        census.merge(seen);
+    }
+    census
+}
+
+#[derive(serde::Serialize, serde::Deserialize)]
+struct TakeCensus(Vec<Role>, Vec<Policy>);
+
+partition::client::register!(TakeCensus, "take_census");
+
+impl Query for TakeCensus {
+    type Reply = otelconfig::census::Seen;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let mut census = Census::of(&self.0, &self.1);
+        let columns = partition.index().read();
+        for row in columns.rows.values().filter(|row| !row.alias) {
+            census.see(row, || row.name());
+        }
+        census.into_seen()
+    }
+}
+
+/// Why the revision's generated files should be refreshed, if they should.
+pub fn why_outdated(revision: &store::Revision) -> Option<&'static str> {
+    /// By the hash of a role's files, because every list of families asks.
+    static MISSIZED: Memo<Option<&'static str>> = Memo::new(32_768);
+
+    revision.roles.iter().find_map(|role| {
+        let file = role.config.get(durability::FILE)?;
+        durability::why_outdated(&files::text(file))
+            .or_else(|| MISSIZED.get_or(files::delivery(&role.config), 1, || why_missized(role)))
+    })
+}
+
+/// Covers the files of the role's add-ons too.
+fn why_missized(role: &store::Role) -> Option<&'static str> {
+    let mut all = config_map(&role.config);
+    let config = merged_config(&all)?;
+    all.retain(|key, _| durability::is_file(key));
+    durability::why_missized(&merged_config(&all)?, &config)
+}
+
+/// [`why_outdated`] as a warning.
+pub(crate) fn outdated(revision: &store::Revision) -> Option<Finding> {
+    let why = why_outdated(revision)?;
+    let message =
+        format!("{why}: run `muster apply --refresh -f FILE`, and roll that revision out");
+    Some(warning(FindingKind::Safeguard, "", message))
+}

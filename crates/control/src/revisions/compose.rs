@@ -1,0 +1,341 @@
+//! Composes overlays into a family's revisions.
+//!
+//! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
+//! other overlays, because it is older, is composed again under a new number when its rollout starts.
+
+use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
+use otelconfig::family::Role;
+use otelconfig::overlay::{Overlay, PREFIX};
+use otelconfig::redact::literal_secrets;
+use otelconfig::telemetry::hides_counts;
+use partition::control::overlays::leak_tests_to_store;
+use partition::control::overlays::{authored_hash, uses};
+use partition::control::{Documents, is_draft, role, role_to_store};
+use partition::control::{policy_to_store, settings_to_store, variables};
+use partition::ledger::now_ms;
+use partition::merged_config;
+use primitives::digest::Digest;
+use proto::api::{self, FindingKind};
+use proto::store::{self, OverlayUse, RevisionState};
+
+use super::checks;
+
+/// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
+fn required(
+    documents: &Documents,
+    (family, owner): (&str, &str),
+    roles: &[Role],
+) -> Vec<OverlayUse> {
+    if let Some(stable) = documents.stable_revision(family) {
+        return uses(stable).to_vec();
+    }
+    let selecting = documents
+        .stable_overlays()
+        .filter(|(_, it)| it.selects(family, owner));
+    selecting
+        .map(|(version, it)| use_of(&it, version, roles))
+        .collect()
+}
+
+/// Roles are exempted by name, and only here, so a role that a team adds or renames later gets the overlay.
+fn use_of(overlay: &Overlay, version: u64, roles: &[Role]) -> OverlayUse {
+    OverlayUse {
+        name: overlay.name.clone(),
+        version,
+        exempt_roles: exempt_roles(overlay, roles),
+    }
+}
+
+/// A manifest with the overlays that its family must have, and the record of them. The record is `None` without overlays.
+pub fn compose_spec(
+    documents: &Documents,
+    spec: &FamilySpec,
+) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
+    let overlays = required(documents, (&spec.name, &spec.owner), &spec.roles);
+    let composed = composed(documents, spec, &overlays, None)?;
+    let composition = (!overlays.is_empty()).then(|| store::Composition {
+        authored_hash: spec.revision_hash().as_bytes().to_vec(),
+        original: 0,
+        overlays,
+    });
+    Ok((composed, composition))
+}
+
+/// `unstored` stands for the overlay of its name, whichever version `overlays` gives.
+fn composed(
+    documents: &Documents,
+    spec: &FamilySpec,
+    overlays: &[OverlayUse],
+    unstored: Option<&Overlay>,
+) -> Result<FamilySpec, ComposeError> {
+    let load = |used: &OverlayUse| {
+        let unstored = unstored.filter(|it| it.name == used.name).cloned();
+        unstored.or_else(|| documents.overlay(&used.name, used.version))
+    };
+    let loaded: Vec<_> = overlays
+        .iter()
+        .filter_map(|it| Some((load(it)?, &it.exempt_roles)))
+        .collect();
+    let loaded: Vec<_> = loaded
+        .iter()
+        .map(|(overlay, exempt)| (overlay, exempt.as_slice()))
+        .collect();
+    Ok(FamilySpec {
+        roles: manifest::compose(&spec.name, &spec.roles, &loaded)?,
+        ..spec.clone()
+    })
+}
+
+/// The revision hash of a composed manifest. Without overlays it is that of the manifest.
+pub fn hash(composed: &FamilySpec, overlays: &[OverlayUse]) -> Digest {
+    let own = composed.revision_hash();
+    if overlays.is_empty() {
+        return own;
+    }
+    let text =
+        |it: &OverlayUse| format!("{} {} {}\n", it.name, it.version, it.exempt_roles.join(" "));
+    let overlays: String = overlays.iter().map(text).collect();
+    Digest::of(
+        "muster.revision.composed.v1",
+        &[own.as_bytes(), overlays.as_bytes()],
+    )
+}
+
+/// What a rollout of this revision delivers: itself, or its content with the overlays that its family has now. The result
+/// may not be stored yet.
+pub fn deliverable(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<store::Revision, ComposeError> {
+    if revision.overlay.is_some() || documents.overlays.is_empty() {
+        return Ok(revision.clone());
+    }
+    let family = documents.families.get(&revision.family);
+    let owner = family.map_or("", |it| &it.value.owner);
+    let overlays = match arriving(documents, &revision.family) {
+        Some(composed) => uses(composed).to_vec(),
+        None => required(documents, (&revision.family, owner), &roles(revision)),
+    };
+    with_overlays(documents, revision, overlays, None)
+}
+
+/// The revision that an overlay's rollout is delivering to this family. The family's own rollout can only start after it.
+fn arriving<'d>(documents: &'d Documents, family: &str) -> Option<&'d store::Revision> {
+    let mut open = documents.rollouts.matching(family, |it| it.is_open());
+    let child = open.find(|it| !it.value.parent.is_empty() && it.value.roll_back.is_none())?;
+    Some(&documents.revision(family, child.value.to)?.value)
+}
+
+/// A stable revision with another version of one overlay, or without it. The result may not be stored yet.
+pub fn with_version(
+    documents: &Documents,
+    stable: &store::Revision,
+    name: &str,
+    version: Option<(u64, &Overlay)>,
+) -> Result<store::Revision, ComposeError> {
+    let name = name.strip_prefix(PREFIX).unwrap_or(name);
+    let mut overlays = uses(stable).to_vec();
+    overlays.retain(|it| it.name != name);
+    overlays.extend(version.map(|(number, overlay)| {
+        let mut next = use_of(overlay, number, &roles(stable));
+        // A renamed role keeps the overlay, unless this version drops one of the selected roles.
+        if let Some(used) = uses(stable).iter().find(|it| it.name == name)
+            && documents
+                .overlay_spec(name, used.version)
+                .is_some_and(|it| {
+                    it.roles.iter().all(|role| overlay.selects_role(role)) && !it.roles.is_empty()
+                })
+        {
+            next.exempt_roles
+                .retain(|it| used.exempt_roles.contains(it));
+        }
+        next
+    }));
+    overlays.sort_by(|a, b| a.name.cmp(&b.name));
+    with_overlays(
+        documents,
+        stable,
+        overlays,
+        version.map(|(_, overlay)| overlay),
+    )
+}
+
+fn with_overlays(
+    documents: &Documents,
+    revision: &store::Revision,
+    overlays: Vec<OverlayUse>,
+    unstored: Option<&Overlay>,
+) -> Result<store::Revision, ComposeError> {
+    let (name, original) = (&revision.family, documents.original(revision));
+    let mut stored = documents
+        .revisions
+        .matching(name, |it| it.original == original.number);
+    if let Some(same) = stored.find(|it| uses(&it.value) == overlays) {
+        return Ok(store::Revision::clone(&same.value));
+    }
+    let family = documents.families.get(name).map(|doc| doc.value.clone());
+    let composed = composed(
+        documents,
+        &spec_of(&family.unwrap_or_default(), original),
+        &overlays,
+        unstored,
+    )?;
+    let state = match is_draft(original) {
+        true => RevisionState::Draft,
+        false => RevisionState::Validated,
+    };
+    Ok(store::Revision {
+        number: documents
+            .revisions
+            .summaries(name)
+            .next_back()
+            .map_or(0, |it| it.number)
+            + 1,
+        hash: hash(&composed, &overlays).as_bytes().to_vec(),
+        roles: composed.roles.iter().map(role_to_store).collect(),
+        created_ms: now_ms(),
+        state: state.into(),
+        given: vec![],
+        composition: Some(store::Composition {
+            authored_hash: authored_hash(original).to_vec(),
+            original: original.number,
+            overlays,
+        }),
+        ..original.clone()
+    })
+}
+
+/// An error if these roles would escape an overlay that the family's stable revision has.
+pub(crate) fn escape(documents: &Documents, family: &str, next: &[Role]) -> Option<api::Finding> {
+    let stable = documents.stable_revision(family)?;
+    // A detour through the baseline must not hide that a pipeline was renamed.
+    let left = documents
+        .revisions
+        .get(&(family.to_owned(), stable.baseline_of));
+    let left = left.map(|it| store::Revision {
+        roles: it.value.roles.clone(),
+        ..stable.clone()
+    });
+    let stable = left.as_ref().unwrap_or(stable);
+    lost_pipeline(documents, stable, next).or_else(|| lost_counts(documents, stable, next))
+}
+
+/// Without counts, the `leaks` check would pass as not verified, whatever else the revision does.
+fn lost_counts(
+    documents: &Documents,
+    stable: &store::Revision,
+    next: &[Role],
+) -> Option<api::Finding> {
+    let hides = |role: &Role| hides_counts(&merged_config(&role.config)?);
+    documents.masking(stable).into_iter().find_map(|(used, _)| {
+        let mut counted = next
+            .iter()
+            .filter(|it| !used.exempt_roles.contains(&it.name));
+        counted.find_map(|role| {
+            let path = hides(role)?;
+            let did_before = roles(stable)
+                .iter()
+                .any(|it| it.name == role.name && hides(it).is_some());
+            let message = format!(
+                "{path} would keep the counts of overlay {} from Muster: remove or narrow it",
+                used.name
+            );
+            (!did_before).then(|| checks::error(FindingKind::Overlay, &role.name, message))
+        })
+    })
+}
+
+fn lost_pipeline(
+    documents: &Documents,
+    stable: &store::Revision,
+    next: &[Role],
+) -> Option<api::Finding> {
+    let mut overlays = documents.overlays_of(stable);
+    overlays.retain(|(_, it)| {
+        it.insert
+            .iter()
+            .flat_map(|it| &it.pipelines)
+            .any(|id| id.contains('/'))
+    });
+    let merged = |role: &Role| merged_config(&role.config).unwrap_or_default();
+    for (used, overlay) in overlays {
+        for old in roles(stable)
+            .iter()
+            .filter(|it| !used.exempt_roles.contains(&it.name))
+        {
+            // The agents of a renamed role could be in any of the new ones.
+            let is_kept = next.iter().any(|it| it.name == old.name);
+            let after: Vec<_> = next
+                .iter()
+                .filter(|it| !is_kept || it.name == old.name)
+                .map(merged)
+                .collect();
+            if let Some(pipeline) = overlay.lost_pipeline(&merged(old), &Vec::from_iter(&after)) {
+                let message = format!(
+                    "renaming or removing pipeline {pipeline} would take overlay {} out of it: keep the name, or have the \
+                     overlay changed first",
+                    overlay.name
+                );
+                return Some(checks::error(FindingKind::Overlay, &old.name, message));
+            }
+        }
+    }
+    None
+}
+
+/// An overlay with literal secrets that a family without a stable revision would get because of its name alone, and that no
+/// family of its team has. A team could otherwise have the secrets sent to its agents by choosing that name.
+pub fn secret_by_name(documents: &Documents, family: &str, owner: &str) -> Option<String> {
+    if documents.stable_revision(family).is_some() {
+        return None;
+    }
+    let heads = documents.overlays.values().map(|it| &it.value);
+    let versions = heads.flat_map(|head| {
+        let numbers = [head.stable, head.target, head.latest].into_iter();
+        numbers.filter_map(|number| documents.overlay(&head.name, number))
+    });
+    let has_secrets = |overlay: &Overlay| {
+        proto::yaml::parse(&overlay.config).is_ok_and(|it| !literal_secrets(&it).is_empty())
+    };
+    let team_has = |overlay: &Overlay| {
+        let mut families = documents.families.values().map(|it| &it.value);
+        families.any(|it| it.owner == owner && documents.adopted(&it.name, &overlay.name) != 0)
+    };
+    let mut selecting = versions.filter(|it| it.selects_by_name() && it.selects(family, owner));
+    let found = selecting.find(|it| !team_has(it) && has_secrets(it));
+    found.map(|overlay| overlay.name)
+}
+
+pub fn refs(revision: &store::Revision) -> Vec<api::OverlayRef> {
+    let view = |it: &OverlayUse| api::OverlayRef {
+        name: it.name.clone(),
+        version: it.version,
+    };
+    uses(revision).iter().map(view).collect()
+}
+
+pub(crate) fn roles(revision: &store::Revision) -> Vec<Role> {
+    revision.roles.iter().filter_map(role).collect()
+}
+
+/// The content of a composed manifest as a revision, without number, author or findings.
+pub(crate) fn revision_of(
+    composed: &FamilySpec,
+    composition: Option<store::Composition>,
+) -> store::Revision {
+    let overlays = composition.as_ref().map_or(&[][..], |it| &it.overlays);
+    store::Revision {
+        family: composed.name.clone(),
+        hash: hash(composed, overlays).as_bytes().to_vec(),
+        roles: composed.roles.iter().map(role_to_store).collect(),
+        policies: composed.policies.iter().map(policy_to_store).collect(),
+        tests: leak_tests_to_store(&composed.tests),
+        precedence: composed.precedence,
+        owner: composed.owner.clone(),
+        approvals: composed.approvals,
+        settings: Some(settings_to_store(&composed.settings).unwrap_or_default()),
+        composition,
+        variables: composed.variables.as_ref().map(variables::to_store),
+        ..store::Revision::default()
+    }
+}

@@ -1,0 +1,326 @@
+//! The status of each family in an overlay's rollout. It is derived from the family's stable revision and rollouts, so a
+//! new leader needs no memory, and a family that is created meanwhile needs no special case.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use fleet::bucket::{Bucket, Counts};
+use fleet::reasons::Waiting;
+use fleet::rollout::State;
+use otelconfig::overlay::Overlay;
+use otelconfig::overlay::stages::{self, Status};
+use partition::control::overlays::version_in;
+use partition::control::{Documents, rollout_state};
+use prost::Message;
+use proto::api::LeakTestResult;
+use proto::store::{self, OverlayFamily};
+
+use super::authority::{self, Change};
+use crate::documents::lookup;
+
+/// A parent with what its families' statuses depend on.
+pub struct Progress<'d> {
+    pub(crate) documents: &'d Documents,
+    pub(crate) parent: &'d store::Rollout,
+    target: Option<Overlay>,
+    /// The open rollouts, by family.
+    open: BTreeMap<&'d str, &'d store::Rollout>,
+    /// The parent's approvals and exemptions, for any family.
+    authority: Change<'d>,
+}
+
+impl<'d> Progress<'d> {
+    pub fn new(documents: &'d Documents, parent: &'d store::Rollout) -> Self {
+        let open = documents.rollouts.open().map(|doc| &*doc.value);
+        let mut authority = Change::by(documents, parent, "");
+        // Until it opens, a rollout to a newer version waits for the approvals of all its families together.
+        authority.exempt.approvals |= !parent.prepared && !parent.back;
+        Progress {
+            target: documents.overlay(&parent.family, parent.to),
+            open: open.map(|it| (it.family.as_str(), it)).collect(),
+            authority,
+            documents,
+            parent,
+        }
+    }
+
+    /// The families that the parent lists, then those that it has come to concern.
+    pub fn families(&self) -> Vec<OverlayFamily> {
+        let mut families = listed(self.parent).to_vec();
+        if self.parent.roll_back.is_some() || rollout_state(self.parent.state()).is_final() {
+            return families;
+        }
+        let known: BTreeSet<&str> = listed(self.parent)
+            .iter()
+            .map(|it| it.family.as_str())
+            .collect();
+        for name in self
+            .documents
+            .families
+            .keys()
+            .filter(|name| !known.contains(name.as_str()))
+        {
+            let family = OverlayFamily {
+                family: name.clone(),
+                had: self.documents.adopted(name, &self.parent.family),
+                ..OverlayFamily::default()
+            };
+            let has_version = |it: &&store::Rollout| self.version_of(it) != 0;
+            let is_concerned = self.wanted(&family) != 0
+                || family.had != 0
+                || self.open.get(&**name).is_some_and(has_version);
+            if is_concerned && self.status(&family) != Status::Gone {
+                families.push(family);
+            }
+        }
+        families
+    }
+
+    /// Like [`Self::families`], for a parent that was read before the documents, and may not list its newest children.
+    pub fn families_with_new_children(&self) -> Vec<OverlayFamily> {
+        let mut families = self.families();
+        for family in &mut families {
+            let open = self.open.get(family.family.as_str());
+            if let Some(child) = open.filter(|it| it.parent == self.parent.id) {
+                family.child.clone_from(&child.id);
+            }
+        }
+        families
+    }
+
+    /// The version that the family must end with; 0: none. It keeps one that differs only in its exceptions.
+    pub fn wanted(&self, family: &OverlayFamily) -> u64 {
+        let version = match &self.target {
+            _ if self.parent.roll_back.is_some() => family.had,
+            Some(target) if self.documents.selects(target, &family.family) => self.parent.to,
+            _ => 0,
+        };
+        let adopted = self.documents.adopted(&family.family, &self.parent.family);
+        if self.is_equivalent(adopted, version) {
+            adopted
+        } else {
+            version
+        }
+    }
+
+    /// Whether only the exceptions change for this family. A restart of the stable version still tests it.
+    pub fn keeps_version(&self, family: &OverlayFamily) -> bool {
+        let (name, to) = (&self.parent.family, self.parent.to);
+        let stable = self.documents.head(name).map_or(0, |it| it.value.stable);
+        let adopted = self.documents.adopted(&family.family, name);
+        stable != to
+            && self.is_equivalent(stable, to)
+            && adopted != 0
+            && self.wanted(family) == adopted
+    }
+
+    fn is_equivalent(&self, one: u64, other: u64) -> bool {
+        self.documents
+            .is_equivalent(&self.parent.family, one, other)
+    }
+
+    pub fn child(&self, family: &OverlayFamily) -> Option<&'d store::Rollout> {
+        self.documents
+            .rollouts
+            .get(&family.child)
+            .map(|doc| &*doc.value)
+    }
+
+    /// The version of the overlay that a family's rollout delivers.
+    pub fn version_of(&self, rollout: &store::Rollout) -> u64 {
+        let revision = self.documents.revision(&rollout.family, rollout.to);
+        revision.map_or(0, |doc| version_in(&doc.value, &self.parent.family))
+    }
+
+    pub fn status(&self, family: &OverlayFamily) -> Status {
+        let (name, wanted) = (family.family.as_str(), self.wanted(family));
+        let (child, open) = (self.child(family), self.open.get(name));
+        let is_active = self.documents.stable_revision(name).is_some();
+        if !family.skipped_by.is_empty() {
+            return Status::Skipped;
+        }
+        if child.is_some_and(|it| !rollout_state(it.state()).is_final()) {
+            return Status::Open;
+        }
+        let has_wanted = self.documents.adopted(name, &self.parent.family) == wanted;
+        if has_wanted && open.is_none_or(|it| self.version_of(it) == wanted) && is_active {
+            return Status::Done;
+        }
+        // A family's first rollout, which has the right version, may wait for approvals for a long time.
+        if !is_active && open.is_none_or(|it| self.is_equivalent(self.version_of(it), wanted)) {
+            return Status::Gone;
+        }
+        let has_failed = |it: &store::Rollout| {
+            rollout_state(it.state()) != State::Completed && self.version_of(it) == wanted
+        };
+        if !family.error.is_empty() || !family.retry && child.is_some_and(has_failed) {
+            return Status::Failed;
+        }
+        match self.waits_for(family) {
+            Some(_) => Status::Busy,
+            None => Status::Pending,
+        }
+    }
+
+    /// What keeps a child from starting, for display.
+    pub fn waits_for(&self, family: &OverlayFamily) -> Option<String> {
+        if let Some(open) = self.open.get(family.family.as_str()) {
+            let state = rollout_state(open.state()).name();
+            return Some(format!("its rollout {} is {state}", open.id));
+        }
+        let missing = self.missing(family).into_iter().next()?;
+        Some(match missing {
+            Waiting::Freeze { name, .. } => format!("freeze `{name}` holds it"),
+            Waiting::Approvals { done, needed, .. } => format!(
+                "it requires {}, and version {} has {done} for this plan",
+                primitives::wording::plural(needed, "approval"),
+                self.parent.to
+            ),
+            other => other.to_string(),
+        })
+    }
+
+    /// The authority that a child in this family lacks.
+    fn missing(&self, family: &OverlayFamily) -> Vec<Waiting> {
+        let mut change = Change {
+            family: &family.family,
+            ..self.authority
+        };
+        change.exempt.returns = self.is_return(family);
+        authority::missing(self.documents, &change)
+    }
+
+    /// The most approvals that a family which has yet to start is waiting for.
+    pub fn awaited_approvals(&self) -> u32 {
+        let families = self.families().into_iter();
+        let waiting = families.filter(|it| self.status(it) == Status::Busy && !self.is_return(it));
+        let required = waiting.map(|it| self.documents.asked_for(&it.family));
+        required.max().unwrap_or(0)
+    }
+
+    /// Whether a child would return the family to a version of the overlay that was stable in it. Going back to a version
+    /// that the family never had is an ordinary change.
+    pub fn is_return(&self, family: &OverlayFamily) -> bool {
+        let (name, wanted) = (&family.family, self.wanted(family));
+        let has_run = || {
+            let rollouts = self.documents.of_family(name).map(|it| &*it.value);
+            let completed = rollouts.filter(|it| rollout_state(it.state()) == State::Completed);
+            let numbers = completed.flat_map(|it| [it.from, it.to]);
+            let mut revisions =
+                numbers.flat_map(|at| self.documents.revisions.get(&(name.clone(), at)));
+            revisions.any(|it| {
+                lookup::was_active(&it.value)
+                    && self.is_equivalent(version_in(&it.value, &self.parent.family), wanted)
+            })
+        };
+        self.parent.roll_back.is_some() || self.parent.back && has_run()
+    }
+
+    pub fn for_stages(&self, families: &[OverlayFamily]) -> Vec<stages::Family> {
+        let family = |it: &OverlayFamily| stages::Family {
+            status: self.status(it),
+            // A rollback has no canary family.
+            changes: it.changes
+                && self.parent.roll_back.is_none()
+                && !self.child(it).is_some_and(proved_nothing),
+            has_passed_canary: self.child(it).is_some_and(has_passed_canary),
+        };
+        families.iter().map(family).collect()
+    }
+}
+
+/// A role without waves is done at once, and proves nothing.
+fn has_passed_canary(child: &store::Rollout) -> bool {
+    let has_passed = |role: &store::RoleProgress| {
+        !role.wave_ends.is_empty() && (role.done && !role.accepted_untested || role.open_waves > 1)
+    };
+    rollout_state(child.state()) == State::Running && child.roles.iter().any(has_passed)
+}
+
+/// Whether a child completed without updating any agent, because all were away, pinned or left out.
+fn proved_nothing(child: &store::Rollout) -> bool {
+    let mut waves = child
+        .ended_counts
+        .iter()
+        .map(|it| Counts::from_members(&it.members));
+    rollout_state(child.state()) == State::Completed
+        && waves.all(|it| it.of(Bucket::Converged) == 0)
+}
+
+/// The families of a parent, as stored. Empty for any other rollout.
+pub fn listed(parent: &store::Rollout) -> &[OverlayFamily] {
+    parent.overlay.as_ref().map_or(&[], |it| &it.families)
+}
+
+/// The leak tests of a family's composed configs.
+pub fn results(family: &OverlayFamily) -> impl Iterator<Item = LeakTestResult> {
+    family
+        .tests
+        .iter()
+        .filter_map(|bytes| LeakTestResult::decode(&bytes[..]).ok())
+}
+
+pub fn is_urgent(parent: &store::Rollout) -> bool {
+    parent.plan.as_ref().is_some_and(|plan| plan.urgent)
+}
+
+/// Whether a child must be rolled back: its parent was replaced or is rolling back, or its family was skipped.
+pub fn is_unwanted(documents: &Documents, child: &store::Rollout) -> bool {
+    let Some(parent) = documents.rollouts.get(&child.parent).map(|doc| &*doc.value) else {
+        return false;
+    };
+    let Some(family) = listed(parent).iter().find(|it| it.child == child.id) else {
+        return true;
+    };
+    let delivers = documents
+        .revision(&child.family, child.to)
+        .map_or(0, |it| version_in(&it.value, &parent.family));
+    rollout_state(parent.state()).is_final()
+        || !family.skipped_by.is_empty()
+        || parent.roll_back.is_some() && delivers != family.had
+}
+
+/// The children of a parent that have not ended.
+pub fn open_children<'d>(
+    documents: &'d Documents,
+    parent: &'d store::Rollout,
+) -> impl Iterator<Item = &'d partition::control::Doc<store::Rollout>> {
+    let children = listed(parent)
+        .iter()
+        .filter_map(|it| documents.rollouts.get(&it.child));
+    children.filter(|doc| !rollout_state(doc.value.state()).is_final())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_child_that_is_newer_than_the_copy_of_its_parent_is_open() {
+        let families = vec![OverlayFamily {
+            family: "web".into(),
+            ..OverlayFamily::default()
+        }];
+        let parent = store::Rollout {
+            id: "ro-1".into(),
+            family: "overlay/pii".into(),
+            overlay: Some(store::OverlayProgress { families }),
+            ..store::Rollout::default()
+        };
+        for (started_by, is_own) in [("ro-1", true), ("ro-0", false), ("", false)] {
+            let id = "ro-2".to_owned();
+            let value = std::sync::Arc::new(store::Rollout {
+                id: id.clone(),
+                parent: started_by.into(),
+                family: "web".into(),
+                state: store::RolloutState::Planned.into(),
+                ..store::Rollout::default()
+            });
+            let mut documents = Documents::default();
+            let doc = partition::control::Doc { version: 1, value };
+            documents.rollouts.insert(&id, doc);
+            let progress = Progress::new(&documents, &parent);
+            let status = progress.status(&progress.families_with_new_children()[0]);
+            assert_eq!(status == Status::Open, is_own, "{started_by}");
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Supplies the `flow`, `resource regression` and `leaks` checks with the collectors' own metrics.
+//!
+//! A wave's sample and its baselines are stored in the rollout by the entry that opens the wave, so they survive a
+//! failover. Each pass then reads only those agents, whatever the size of the rollout. Only `leaks` reads the whole wave.
+
+mod balance;
+mod comparison;
+mod exposure;
+mod leaks;
+mod measured;
+mod passed;
+mod query;
+mod sample;
+mod view;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use fleet::evidence::Senders;
+use fleet::rollout::{Check, Finding, Rollout, State};
+use prost::Message;
+use proto::{api, store};
+
+use crate::context::Context;
+pub(crate) use comparison::{total_comparison, total_volumes};
+pub(crate) use leaks::checks_leaks;
+use measured::Measured;
+use partition::client::Batch;
+use partition::ledger::now_ms;
+use sample::Setup;
+pub(crate) use sample::resample;
+pub(crate) use view::stop_waiting;
+pub use view::total_cost;
+
+/// Role name and wave index.
+type WaveKey = (String, u32);
+
+/// The latest evidence of open rollouts, by rollout ID.
+#[derive(Clone, Default)]
+pub struct Evidence(Arc<Mutex<BTreeMap<String, BTreeMap<WaveKey, Measured>>>>);
+
+/// Accepts the failures that are on record, as an operator does by resuming.
+pub(crate) fn accept_failures(stored: &mut store::Rollout) {
+    for sample in &mut stored.samples {
+        let shown = recorded(sample).unwrap_or_default();
+        sample.flow_accepted |= shown.flow.as_ref().is_some_and(view::holds_for_loss);
+        // A difference is accepted by itself, so the check goes on judging all else.
+        let has_difference = shown
+            .comparison
+            .iter()
+            .flat_map(comparison::stopping)
+            .next()
+            .is_some();
+        sample.flow_accepted |= has_failed(shown.flow) && !has_difference;
+        sample.resources_accepted |= has_failed(shown.resources);
+        sample.leaks_accepted |= has_failed(shown.leaks);
+    }
+}
+
+/// Accepts the differences that have stopped the rollout, also for later waves and when a wave is tried again. A config
+/// has them every time.
+pub(crate) fn accept_differences(stored: &mut store::Rollout) {
+    for sample in &mut stored.samples {
+        sample.drops_accepted |= has_failed_for_drops(sample);
+        sample.accepted_differences = accepted_or_stopping(sample).collect();
+    }
+}
+
+/// The IDs of the differences that are accepted in this wave, or that have stopped it.
+fn accepted_or_stopping(sample: &store::WaveSample) -> impl Iterator<Item = String> + use<> {
+    let comparison = recorded(sample).and_then(|it| it.comparison);
+    let mut ids = BTreeSet::from_iter(comparison.iter().flat_map(comparison::stopping));
+    ids.extend(sample.accepted_differences.iter().cloned());
+    ids.into_iter()
+}
+
+/// Whether it has failed because its members' totals fell, which is all that is known of some collectors.
+fn has_failed_for_drops(sample: &store::WaveSample) -> bool {
+    let shown = recorded(sample).filter(|it| {
+        it.comparison
+            .iter()
+            .flat_map(comparison::stopping)
+            .next()
+            .is_none()
+    });
+    let flow = shown.and_then(|it| it.flow);
+    let first = flow
+        .iter()
+        .flat_map(|it| &it.examples)
+        .next()
+        .map(api::AgentEvidence::symptom);
+    matches!(first, Some(api::Symptom::Dropping | api::Symptom::NoInput)) && has_failed(flow)
+}
+
+/// Whether the `leaks` check of some wave has failed, and no operator has accepted that.
+pub(crate) fn has_open_leak(cx: &Context, stored: &store::Rollout) -> bool {
+    cx.evidence
+        .shown(stored)
+        .into_iter()
+        .any(|((role, wave), it)| {
+            has_failed(it.leaks) && !find(stored, &role, wave).is_some_and(|it| it.leaks_accepted)
+        })
+}
+
+fn has_failed(check: Option<api::CheckEvidence>) -> bool {
+    check.is_some_and(|check| check.outcome() == api::Outcome::Fail)
+}
+
+/// The roles in which a comparison with the agents' own baselines has failed, and no operator has accepted that.
+pub(crate) fn regressed_roles(stored: &store::Rollout) -> impl Iterator<Item = &str> {
+    let has_regressed = |sample: &&store::WaveSample| {
+        let shown = recorded(sample).unwrap_or_default();
+        !sample.flow_accepted && sample.accepted_differences.is_empty() && has_failed(shown.flow)
+            || !sample.resources_accepted && has_failed(shown.resources)
+            || !sample.leaks_accepted && has_failed(shown.leaks)
+    };
+    let samples = stored.samples.iter().filter(has_regressed);
+    samples.map(|sample| sample.role.as_str())
+}
+
+/// The findings that this evidence amounts to.
+pub fn add_findings(
+    evidence: &BTreeMap<WaveKey, api::WaveEvidence>,
+    findings: &mut BTreeMap<WaveKey, Vec<Finding>>,
+) {
+    for (wave, evidence) in evidence {
+        for (check, evidence) in [
+            (Check::Flow, &evidence.flow),
+            (Check::Resources, &evidence.resources),
+            (Check::Leaks, &evidence.leaks),
+        ] {
+            let Some(evidence) = evidence else { continue };
+            let verdict = view::verdict(&check, evidence);
+            findings.entry(wave.clone()).or_default().push(Finding {
+                check,
+                verdict,
+                age_ms: 0,
+            });
+        }
+    }
+}
+
+impl Evidence {
+    /// Reads the waves that are due as part of a batch. The result judges them with their role's senders, and returns the evidence of
+    /// every wave that has opened. A rollout that rolls back has none. Unless it `has_turn`, only new and resumed waves are read.
+    pub(crate) fn ask<'a>(
+        &'a self,
+        cx: &'a Context,
+        batch: &'a Batch,
+        (stored, rollout): (&'a store::Rollout, &'a Rollout),
+        has_turn: bool,
+    ) -> impl FnOnce(&BTreeMap<String, Senders>) -> BTreeMap<WaveKey, api::WaveEvidence> {
+        let setup = Setup::of(cx, stored).filter(|it| is_measured(stored) && it.is_needed(rollout));
+        let mut before = self.lock().get(&stored.id).cloned().unwrap_or_default();
+        let (now, is_running) = (now_ms(), rollout.state == State::Running);
+        let mut asked = Vec::new();
+        for (role, setup) in rollout
+            .roles
+            .iter()
+            .filter_map(|it| Some((it, setup.as_ref()?)))
+        {
+            for wave in 0..role.open_waves {
+                let key = (role.name.clone(), wave);
+                let mut measured = before
+                    .remove(&key)
+                    .unwrap_or_else(|| Measured::resume(find(stored, &role.name, wave), now));
+                let decides = is_running && role.judged().contains(&wave);
+
+                let gate = || rollout.wave(role, wave).gate;
+                let replies = measured
+                    .is_due(now, is_running, decides, has_turn)
+                    .then(|| measured.ask(cx, batch, (stored, setup), &key, gate()));
+                asked.push((key, measured, replies, decides, wave + 1 == role.open_waves));
+            }
+        }
+        move |senders| {
+            let mut waves = BTreeMap::new();
+            for (key, mut measured, replies, decides, is_newest) in asked {
+                if let Some((replies, setup)) = replies.zip(setup.as_ref()) {
+                    // Senders cannot tell a role's waves apart, so they count against its newest.
+                    let senders = senders.get(&key.0).filter(|_| is_newest);
+                    let new = measured.judge(cx, setup, replies(), senders);
+                    measured.shown = if decides {
+                        new
+                    } else {
+                        passed::revise(measured.shown, new, is_running)
+                    };
+                }
+                waves.insert(key, measured);
+            }
+            let shown = waves
+                .iter()
+                .map(|(key, it)| (key.clone(), it.shown.clone()))
+                .collect();
+            self.lock().insert(stored.id.clone(), waves);
+            shown
+        }
+    }
+
+    /// Each wave's latest evidence, for display. What the rollout has recorded fills in for the rest.
+    pub fn shown(&self, stored: &store::Rollout) -> BTreeMap<WaveKey, api::WaveEvidence> {
+        let latest = self.lock();
+        let latest = latest.get(&stored.id).filter(|_| is_measured(stored));
+        let recorded = stored
+            .samples
+            .iter()
+            .filter_map(|sample| Some((key(sample), recorded(sample)?)));
+        let latest = latest
+            .into_iter()
+            .flatten()
+            .map(|(key, measured)| (key.clone(), measured.shown.clone()));
+        let mut waves: BTreeMap<WaveKey, api::WaveEvidence> = recorded.chain(latest).collect();
+        if stored.ended_ms != 0 {
+            waves.values_mut().for_each(stop_waiting);
+        }
+        waves
+    }
+
+    /// Copies the latest evidence into a rollout that is about to be written.
+    pub(crate) fn record(&self, stored: &mut store::Rollout) {
+        let latest = self.lock();
+        for sample in &mut stored.samples {
+            if let Some(measured) = latest
+                .get(&stored.id)
+                .and_then(|waves| waves.get(&key(sample)))
+            {
+                sample.evidence = measured.shown.encode_to_vec();
+            }
+        }
+    }
+
+    /// Makes the next pass measure this rollout again, and wait for samples as if it had just begun.
+    pub(crate) fn measure_again(&self, rollout: &str) {
+        for measured in self
+            .lock()
+            .entry(rollout.to_owned())
+            .or_default()
+            .values_mut()
+        {
+            (measured.at_ms, measured.watched_ms) = (0, now_ms());
+        }
+    }
+
+    /// Drops what the last pass found.
+    pub(crate) fn forget(&self, rollout: &str) {
+        self.lock().remove(rollout);
+    }
+
+    /// Forgets all other rollouts.
+    pub(crate) fn keep(&self, open: &[String]) {
+        self.lock().retain(|id, _| open.binary_search(id).is_ok());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<WaveKey, Measured>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn is_measured(stored: &store::Rollout) -> bool {
+    use store::RolloutState::{Halted, Paused, Running};
+    matches!(stored.state(), Running | Paused | Halted) && stored.roll_back.is_none()
+}
+
+fn key(sample: &store::WaveSample) -> WaveKey {
+    (sample.role.clone(), sample.wave)
+}
+
+fn find<'a>(stored: &'a store::Rollout, role: &str, wave: u32) -> Option<&'a store::WaveSample> {
+    stored
+        .samples
+        .iter()
+        .find(|sample| sample.role == role && sample.wave == wave)
+}
+
+fn recorded(sample: &store::WaveSample) -> Option<api::WaveEvidence> {
+    let bytes = Some(sample.evidence.as_slice()).filter(|bytes| !bytes.is_empty())?;
+    api::WaveEvidence::decode(bytes).ok()
+}

@@ -1,0 +1,219 @@
+//! Chooses the agents that a wave is judged by, and reads the settings that it is judged with.
+
+use std::sync::Arc;
+
+use fleet::evidence::{CONTROL_MAX, Declared, MEMBERS_MAX};
+use fleet::rollout::{Rollout, State};
+use fleet::usage::components::Signal;
+use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
+use partition::client::Batch;
+use partition::control::settings;
+use partition::ledger::now_ms;
+use proto::store::{self, SampledAgent};
+use state::control::{metrics_interval_ms, role_metrics_interval_ms};
+
+use super::leaks::{self, Gated};
+use super::query::Choose;
+use super::{accepted_or_stopping, balance, find, has_failed_for_drops, passed, regressed_roles};
+use crate::context::Context;
+use crate::revisions::drops::newly_declared;
+
+/// The revisions' settings that matter here.
+pub(super) struct Setup {
+    from: Option<Arc<store::Revision>>,
+    to: Arc<store::Revision>,
+    /// The rollouts that this one has superseded, oldest first.
+    replaced: Vec<Arc<store::Rollout>>,
+}
+
+impl Setup {
+    /// `None` if its target is missing.
+    pub fn of(cx: &Context, stored: &store::Rollout) -> Option<Setup> {
+        let documents = cx.control.read();
+        let revision = |number| {
+            documents
+                .revision(&stored.family, number)
+                .filter(|_| number != 0)
+                .map(|it| it.value.clone())
+        };
+
+        let to = revision(stored.to)?;
+        Some(Setup {
+            from: revision(stored.from),
+            to,
+            replaced: stored
+                .replaced
+                .iter()
+                .rev()
+                .filter_map(|it| Some(documents.rollouts.get(&it.id)?.value.clone()))
+                .collect(),
+        })
+    }
+
+    /// Whether the rollout has a use for own metrics.
+    pub fn is_needed(&self, rollout: &Rollout) -> bool {
+        let mut checks = rollout.plan.waves.iter().flat_map(|wave| &wave.gate.checks);
+        checks.any(|spec| spec.check.uses_own_metrics()) || self.is_configured()
+    }
+
+    /// The role's index in member lists.
+    pub fn index(&self, role: &str) -> u32 {
+        (0..)
+            .zip(&self.to.roles)
+            .find(|(_, it)| it.name == role)
+            .map_or(u32::MAX, |it| it.0)
+    }
+
+    /// What the family has declared in `mayDrop`, and the overlays that this rollout adds or changes.
+    pub fn declared(&self, cx: &Context, role: &str) -> Declared {
+        let documents = cx.control.read();
+        let shares = settings(self.to.settings.as_ref()).shares();
+        let from = self.from.as_deref();
+        Declared {
+            signals: Signal::ALL.map(|it| shares.of_signal(role, it.name())),
+            overlays: Signal::ALL
+                .map(|it| newly_declared(&documents, from, &self.to, role, it.name())),
+            components: shares.of_components(role),
+        }
+    }
+
+    /// Whether either revision makes collectors send metrics.
+    pub fn is_configured(&self) -> bool {
+        self.from
+            .iter()
+            .chain([&self.to])
+            .any(|it| metrics_interval_ms(it).is_some())
+    }
+
+    /// If neither revision has Muster's reader, samples can only come from one that the author or the host has.
+    pub fn interval_ms(&self, role: &str) -> Option<u64> {
+        role_metrics_interval_ms(&self.to, role)
+            .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
+    }
+
+    pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<Gated> {
+        let documents = cx.control.read();
+        leaks::gated(
+            &documents,
+            &self.to,
+            documents
+                .rollouts
+                .get(&stored.parent)
+                .map_or("", |it| &it.value.family),
+        )
+    }
+
+    pub fn choose(
+        &self,
+        stored: &store::Rollout,
+        role: &str,
+        waves: std::ops::Range<u32>,
+        limit: usize,
+    ) -> Choose {
+        Choose {
+            rollout: stored.id.clone(),
+            role: self.index(role),
+            waves,
+            limit,
+            now_ms: now_ms(),
+            regressed: self.regressed().collect(),
+        }
+    }
+
+    /// The superseded rollouts whose configs make no baseline, because they failed a check.
+    fn regressed(&self) -> impl Iterator<Item = String> {
+        let failed = self.replaced.iter();
+        let failed = failed.filter(|it| regressed_roles(it).next().is_some());
+        failed.map(|it| it.id.clone())
+    }
+
+    /// Gives members the baselines from before a superseded rollout updated them, unless its wave passed or was accepted.
+    fn inherit_baselines(&self, members: &mut [SampledAgent]) {
+        let samples = self.replaced.iter().flat_map(|it| &it.samples);
+        let is_accepted = |it: &store::WaveSample| {
+            it.flow_accepted || it.resources_accepted || !it.accepted_differences.is_empty()
+        };
+        let unproven = samples.filter(|it| !it.passed && !is_accepted(it));
+        let earlier: Vec<_> = unproven.flat_map(|it| &it.members).collect();
+        for member in members {
+            if let Some(found) = earlier.iter().find(|it| it.uid == member.uid) {
+                member.clone_from(found);
+            }
+        }
+    }
+}
+
+/// Samples the waves that `stored` has just opened, and drops the baselines that no gate needs any more.
+pub(crate) fn resample(cx: &Context, stored: &mut store::Rollout) {
+    let rollout = cx.control.read().domain(stored);
+    passed::reduce_samples(stored, &rollout);
+    let Some(setup) = Setup::of(cx, stored).filter(|_| rollout.state == State::Running) else {
+        return;
+    };
+    for role in &rollout.roles {
+        for wave in role.judged() {
+            if find(stored, &role.name, wave).is_some() {
+                continue;
+            }
+            let batch = Batch::default();
+            let groups = [
+                (wave..wave + 1, MEMBERS_MAX),
+                (role.open_waves..u32::MAX, CONTROL_MAX),
+                (0..role.judged().start, CONTROL_MAX),
+            ];
+            let [members, later, earlier] = groups.map(|(waves, limit)| {
+                let replies =
+                    batch.of_members(cx, stored, setup.choose(stored, &role.name, waves, limit));
+                move || Choose::merge(replies(), limit)
+            });
+            let members = members();
+            // A reader in the author's config or on the host counts like Muster's own.
+            let has_own_reader =
+                !setup.is_configured() && members.iter().any(|it| it.baseline.is_some());
+            if !has_own_reader && !setup.is_needed(&rollout) {
+                continue;
+            }
+            let later = later();
+            let mut sample = store::WaveSample {
+                role: role.name.clone(),
+                wave,
+                members,
+                opened_ms: now_ms(),
+                control_updated: later.is_empty(),
+                control: match later.is_empty() {
+                    true => earlier(),
+                    false => later,
+                },
+                ..store::WaveSample::default()
+            };
+            inherit_acceptance(cx, stored, &mut sample);
+            setup.inherit_baselines(&mut sample.members);
+            balance::limit_size(&mut sample);
+            if setup.regressed().next().is_some() {
+                sample.control.retain(|agent| agent.baseline.is_some());
+            }
+            stored.flow_by_default |= has_own_reader;
+            stored.samples.push(sample);
+        }
+    }
+}
+
+/// Gives a new wave what an operator has accepted for its role: in an earlier wave, or in an overlay's last try of this family.
+fn inherit_acceptance(cx: &Context, stored: &store::Rollout, sample: &mut store::WaveSample) {
+    let documents = cx.control.read();
+    let last = documents
+        .rollouts
+        .matching(&stored.family, |it| *it.id < *stored.id)
+        .next_back();
+    let retried = last.filter(|it| !stored.parent.is_empty() && it.value.parent == stored.parent);
+    let tried = retried.iter().flat_map(|it| &it.value.samples);
+    for earlier in tried.filter(|it| it.role == sample.role) {
+        sample.drops_accepted |= earlier.drops_accepted || has_failed_for_drops(earlier);
+        sample
+            .accepted_differences
+            .extend(accepted_or_stopping(earlier));
+    }
+
+    let mut earlier = stored.samples.iter().filter(|it| it.role == sample.role);
+    sample.drops_accepted |= earlier.any(|it| it.drops_accepted);
+}
