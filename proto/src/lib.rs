@@ -109,6 +109,7 @@ pub use otelconfig::telemetry;
 /// The duration grammar, for crates that do not depend on `fleet`.
 pub use primitives::duration;
 
+mod advice;
 pub mod batch;
 pub mod cancel;
 pub mod cluster_id;

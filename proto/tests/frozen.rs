@@ -647,6 +647,7 @@ fn revisions_are_frozen() {
         versions: texts(&["0.155.0"]),
         commit: text("abc123"),
         findings: vec![store::Finding {
+            note: false,
             kind: 0,
             severity: text("error"),
             path: text("roles.agent"),

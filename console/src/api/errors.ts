@@ -1,4 +1,6 @@
 import { Code, ConnectError } from '@connectrpc/connect'
+import { AdviceSchema } from '../gen/muster/v1/types_pb'
+import { describeAdvice } from '../model/advice'
 
 export const hasCode = (error: unknown, ...codes: Code[]) => error instanceof ConnectError && codes.includes(error.code)
 
@@ -11,6 +13,9 @@ export const isTransient = (error: unknown) =>
 
 export function errorMessage(error: unknown): string {
   if (isNetworkError(error)) return 'The server cannot be reached.'
-  if (error instanceof ConnectError) return error.rawMessage || `The request failed (${Code[error.code]}).`
-  return error instanceof Error ? error.message : String(error)
+  if (!(error instanceof ConnectError)) return error instanceof Error ? error.message : String(error)
+
+  const [advice] = error.findDetails(AdviceSchema)
+  if (advice) return describeAdvice(advice)
+  return error.rawMessage || `The request failed (${Code[error.code]}).`
 }

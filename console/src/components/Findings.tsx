@@ -1,6 +1,5 @@
 import type { Finding } from '../gen/muster/v1/families_pb'
 import { Severity } from '../gen/muster/v1/types_pb'
-import { warningTone } from '../model/findings'
 import { plural } from '../model/format'
 import { Message } from '../ui/Message'
 import { Notice } from '../ui/Notice'
@@ -37,8 +36,8 @@ function mergeRoles(findings: Finding[]): Finding[] {
 }
 
 function Notices({ findings }: { findings: Finding[] }) {
-  return findings.map(({ level, role, path, message }, index) => (
-    <Notice key={index} tone={level === Severity.ERROR ? 'bad' : warningTone(message)}>
+  return findings.map(({ level, note, role, path, message }, index) => (
+    <Notice key={index} tone={level === Severity.ERROR ? 'bad' : note ? 'muted' : 'warn'}>
       {role && `${role.includes(', ') ? 'Roles' : 'Role'} ${role}: `}
       {path && <code>{path}: </code>}
       <Message text={message} />

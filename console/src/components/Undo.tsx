@@ -8,7 +8,6 @@ import { Permission } from '../gen/muster/v1/types_pb'
 import { rolledBackWith } from '../model/delivery'
 import { plural } from '../model/format'
 import { overlayName } from '../model/overlay'
-import { forConsole } from '../model/remedies'
 import { rolloutTitle } from '../model/rollout'
 import { paths } from '../paths'
 import { ActionDialog } from '../ui/Action'
@@ -34,7 +33,7 @@ export function Undo({ family, rollout }: { family: string; rollout?: string }) 
     onSuccess({ action }) {
       if (action === UndoAction.ALREADY_UNDONE) toast('The last change is already undone or being undone.')
     },
-    onError: (error) => toast(forConsole(errorMessage(error)), 'bad'),
+    onError: (error) => toast(errorMessage(error), 'bad'),
   })
   const { action = UndoAction.UNSPECIFIED, change, preview } = data ?? {}
   return (
@@ -48,7 +47,6 @@ export function Undo({ family, rollout }: { family: string; rollout?: string }) 
           variant="danger"
           title={`Undo ${rolloutTitle(change)}`}
           description={DESCRIPTIONS[action]}
-          explain={forConsole}
           onClose={reset}
           run={async ({ value, idempotencyKey }) => {
             const request = { id: change.id, preview: preview?.id, reason: value('reason'), idempotencyKey }

@@ -6,6 +6,8 @@ type Located = Pick<Finding, 'role' | 'path' | 'line' | 'file'>
 
 export interface Problem {
   severity: 'error' | 'warning'
+  /** A warning that leaves its author nothing to fix. */
+  isNote?: boolean
   message: string
   /** From 1; `undefined` if the problem has no place in the text. */
   line?: number

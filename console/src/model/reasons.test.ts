@@ -2,36 +2,17 @@ import { create, type MessageInitShape } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { AgentSchema } from '../gen/muster/v1/agents_pb'
 import { RolloutSchema } from '../gen/muster/v1/rollouts_pb'
-import {
-  Connection,
-  DeliveryState,
-  MemberStatus,
-  ReasonKind,
-  ReasonKindSchema,
-  ReasonSchema,
-} from '../gen/muster/v1/types_pb'
-import { describe, describeCause, describeConditions } from './reasons'
+import { Connection, DeliveryState, ReasonKind } from '../gen/muster/v1/types_pb'
+import { describeCause, describeConditions } from './reasons'
 import { healthStatus } from './status'
 
 const message = 'from the server'
-const text = (reason: MessageInitShape<typeof ReasonSchema>) => describe(create(ReasonSchema, { message, ...reason }))
-
-test("a known reason never shows the server's sentence", () => {
-  for (const { number } of ReasonKindSchema.values.slice(1)) expect(text({ kind: number })).not.toContain(message)
-})
-
-test("an unknown kind or status shows the server's sentence", () => {
-  const unknown: number = 9999
-  expect(text({ kind: unknown })).toBe(message)
-  expect(text({ kind: ReasonKind.FAILURES, status: unknown })).toBe(message)
-})
 
 test('causes are told in order, after the text that an older release stored', () => {
-  const failure = { kind: ReasonKind.FAILURES, status: MemberStatus.REJECTED, agents: 1n, failed: 1n }
   const causes = [
     { message: 'halted by ana' },
-    { ...failure, role: 'agent', wave: 2n },
-    { kind: ReasonKind.ROLLBACK_FINISHED, agents: 2n },
+    { kind: ReasonKind.FAILURES, message: '1 agent rejected the new config', role: 'agent', wave: 2n },
+    { kind: ReasonKind.ROLLBACK_FINISHED, message: '2 agents are on the previous config again' },
   ]
   expect(describeCause(create(RolloutSchema, { causes }))).toBe(
     'halted by ana. Wave 2 of agent: 1 agent rejected the new config. 2 agents are on the previous config again',
@@ -40,15 +21,10 @@ test('causes are told in order, after the text that an older release stored', ()
 })
 
 test('no condition is lost when only some are typed', () => {
-  const conditionReasons = [{ kind: ReasonKind.UNVERIFIABLE }]
+  const conditionReasons = [{ kind: ReasonKind.DUPLICATE_UID, message: 'duplicate uid' }]
   const shown = (conditions: string[]) => describeConditions(create(AgentSchema, { conditions, conditionReasons }))
-  expect(shown(['a'])).toEqual(['Reports no config status'])
+  expect(shown(['a'])).toEqual(['Duplicate uid'])
   expect(shown(['a', 'b'])).toEqual(['a', 'b'])
-})
-
-test('a failed flow check is told by its own detail', () => {
-  const detail = 'otlp_http sends 70% fewer logs. If that is intended, set `mayDrop`'
-  expect(text({ kind: ReasonKind.FLOW_REGRESSION, detail })).toBe(detail)
 })
 
 test('health names the worst problem that the server states', () => {
@@ -72,13 +48,12 @@ test('health names the worst problem that the server states', () => {
 })
 
 test('a problem with delivery is shown once, with its amount', () => {
-  const conditionReasons = [{ kind: ReasonKind.LOSING_DATA, name: 'exporter otlp' }]
+  const conditionReasons = [{ kind: ReasonKind.LOSING_DATA, message: 'losing data: exporter otlp' }]
   const shown = (deliveryStatus?: { problems: { summary: string }[] }) =>
     describeConditions(create(AgentSchema, { conditions: ['losing data'], conditionReasons, deliveryStatus }))
 
   expect(shown({ problems: [{ summary: 'exporter otlp dropped 31 records' }] })).toEqual([
     'Exporter otlp dropped 31 records',
   ])
-  expect(shown()).toEqual(['Losing data at exporter otlp'])
-  expect(text({ kind: ReasonKind.LOSING_DATA, detail: 'its records wait on disk' })).toBe('Its records wait on disk')
+  expect(shown()).toEqual(['Losing data: exporter otlp'])
 })

@@ -1,5 +1,6 @@
 import type { DiffManifestsResponse } from '../gen/muster/v1/authoring_pb'
 import type { Finding, PreviewResponse } from '../gen/muster/v1/families_pb'
+import { describeAdvice } from './advice'
 import { isRoutine } from './preview'
 
 /** What an operator sees of a change before confirming it. */
@@ -21,7 +22,7 @@ export function reviewOf({ errors, objects }: DiffManifestsResponse): Review {
   const identity = ({ role, path, message }: Finding) => JSON.stringify([role, path, message])
   return {
     preview,
-    refusals: startErrors.map(({ message }) => message),
+    refusals: startErrors.map(({ message, advice }) => (advice ? describeAdvice(advice) : message)),
     findings: [...new Map(findings.map((finding) => [identity(finding), finding])).values()],
   }
 }

@@ -34,8 +34,6 @@ export interface ActionProps {
   submitLabel?: string
   /** Of a second button that submits the dialog. Enter in a text field would choose it. */
   alternativeLabel?: string
-  /** Rewords the message of an error. */
-  explain?: (message: string) => string
   title: string
   description?: ReactNode
   permission?: Permission
@@ -77,7 +75,6 @@ export function ActionDialog({
   label,
   submitLabel = label,
   alternativeLabel,
-  explain = (message) => message,
   title,
   description,
   variant,
@@ -121,7 +118,7 @@ export function ActionDialog({
       >
         {description && <p className="muted">{description}</p>}
         {children}
-        {mutation.error && <Notice tone="bad">{explain(errorMessage(mutation.error))}</Notice>}
+        {mutation.error && <Notice tone="bad">{errorMessage(mutation.error)}</Notice>}
         <div className="row end">
           <Button onClick={onClose}>Cancel</Button>
           {alternativeLabel && (

@@ -2,7 +2,7 @@ import { Code } from '@connectrpc/connect'
 import type { UseQueryResult } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import { errorMessage, hasCode, isTransient } from '../api/errors'
-import { timestamp } from '../model/format'
+import { sentence, timestamp } from '../model/format'
 import { Button } from './Button'
 import { Notice } from './Notice'
 
@@ -27,11 +27,9 @@ export function Loaded<T>({ query, children }: { query: UseQueryResult<T>; child
   if (data === undefined) {
     if (!error) return <Skeleton />
     if (hasCode(error, Code.PermissionDenied)) {
-      // The server names the call, which means nothing on a page.
-      const reason = errorMessage(error).replace(/^\w+ concerns/, 'This concerns')
       return (
         <Notice tone="muted" title="Not available to your role">
-          {reason}
+          {sentence(errorMessage(error))}
         </Notice>
       )
     }

@@ -194,16 +194,7 @@ fn object_diff(rehearsal: &Rehearsal, object: Rehearsed) -> Result<api::ObjectDi
         mut refusals,
         start_errors,
     } = object;
-    let mut start_errors =
-        Vec::from_iter(
-            start_errors
-                .into_iter()
-                .map(status)
-                .map(|it| api::StartError {
-                    code: it.code().into(),
-                    message: it.message().to_owned(),
-                }),
-        );
+    let mut start_errors = Vec::from_iter(start_errors.into_iter().map(start_error));
     let (is_family, change) = (result.kind == "Family", result.change.as_str());
     let has_revision = preview.is_some() || matches!(change, "created" | "new revision");
     let revisions = (is_family && has_revision).then(|| {
@@ -252,4 +243,14 @@ fn manifest_diff(manifests: [Option<manifest::Manifest>; 2]) -> String {
 
 fn hide(text: &mut String) {
     *text = redact_text(text);
+}
+
+fn start_error(error: control::ops::Error) -> api::StartError {
+    let advice = error.advice().as_ref().map(api::Advice::from);
+    let status = status(error);
+    api::StartError {
+        code: status.code().into(),
+        message: status.message().to_owned(),
+        advice,
+    }
 }

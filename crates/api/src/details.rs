@@ -3,7 +3,9 @@
 use std::collections::HashMap;
 
 use http::HeaderMap;
-use proto::api::Finding;
+use primitives::advice::Advice;
+use prost::Message;
+use proto::api::{self, Finding};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, FieldViolation, StatusExt};
 
@@ -24,6 +26,37 @@ pub(crate) fn with_reason(status: Status, reason: &str, metadata: &[(&str, Strin
     attach(
         status,
         ErrorDetails::with_error_info(reason, DOMAIN, metadata),
+    )
+}
+
+/// A status with this message, and its remedies as details.
+pub(crate) fn advised(code: Code, advice: &Advice) -> Status {
+    with_advice(Status::new(code, advice.to_string()), advice)
+}
+
+/// Adds an `Advice` beside the `ErrorInfo` that every error has.
+pub(crate) fn with_advice(mut status: Status, advice: &Advice) -> Status {
+    if !advice.has_remedy() {
+        return status;
+    }
+    if status.details().is_empty() {
+        let reason = code_name(status.code());
+        status = with_reason(status, &reason, &[]);
+    }
+
+    // A status with a very long message has no details.
+    let details = tonic_types::Status::decode(status.details()).ok();
+    let Some(mut details) = details.filter(|it| !it.details.is_empty()) else {
+        return status;
+    };
+    details.details.push(prost_types::Any {
+        type_url: "type.googleapis.com/muster.v1.Advice".to_owned(),
+        value: api::Advice::from(advice).encode_to_vec(),
+    });
+    Status::with_details(
+        status.code(),
+        status.message(),
+        details.encode_to_vec().into(),
     )
 }
 
@@ -100,6 +133,20 @@ mod tests {
             (status.code(), status.message())
         );
         received.get_details_error_info().map(|info| info.reason)
+    }
+
+    #[test]
+    fn an_error_with_remedies_keeps_its_message_and_its_reason() {
+        let advice = Advice::new("it is taken: ").remedy(primitives::advice::Remedy::OtherName);
+        let status = advised(Code::FailedPrecondition, &advice);
+        assert_eq!(status.message(), "it is taken: pass another `--name`");
+        assert_eq!(reason(&status).unwrap(), "FAILED_PRECONDITION");
+
+        let details = tonic_types::Status::decode(status.details())
+            .unwrap()
+            .details;
+        let sent = api::Advice::decode(&details[1].value[..]).unwrap();
+        assert_eq!(sent.parts[1].remedy(), api::RemedyKind::OtherName);
     }
 
     #[test]

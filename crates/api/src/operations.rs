@@ -122,11 +122,15 @@ pub(crate) fn status(error: impl Into<Error>) -> Status {
         Error::NotSynced(_) => Code::Unavailable,
         Error::Read(_) | Error::Verb(VerbError::Read(_)) | Error::Interrupted(_) => Code::Internal,
     };
-    let status = Status::new(code, chain(&error));
-    match reason {
-        Some(reason) => details::with_reason(status, reason, &metadata),
-        None => status,
+
+    let mut status = Status::new(code, chain(&error));
+    if let Some(reason) = reason {
+        status = details::with_reason(status, reason, &metadata);
     }
+    if let Some(advice) = error.advice() {
+        status = details::with_advice(status, &advice);
+    }
+    status
 }
 
 fn preview_code(error: &preview::Error) -> Code {

@@ -11,11 +11,12 @@ use fleet::governance::actor::Act;
 use formats::recipe::{self, Piece, Placement, Recipe, RemovalError};
 use otelconfig::family::split_owner;
 use partition::control::Documents;
+use primitives::advice::{Advice, Remedy};
 use primitives::wording::plural;
 use proto::api;
-use tonic::Status;
+use tonic::{Code, Status};
 
-use crate::{Actor, Api, secrets, usage};
+use crate::{Actor, Api, details, secrets, usage};
 use base::Base;
 
 pub(crate) fn list() -> api::ListRecipesResponse {
@@ -47,7 +48,8 @@ impl Api {
         request: &api::RenderRecipeRequest,
         caller: &Actor,
     ) -> Result<api::RenderRecipeResponse, Status> {
-        let mut piece = piece(request).map_err(Status::invalid_argument)?;
+        let mut piece =
+            piece(request).map_err(|it| details::advised(Code::InvalidArgument, &it))?;
         let scope = usage::scope(&request.selector, &request.family)?;
         let (target, unreadable) = self
             .node
@@ -55,26 +57,30 @@ impl Api {
         let target = match target {
             // The missing agents may be the cause.
             Err(why) if !unreadable.is_empty() => {
-                Err(format!("{why} (some partitions are unavailable)"))
+                Err(why.text(" (some partitions are unavailable)"))
             }
             other => other,
         };
-        let target = target.map_err(Status::failed_precondition)?;
+        let target = target.map_err(|it| refused(&it))?;
         let mut response = api::RenderRecipeResponse {
             family: target.family,
             role: target.role,
             name: piece.name.clone(),
             agents: target.agents,
-            warnings: Vec::from_iter(target.held.warning().filter(|_| !piece.edits_role())),
             ..Default::default()
         };
+        add_warnings(
+            &mut response,
+            target.held.warning().filter(|_| !piece.edits_role()),
+        );
         if target.unassigned > 0 {
             let agents = plural(target.unassigned, "matching agent");
-            response
-                .warnings
-                .push(format!("{agents} without a family will not get it"));
+            add_warnings(
+                &mut response,
+                [format!("{agents} without a family will not get it")],
+            );
         }
-        response.warnings.extend(target.left_out);
+        add_warnings(&mut response, target.left_out);
 
         let documents = self.node.control.read().clone();
         let (before, base) = match &request.manifest {
@@ -101,13 +107,13 @@ impl Api {
             && !request.replace
             && recipe::has_earlier_form(&before, &piece, placement)
         {
-            let name = &piece.name;
-            let warning =
-                format!("an earlier release wrote {name}: pass `--replace` to bring it up to date");
-            response.warnings.push(warning);
+            let warning = Advice::new(format!("an earlier release wrote {}: ", piece.name))
+                .remedy(Remedy::Replace)
+                .text(" to bring it up to date");
+            add_warnings(&mut response, [warning]);
             before.clone()
         } else {
-            added.map_err(Status::failed_precondition)?
+            added.map_err(|it| refused(&it))?
         };
 
         if request.for_sample {
@@ -141,13 +147,29 @@ impl Api {
                 response.changed = true;
                 response.manifest = Some(removal.manifest);
                 (response.role, response.name) = (removal.role, removal.name);
-                response.warnings = removal.warnings;
+                add_warnings(&mut response, removal.warnings);
             }
             Err(RemovalError::NotFound(_)) if base.had_piece(&request.family, &request.name) => {}
             Err(RemovalError::NotFound(why)) => return Err(Status::not_found(why)),
-            Err(RemovalError::Refused(why)) => return Err(Status::failed_precondition(why)),
+            Err(RemovalError::Refused(why)) => return Err(refused(&why)),
         }
         base.complete(response)
+    }
+}
+
+fn refused(advice: &Advice) -> Status {
+    details::advised(Code::FailedPrecondition, advice)
+}
+
+/// The response has each warning twice: as the released text, and with its remedies.
+fn add_warnings(
+    response: &mut api::RenderRecipeResponse,
+    warnings: impl IntoIterator<Item = impl Into<Advice>>,
+) {
+    for warning in warnings {
+        let warning: Advice = warning.into();
+        response.warnings.push(warning.to_string());
+        response.advice.push((&warning).into());
     }
 }
 
@@ -181,14 +203,18 @@ fn composed(
     Ok(files)
 }
 
-fn piece(request: &api::RenderRecipeRequest) -> Result<Piece, String> {
+fn piece(request: &api::RenderRecipeRequest) -> Result<Piece, Advice> {
     if request.selector.trim().is_empty() && request.family.is_empty() {
-        return Err("no agents are selected: pass a selector or a family".to_owned());
+        return Err(Advice::new("no agents are selected: ")
+            .remedy(Remedy::Selector)
+            .text(" or a family"));
     }
 
     match (request.recipe.as_str(), request.recipe_yaml.as_str()) {
         (id, "") => Recipe::fill_named(id, &request.name, &request.answers),
         ("", yaml) => Recipe::parse(yaml)?.fill(&request.name, &request.answers),
-        _ => Err("the request has both `recipe` and `recipe_yaml`: use one".to_owned()),
+        _ => Err(Advice::new(
+            "the request has both `recipe` and `recipe_yaml`: use one",
+        )),
     }
 }

@@ -1,6 +1,8 @@
 //! Domain values as the enums and structured messages of the public API.
 
+use fleet::drift::DriftKind;
 use fleet::governance::actor::{Act, Role};
+use fleet::offer::AgentState;
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::{Check, CheckSpec, OnStop, State, Verdict, WaveSpec};
 use fleet::versions::Spread;
@@ -16,51 +18,60 @@ mod effects;
 /// Sizes and success rates are kept in thousandths of a percent.
 const PER_PERCENT: f64 = 1000.0;
 
-/// The value whose name is `prefix` and this state name; unspecified if there is none.
-fn by_name<E: Default>(prefix: &str, name: &str, parse: fn(&str) -> Option<E>) -> E {
-    parse(&format!(
-        "{prefix}_{}",
-        name.replace(' ', "_").to_uppercase()
-    ))
-    .unwrap_or_default()
+pub fn agent_state(state: AgentState) -> api::AgentState {
+    match state {
+        AgentState::Unassigned => api::AgentState::Unassigned,
+        AgentState::ReportOnly => api::AgentState::ReportOnly,
+        AgentState::PendingPickup => api::AgentState::PendingPickup,
+        AgentState::NotReached => api::AgentState::NotReached,
+        AgentState::Applying => api::AgentState::Applying,
+        AgentState::Soaking => api::AgentState::Soaking,
+        AgentState::Converged => api::AgentState::Converged,
+        AgentState::Unchanged => api::AgentState::Unchanged,
+        AgentState::Failed => api::AgentState::Failed,
+        AgentState::RolledBack => api::AgentState::RolledBack,
+        AgentState::Refused => api::AgentState::Refused,
+        AgentState::NoAnswer => api::AgentState::NoAnswer,
+        AgentState::Drifted => api::AgentState::Drifted,
+        AgentState::Pinned => api::AgentState::Pinned,
+        AgentState::Stopped => api::AgentState::Stopped,
+        AgentState::Other(_) => api::AgentState::Unspecified,
+    }
 }
 
-/// For a result of [`partition::state_of`].
-pub fn agent_state(name: &str) -> api::AgentState {
-    by_name("AGENT_STATE", name, api::AgentState::from_str_name)
+pub fn drift_kind(kind: DriftKind) -> api::DriftKind {
+    match kind {
+        DriftKind::Content => api::DriftKind::Content,
+        DriftKind::Assignment => api::DriftKind::Assignment,
+        DriftKind::Version => api::DriftKind::Version,
+        DriftKind::Identity => api::DriftKind::Identity,
+        DriftKind::Fallback => api::DriftKind::Fallback,
+        DriftKind::Other(_) => api::DriftKind::Unspecified,
+    }
 }
 
-/// For one of [`crate::survey::drift::KINDS`].
-pub fn drift_kind(name: &str) -> api::DriftKind {
-    by_name("DRIFT_KIND", name, api::DriftKind::from_str_name)
-}
-
-/// For a stored severity.
-pub fn severity(name: &str) -> api::Severity {
-    by_name("SEVERITY", name, api::Severity::from_str_name)
-}
-
-/// For the name of a revision's state.
-pub fn revision_state(name: &str) -> api::RevisionState {
-    by_name("REVISION_STATE", name, api::RevisionState::from_str_name)
-}
-
-/// Converts a rollout's state.
 pub fn rollout_state(state: State) -> api::RolloutState {
-    by_name(
-        "ROLLOUT_STATE",
-        state.name(),
-        api::RolloutState::from_str_name,
-    )
+    match state {
+        State::Planned => api::RolloutState::Planned,
+        State::AwaitingApproval => api::RolloutState::AwaitingApproval,
+        State::Running => api::RolloutState::Running,
+        State::Paused => api::RolloutState::Paused,
+        State::Halted => api::RolloutState::Halted,
+        State::RollingBack => api::RolloutState::RollingBack,
+        State::RolledBack => api::RolloutState::RolledBack,
+        State::Completed => api::RolloutState::Completed,
+        State::Aborted => api::RolloutState::Aborted,
+        State::Superseded => api::RolloutState::Superseded,
+    }
 }
 
-/// Converts an operator's role.
 pub fn operator_role(role: Role) -> api::OperatorRole {
-    by_name(
-        "OPERATOR_ROLE",
-        role.name(),
-        api::OperatorRole::from_str_name,
-    )
+    match role {
+        Role::Viewer => api::OperatorRole::Viewer,
+        Role::Editor => api::OperatorRole::Editor,
+        Role::Approver => api::OperatorRole::Approver,
+        Role::Admin => api::OperatorRole::Admin,
+    }
 }
 
 /// Converts an agent's presence.
@@ -258,29 +269,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_state_name_has_an_enum_value() {
+    fn a_state_has_the_same_name_in_the_enum_and_as_text() {
+        let constant = |name: &str| name.replace(' ', "_").to_uppercase();
         for state in State::ALL {
-            assert_ne!(
-                rollout_state(state),
-                api::RolloutState::Unspecified,
-                "{state:?}"
+            assert!(
+                rollout_state(state)
+                    .as_str_name()
+                    .ends_with(&constant(state.name()))
             );
         }
-        for kind in crate::survey::drift::KINDS {
-            assert_ne!(drift_kind(kind), api::DriftKind::Unspecified, "{kind}");
-        }
-        for role in Role::ALL {
-            assert_ne!(
-                operator_role(role),
-                api::OperatorRole::Unspecified,
-                "{role}"
+        for state in AgentState::ALL {
+            assert!(
+                agent_state(state)
+                    .as_str_name()
+                    .ends_with(&constant(state.name()))
             );
         }
-        assert_eq!(
-            agent_state("pending pickup"),
-            api::AgentState::PendingPickup
-        );
-        assert_eq!(agent_state("something new"), api::AgentState::Unspecified);
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 pub mod enlist;
 
+use primitives::advice::{Advice, Remedy};
 use primitives::wording::plural;
 
 /// Why a rollout cannot configure one of its members.
@@ -108,11 +109,9 @@ pub struct Reach {
 
 /// Why an activation is refused: it reaches further than anybody has said.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{}", self.advice())]
 pub enum ReachExceeded {
     /// More agents than the limit.
-    #[error(
-        "this rollout reaches {members} agents, above the limit of {limit} for family {family}, which owns {owned}: to confirm, start it with --reach {members}"
-    )]
     Members {
         /// Family.
         family: String,
@@ -124,9 +123,6 @@ pub enum ReachExceeded {
         limit: u64,
     },
     /// Agents of other families.
-    #[error(
-        "family {family} would take {taken}: to confirm, start the rollout with --reach {members}"
-    )]
     Takeover {
         /// Family.
         family: String,
@@ -136,9 +132,6 @@ pub enum ReachExceeded {
         members: u64,
     },
     /// A number, but another one than the preview showed.
-    #[error(
-        "the preview of family {family} reaches {members} agents, not {given}: review it, then pass --reach {members}"
-    )]
     OtherNumber {
         /// Family.
         family: String,
@@ -147,6 +140,22 @@ pub enum ReachExceeded {
         /// Members.
         members: u64,
     },
+}
+
+impl ReachExceeded {
+    pub fn advice(&self) -> Advice {
+        match self {
+            Self::Members { family, owned, members, limit } => Advice::new(format!(
+                "this rollout reaches {members} agents, above the limit of {limit} for family {family}, which owns {owned}: to confirm, start it "
+            ))
+            .remedy(Remedy::Reach(*members)),
+            Self::Takeover { family, taken, members } => Advice::new(format!("family {family} would take {taken}: to confirm, start the rollout "))
+                .remedy(Remedy::Reach(*members)),
+            Self::OtherNumber { family, given, members } => Advice::new(format!(
+                "the preview of family {family} reaches {members} agents, not {given}: review it, then pass --reach {members}"
+            )),
+        }
+    }
 }
 
 /// May this activation go on, given what was said with `--reach`?

@@ -6,6 +6,10 @@
 //! derived from "reported ≠ desired" alone: real supervisors answer a second delivery of the same config with APPLIED
 //! whatever their health.
 
+mod agent_state;
+
+pub use agent_state::AgentState;
+
 use crate::restored::Doubt;
 use primitives::digest::Digest;
 

@@ -20,6 +20,7 @@ use std::sync::LazyLock;
 use otelconfig::drops::SIGNALS;
 use otelconfig::model::{Config, Kind, is_same_type, type_of};
 use otelconfig::value::{Path, Value};
+use primitives::advice::Advice;
 
 pub use edit::{Placement, add, has_earlier_form};
 pub use family_file::family_in;
@@ -129,7 +130,7 @@ impl Recipe {
         id: &str,
         name: &str,
         given: &BTreeMap<String, String>,
-    ) -> Result<Piece, String> {
+    ) -> Result<Piece, Advice> {
         let mut piece = Recipe::named(id)?.fill(name, given)?;
 
         let mut recipes = EARLIER
@@ -143,7 +144,7 @@ impl Recipe {
     }
 
     /// An empty `name` stands for the recipe's own.
-    pub fn fill(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Piece, String> {
+    pub fn fill(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Piece, Advice> {
         let name = if name.is_empty() {
             self.name.as_str()
         } else {
@@ -170,24 +171,24 @@ impl Recipe {
             earlier: None,
         };
         if insert.is_some() && !piece.edits_role() {
-            return Err("the recipe's `insert` must be logs, metrics, traces or all".to_owned());
+            return Err("the recipe's `insert` must be logs, metrics, traces or all"
+                .to_owned()
+                .into());
         }
         if piece.components().count() > COMPONENTS_MAX {
-            return Err(format!(
-                "the recipe has more than {COMPONENTS_MAX} components"
-            ));
+            return Err(format!("the recipe has more than {COMPONENTS_MAX} components").into());
         }
         Ok(piece)
     }
 
-    fn answers(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Answers, String> {
+    fn answers(&self, name: &str, given: &BTreeMap<String, String>) -> Result<Answers, Advice> {
         let keys = Vec::from_iter(self.questions.iter().map(|it| it.key.as_str()));
         if let Some(unknown) = given.keys().find(|it| !keys.contains(&it.as_str())) {
             let valid = match keys.is_empty() {
                 true => "it takes no answers".to_owned(),
                 false => format!("use {}", keys.join(", ")),
             };
-            return Err(format!("{} has no question `{unknown}`: {valid}", self.id));
+            return Err(format!("{} has no question `{unknown}`: {valid}", self.id).into());
         }
         let mut answers = Answers::default();
         answers.insert(

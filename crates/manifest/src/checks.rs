@@ -39,7 +39,16 @@ pub fn warning(kind: FindingKind, role: &str, message: String) -> Finding {
     finding(kind, role, WARNING, message)
 }
 
-fn finding(kind: FindingKind, role: &str, severity: &str, message: String) -> Finding {
+/// A warning that holds for every such change, so its author has nothing to fix.
+pub fn note(kind: FindingKind, message: String) -> Finding {
+    Finding {
+        note: true,
+        ..warning(kind, "", message)
+    }
+}
+
+/// `severity` is the released text, which revisions also store.
+pub fn finding(kind: FindingKind, role: &str, severity: &str, message: String) -> Finding {
     Finding {
         kind: kind.into(),
         severity: severity.to_owned(),

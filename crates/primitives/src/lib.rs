@@ -1,5 +1,6 @@
 //! Selectors, digests and other small types that the other crates share. It has no clock, randomness or I/O.
 
+pub mod advice;
 pub mod digest;
 pub mod duration;
 pub mod memo;

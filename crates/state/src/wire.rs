@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use fleet::drift::DriftKind;
+use fleet::offer::AgentState;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -59,6 +61,30 @@ impl Wire for &'static str {
             names.insert(owned.clone().leak());
         }
         names.get(owned.as_str()).copied()
+    }
+}
+
+impl Wire for AgentState {
+    type Owned = String;
+
+    fn to_wire(&self) -> String {
+        self.name().to_owned()
+    }
+
+    fn from_wire(owned: String) -> Option<Self> {
+        Wire::from_wire(owned).map(AgentState::named)
+    }
+}
+
+impl Wire for DriftKind {
+    type Owned = String;
+
+    fn to_wire(&self) -> String {
+        self.name().to_owned()
+    }
+
+    fn from_wire(owned: String) -> Option<Self> {
+        Wire::from_wire(owned).map(DriftKind::named)
     }
 }
 

@@ -2,9 +2,9 @@ import { useState } from 'react'
 import { call, rpc } from '../../api/client'
 import type { Recipe } from '../../gen/muster/v1/authoring_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { describeAdvice } from '../../model/advice'
 import { plural } from '../../model/format'
 import { takesLines } from '../../model/recipes'
-import { forConsole } from '../../model/remedies'
 import type { AgentFilter } from '../../paths'
 import { Action, type Submission } from '../../ui/Action'
 import { chosenRevision } from '../recipes/ChangeFields'
@@ -39,8 +39,8 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
 
   async function preview({ value }: Submission) {
     const rendered = await render(value)
-    const { changed, family, role, name, warnings } = rendered
-    if (!changed) return [`${family}/${role} already has ${name}`, ...warnings.map(forConsole)].join('; ') + '.'
+    const { changed, family, role, name, advice } = rendered
+    if (!changed) return [`${family}/${role} already has ${name}`, ...advice.map(describeAdvice)].join('; ') + '.'
 
     await propose('Add', rendered, value('plan'))
     return undefined
@@ -52,7 +52,6 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
         wide
         label="Add a recipe"
         submitLabel="Preview"
-        explain={forConsole}
         title={`Add a recipe to ${uids ? plural(uids.length, 'selected agent') : 'the listed agents'}`}
         description="Nothing is saved or delivered until you confirm the preview."
         permission={Permission.EDIT}

@@ -1,4 +1,3 @@
-import { warningTone } from '../../model/findings'
 import { capitalize, count } from '../../model/format'
 import { Message } from '../../ui/Message'
 import { ToneIcon } from '../../ui/Notice'
@@ -22,9 +21,9 @@ export function ValidationList({ problems, notChecked, shownLine = (line) => lin
           No problems found{notChecked.length > 0 && ' in what was checked'}
         </li>
       )}
-      {problems.slice(0, PROBLEMS_SHOWN).map(({ severity, message, line }, index) => (
+      {problems.slice(0, PROBLEMS_SHOWN).map(({ severity, isNote, message, line }, index) => (
         <li key={index} className="item">
-          <ToneIcon tone={severity === 'error' ? 'bad' : warningTone(message)} />
+          <ToneIcon tone={severity === 'error' ? 'bad' : isNote ? 'muted' : 'warn'} />
           <span className="grow prewrap">
             <span className="sr-only">{severity}: </span>
             {line !== undefined && (

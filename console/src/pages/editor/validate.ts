@@ -41,6 +41,7 @@ export async function validate(text: string, signal: AbortSignal): Promise<Valid
     const problems = results.flatMap(({ kind, name, findings }) =>
       findings.map((finding): Problem => ({
         severity: finding.level === Severity.ERROR ? 'error' : 'warning',
+        isNote: finding.note,
         message: describe(finding),
         line: manifest.findingLine(kind, name, finding),
       })),

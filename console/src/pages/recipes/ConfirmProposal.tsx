@@ -6,6 +6,7 @@ import { isTransient } from '../../api/errors'
 import type { RenderRecipeResponse } from '../../gen/muster/v1/authoring_pb'
 import type { Manifest, PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { describeAdvice } from '../../model/advice'
 import { plural, revision as revisionLabel } from '../../model/format'
 import { confirms, isStartable, type Review } from '../../model/review'
 import { paths } from '../../paths'
@@ -88,7 +89,7 @@ export default function ConfirmProposal({ proposal, onClose }: { proposal: Propo
       onClose={onClose}
       run={confirm}
     >
-      <ReviewDetails review={review} warnings={rendered.warnings} />
+      <ReviewDetails review={review} warnings={rendered.advice.map(describeAdvice)} />
     </ActionDialog>
   )
 }

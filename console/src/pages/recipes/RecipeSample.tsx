@@ -4,7 +4,6 @@ import { call, rpc } from '../../api/client'
 import { errorMessage } from '../../api/errors'
 import { SampleError } from '../../components/SampleNotices'
 import type { RenderRecipeResponse } from '../../gen/muster/v1/authoring_pb'
-import { forConsole } from '../../model/remedies'
 import { valuesOf, type Submission } from '../../ui/Action'
 import { Button } from '../../ui/Button'
 import { TextArea } from '../../ui/fields'
@@ -62,7 +61,7 @@ export function RecipeSample({ render }: { render: Render }) {
           {isRunning ? 'Running…' : 'Show the records'}
         </Button>
       </div>
-      {rendering.error && <Notice tone="bad">{forConsole(errorMessage(rendering.error))}</Notice>}
+      {rendering.error && <Notice tone="bad">{errorMessage(rendering.error)}</Notice>}
       {sample.error && <SampleError error={sample.error} />}
       {sample.data && <SampleRecords result={sample.data} />}
     </>

@@ -2,7 +2,6 @@ import { call, rpc } from '../../api/client'
 import type { Piece } from '../../gen/muster/v1/authoring_pb'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { forConsole } from '../../model/remedies'
 import { Action, type Submission } from '../../ui/Action'
 import { chosenRevision, PlanField, RevisionField } from './ChangeFields'
 import type { Propose } from './useProposal'
@@ -28,7 +27,6 @@ export function RemovePiece({ family, piece, propose }: { family: Family; piece:
     <Action
       label="Remove"
       submitLabel="Preview"
-      explain={forConsole}
       title={`Remove ${piece.name}`}
       description={`Takes it out of ${role}. Nothing is saved or delivered until you confirm the preview.`}
       permission={Permission.EDIT}

@@ -4,7 +4,6 @@ import { RestartRisks } from '../../components/RestartRisks'
 import type { PreviewResponse } from '../../gen/muster/v1/families_pb'
 import { plural, sentence } from '../../model/format'
 import { isBlocking, requirementText } from '../../model/preview'
-import { forConsole } from '../../model/remedies'
 import type { Review } from '../../model/review'
 import { Notice } from '../../ui/Notice'
 import { DiffGroups } from '../preview/DiffGroups'
@@ -12,7 +11,7 @@ import { ExpectedDuration } from '../preview/ExpectedDuration'
 
 export function ReviewDetails({ review, warnings }: { review: Review; warnings: string[] }) {
   const { preview, refusals, findings } = review
-  const obstacles = [...refusals.map(forConsole).map(sentence), ...(preview ? obstaclesOf(preview, refusals) : [])]
+  const obstacles = [...refusals.map(sentence), ...(preview ? obstaclesOf(preview, refusals) : [])]
   return (
     <>
       {obstacles.length > 0 && (
@@ -21,7 +20,7 @@ export function ReviewDetails({ review, warnings }: { review: Review; warnings: 
         </Notice>
       )}
       {preview && <DiffGroups preview={preview} />}
-      {warnings.length > 0 && <Notice tone="warn">{warnings.map(forConsole).map(sentence).join('\n')}</Notice>}
+      {warnings.length > 0 && <Notice tone="warn">{warnings.map(sentence).join('\n')}</Notice>}
       {preview && <ExpectedDuration ms={preview.expectedDurationMs} />}
       <Findings findings={findings} />
       {preview && <Effects effects={preview.effects} />}

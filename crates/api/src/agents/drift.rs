@@ -49,7 +49,7 @@ impl Api {
         });
         let policy = norms.policy(row);
         let describe = |drift: &Drift| api::Drift {
-            kind: drift.kind().to_owned(),
+            kind: drift.kind().name().to_owned(),
             drift_kind: control::typed::drift_kind(drift.kind()).into(),
             text: text(drift),
             differences: differences(drift),
@@ -208,7 +208,7 @@ fn text(drift: &Drift) -> String {
         }
         drift => {
             let text = drift.to_string();
-            let prefix = format!("{}: ", drift.kind());
+            let prefix = format!("{}: ", drift.kind().name());
             text.strip_prefix(&prefix).unwrap_or(&text).to_owned()
         }
     }

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use control::survey::drift::{KINDS, Norms};
+use control::survey::drift::Norms;
 use fleet::desired_state::Condition;
+use fleet::drift::DriftKind;
 use fleet::reasons::DeliveryFilter;
 use fleet::versions::is_unvalidated;
 use otelconfig::family::names_owner;
-use partition::is_failing;
 use primitives::selector::Selector;
 use proto::store::Link;
 use state::catalog::{Catalog, Cohort, FLAGS, Selection};
@@ -116,7 +116,8 @@ impl Filter {
         let state = state_name(given);
         let state = state.as_str();
         let kind = state.strip_suffix(DRIFT);
-        let drift = kind.and_then(|kind| KINDS.into_iter().find(|known| *known == kind));
+        let kinds = DriftKind::ALL.map(DriftKind::name);
+        let drift = kind.and_then(|kind| kinds.into_iter().find(|known| *known == kind));
         let conditions = || {
             Condition::NAMES
                 .into_iter()
@@ -126,7 +127,7 @@ impl Filter {
         let condition = conditions().find(|known| *known == state);
         let is_other = drift.is_some() || condition.is_some();
         if !given.is_empty() && !is_other && !STATES.contains(&state) {
-            let drifts = KINDS.map(|kind| format!("{kind}{DRIFT}"));
+            let drifts = kinds.map(|kind| format!("{kind}{DRIFT}"));
             return Err(Status::invalid_argument(format!(
                 "there is no state `{given}`: use one of {}, {}, {UNVALIDATED}, {}",
                 STATES.join(", "),
@@ -197,7 +198,7 @@ impl Filter {
             })
             && self
                 .drift
-                .is_none_or(|kind| status.drift(norms).any(|has| has == kind))
+                .is_none_or(|kind| status.drift(norms).any(|has| has.name() == kind))
     }
 
     fn is_unvalidated(&self, Cohort { status, .. }: Cohort<'_>) -> bool {
@@ -219,9 +220,9 @@ fn is_in(Cohort { status, state, .. }: Cohort<'_>, wanted: &str) -> bool {
         "healthy" => status.counts_as_healthy(),
         "unhealthy" => status.counts_as_unhealthy(),
         "unowned" => status.owner.is_none(),
-        "failing" => is_failing(state),
+        "failing" => state.is_failing(),
         // Nodes of older releases send these conditions in the `state` field.
         flag if FLAGS.contains(&flag) => status.conditions.contains(&flag),
-        other => state == other,
+        other => state.name() == other,
     }
 }

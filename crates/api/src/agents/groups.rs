@@ -4,9 +4,10 @@ use std::cmp::Reverse;
 use std::hash::BuildHasher;
 
 use control::survey::drift::Norms;
+use fleet::offer::AgentState;
 use hashbrown::hash_table::{Entry, HashTable};
+use partition::Partition;
 use partition::client::Query;
-use partition::{Partition, is_failing};
 use proto::api;
 use proto::store::Link;
 use state::catalog::{Cohort, Column, Owner, Table, Texts};
@@ -28,8 +29,8 @@ impl Counts {
         let connected = cohort.status.link == Link::Connected;
         let [healthy, failed, drifted] = [
             cohort.status.healthy,
-            is_failing(cohort.state),
-            cohort.state == "drifted",
+            cohort.state.is_failing(),
+            cohort.state == AgentState::Drifted,
         ]
         .map(|holds| u32::from(connected && holds));
         Counts([1, connected.into(), healthy, failed, drifted])
@@ -81,7 +82,7 @@ struct GroupBy {
 /// How to compute a built-in key such as `state`. `None` if `by` is an attribute or label.
 fn built_in(by: &str) -> Option<fn(Cohort<'_>) -> String> {
     Some(match by {
-        "state" => |cohort| cohort.state.to_owned(),
+        "state" => |cohort| cohort.state.name().to_owned(),
         "link" => |cohort| link_name(cohort.status.link).to_owned(),
         "family" => |cohort| cohort.status.family().to_owned(),
         "revision" => |cohort| {

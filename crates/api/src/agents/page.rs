@@ -41,7 +41,7 @@ type Rank<'a> = (Key<'a>, Uid);
 fn class_key(by: &str) -> Option<fn(Cohort<'_>) -> (u64, String)> {
     Some(match by {
         "version" => |cohort| (0, cohort.status.version.to_string()),
-        "state" => |cohort| (0, cohort.state.to_owned()),
+        "state" => |cohort| (0, cohort.state.name().to_owned()),
         "link" => |cohort| (0, link_name(cohort.status.link).to_owned()),
         "family" => |cohort| {
             let owner = cohort.status.owner.as_ref();
@@ -338,7 +338,10 @@ impl Api {
             .iter()
             .filter_map(|key| Some((key.clone(), row.get(key)?.to_owned())));
         self.with_version_warning(api::Agent {
-            drift: drift.iter().map(|drift| drift.kind().to_owned()).collect(),
+            drift: drift
+                .iter()
+                .map(|drift| drift.kind().name().to_owned())
+                .collect(),
             drift_kinds: drift
                 .iter()
                 .map(|drift| typed::drift_kind(drift.kind()).into())

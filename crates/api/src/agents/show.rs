@@ -36,7 +36,7 @@ fn view(row: &Row, desired: &Desired, beside: StateContext) -> api::Agent {
         healthy: row.counts_as_healthy(),
         health_status: row.health_status.to_string(),
         error: row.error().to_string(),
-        state: state.to_owned(),
+        state: state.name().to_owned(),
         agent_state: typed::agent_state(state).into(),
         connection: typed::connection(row.link).into(),
         family: delivery.map(|d| d.family.to_string()).unwrap_or_default(),

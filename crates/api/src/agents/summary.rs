@@ -4,6 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use control::typed;
+use fleet::drift::DriftKind;
+use fleet::offer::AgentState;
 use fleet::reasons::DeliveryFilter;
 use node::usage::delivery::api_state;
 use partition::Partition;
@@ -92,7 +94,10 @@ impl Api {
     fn add_up(&self, tallies: Vec<Tally>, troubled: &[(DeliveryFilter, u64)]) -> api::FleetSummary {
         let norms = control::survey::drift::norms(&self.node);
         let mut summary = api::FleetSummary::default();
-        let [mut states, mut drift, mut conditions]: [BTreeMap<&str, u64>; 3] = Default::default();
+        // Each is listed in the order of its names.
+        let mut states: BTreeMap<&str, (AgentState, u64)> = BTreeMap::new();
+        let mut drift: BTreeMap<&str, (DriftKind, u64)> = BTreeMap::new();
+        let mut conditions: BTreeMap<&str, u64> = BTreeMap::new();
         let mut versions: BTreeMap<String, u64> = BTreeMap::new();
         for Tally {
             status,
@@ -107,9 +112,9 @@ impl Api {
             summary.left += when(status.link == Link::Left);
             summary.healthy += when(status.counts_as_healthy());
             summary.unhealthy += when(status.counts_as_unhealthy());
-            *states.entry(state).or_default() += agents;
+            states.entry(state.name()).or_insert((state, 0)).1 += agents;
             for kind in status.drift(&norms) {
-                *drift.entry(kind).or_default() += agents;
+                drift.entry(kind.name()).or_insert((kind, 0)).1 += agents;
             }
             for name in &status.conditions {
                 *conditions.entry(name).or_default() += agents;
@@ -119,14 +124,14 @@ impl Api {
         let troubled = troubled.iter().filter(|(_, agents)| *agents > 0);
         conditions.extend(troubled.map(|(filter, agents)| (filter.name(), *agents)));
 
-        let state = |(name, agents): (&str, u64)| fleet_summary::StateCount {
-            state: typed::agent_state(name).into(),
+        let state = |(name, (state, agents)): (&str, _)| fleet_summary::StateCount {
+            state: typed::agent_state(state).into(),
             filter: name.to_owned(),
             agents,
         };
-        let drifted = |(kind, agents): (&str, u64)| fleet_summary::DriftKindCount {
+        let drifted = |(name, (kind, agents))| fleet_summary::DriftKindCount {
             kind: typed::drift_kind(kind).into(),
-            filter: format!("{kind}{DRIFT}"),
+            filter: format!("{name}{DRIFT}"),
             agents,
         };
         let condition = |(name, agents): (&str, u64)| fleet_summary::ConditionCount {

@@ -11,6 +11,7 @@ use control::revisions::compose::refs;
 use control::revisions::{checks, history};
 use control::survey::drift;
 use control::typed;
+use fleet::offer::AgentState;
 use fleet::reasons::describe_gate;
 use fleet::rollout::{OnStop, PlanSpec, WaveSpec};
 use fleet::waves::Size;
@@ -25,7 +26,6 @@ use partition::control::{
     BUDGET_KEY, BUILT_IN_PLANS, Documents, built_in_plan, plan_spec, policy, settings,
     settings_in_force,
 };
-use partition::is_failing;
 use primitives::share::WHOLE;
 use proto::api;
 use proto::store::{self, RevisionState};
@@ -50,9 +50,12 @@ impl Api {
         for tally in tallies {
             view.owned += tally.agents;
             // An agent that an open rollout does not change is converged too.
-            view.converged +=
-                tally.agents * u64::from(matches!(tally.state, "converged" | "unchanged"));
-            view.failed += tally.agents * u64::from(is_failing(tally.state));
+            view.converged += tally.agents
+                * u64::from(matches!(
+                    tally.state,
+                    AgentState::Converged | AgentState::Unchanged
+                ));
+            view.failed += tally.agents * u64::from(tally.state.is_failing());
         }
         let drift = drift::of_family(&self.node, &view.name, tallies);
         view.versions = drift.versions.to_string();
@@ -112,8 +115,8 @@ impl Api {
         api::Revision {
             number: stored.number,
             hash: hex::encode(&stored.hash),
-            state: state_name(stored).to_owned(),
-            revision_state: typed::revision_state(state_name(stored)).into(),
+            state: state_of(stored).1.to_owned(),
+            revision_state: state_of(stored).0.into(),
             author: stored.author.clone(),
             created_ms: stored.created_ms,
             roles: roles.collect(),
@@ -191,6 +194,7 @@ pub(crate) fn with_caveats(revision: &store::Revision) -> store::Revision {
     let caveats = revision.given.iter().map(|given| given.caveat.as_str());
     let caveats: BTreeSet<&str> = caveats.filter(|caveat| !caveat.is_empty()).collect();
     let warnings = caveats.into_iter().map(|caveat| store::Finding {
+        note: false,
         kind: api::FindingKind::Approval.into(),
         severity: "warning".to_owned(),
         path: "approver".to_owned(),
@@ -206,8 +210,8 @@ pub(crate) fn summary(stored: &store::Revision) -> api::RevisionSummary {
     api::RevisionSummary {
         number: stored.number,
         hash: hex::encode(&stored.hash),
-        state: state_name(stored).to_owned(),
-        revision_state: typed::revision_state(state_name(stored)).into(),
+        state: state_of(stored).1.to_owned(),
+        revision_state: state_of(stored).0.into(),
         author: stored.author.clone(),
         created_ms: stored.created_ms,
         note: stored.note.clone(),
@@ -248,15 +252,17 @@ pub(crate) fn approval(given: &store::Approval) -> api::Approval {
     }
 }
 
-fn state_name(revision: &store::Revision) -> &'static str {
+/// With its released name.
+fn state_of(revision: &store::Revision) -> (api::RevisionState, &'static str) {
+    use api::RevisionState as Shown;
     match revision.state() {
-        _ if !revision.rejected.is_empty() => "rejected",
-        RevisionState::Unspecified | RevisionState::Draft => "draft",
-        RevisionState::Validated => "validated",
-        RevisionState::Approved => "approved",
-        RevisionState::Active => "active",
-        RevisionState::Superseded => "superseded",
-        RevisionState::Rejected => "rejected",
+        _ if !revision.rejected.is_empty() => (Shown::Rejected, "rejected"),
+        RevisionState::Unspecified | RevisionState::Draft => (Shown::Draft, "draft"),
+        RevisionState::Validated => (Shown::Validated, "validated"),
+        RevisionState::Approved => (Shown::Approved, "approved"),
+        RevisionState::Active => (Shown::Active, "active"),
+        RevisionState::Superseded => (Shown::Superseded, "superseded"),
+        RevisionState::Rejected => (Shown::Rejected, "rejected"),
     }
 }
 

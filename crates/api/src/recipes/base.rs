@@ -6,9 +6,11 @@ use formats::recipe::{family_in, has_piece, roles_of};
 use manifest::{FamilySpec, Manifest, inline, spec_of};
 use otelconfig::family::split_owner;
 use partition::control::Documents;
+use primitives::advice::{Advice, Remedy};
 use proto::{api, store};
 use tonic::Status;
 
+use super::{add_warnings, refused};
 use crate::operations::status;
 use crate::{Actor, teams};
 
@@ -44,10 +46,8 @@ impl<'d> Base<'d> {
             )));
         }
         if !head.source.is_empty() {
-            return Err(Status::failed_precondition(format!(
-                "the source {} owns the family {name}: pass its manifest to `-f`, in that repository",
-                head.source
-            )));
+            let problem = format!("the source {} owns the family {name}: ", head.source);
+            return Err(refused(&Advice::new(problem).remedy(Remedy::Repository)));
         }
         if number == 0 {
             return Err(Status::failed_precondition(format!(
@@ -100,14 +100,19 @@ impl<'d> Base<'d> {
         }
         // These commands start a rollout at once, so they neither ship nor displace a stored edit unasked.
         if let Some(waiting) = self.waiting.filter(|it| !self.is_result(it, &response)) {
-            let (stored, running) = (waiting.number, self.number);
-            return Err(Status::failed_precondition(format!(
-                "r{stored} of {name}, stored by {}, is not rolled out: pass `--revision {stored}` to roll it out with this change, or `--revision {running}` to leave it out",
-                waiting.author
-            )));
+            let problem = format!(
+                "r{} of {name}, stored by {}, is not rolled out: ",
+                waiting.number, waiting.author
+            );
+            let advice = Advice::new(problem)
+                .remedy(Remedy::Revision(waiting.number))
+                .text(" to roll it out with this change, or ")
+                .remedy(Remedy::Revision(self.number))
+                .text(" to leave it out");
+            return Err(refused(&advice));
         }
 
-        response.warnings.extend(self.note);
+        add_warnings(&mut response, self.note);
         Ok(response)
     }
 

@@ -9,6 +9,7 @@ use otelconfig::components::{Available, new_name};
 use otelconfig::model::{Kind, is_same_type};
 use partition::Partition;
 use partition::client::Query;
+use primitives::advice::{Advice, Remedy};
 use primitives::wording::plural;
 use proto::store::Link;
 
@@ -25,7 +26,7 @@ pub(super) struct Target {
     pub unassigned: u64,
     pub held: Held,
     /// A warning for each optional processor that the piece goes without.
-    pub left_out: Vec<String>,
+    pub left_out: Vec<Advice>,
 }
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -115,7 +116,7 @@ impl Found {
         }
     }
 
-    fn only_role(&self) -> Result<(&str, u64), String> {
+    fn only_role(&self) -> Result<(&str, u64), Advice> {
         let roles = Vec::from_iter(
             self.roles
                 .iter()
@@ -123,12 +124,21 @@ impl Found {
         );
         match roles[..] {
             [only] => Ok(only),
-            [] if self.unassigned > 0 => Err("no matching agent has a family: create one with `muster families import`, and roll it out".to_owned()),
-            [] => Err("no agent matches: pass a selector and a family for which `muster agents list` shows some".to_owned()),
+            [] if self.unassigned > 0 => {
+                Err(Advice::new("no matching agent has a family: create one ")
+                    .remedy(Remedy::Import)
+                    .text(", and roll it out"))
+            }
+            [] => Err(Advice::new("no agent matches: ").remedy(Remedy::MatchingAgents)),
             _ => {
                 let listed = roles.iter().take(LISTED_MAX);
-                let choices = listed.map(|(role, agents)| format!("`--family {role}` ({})", plural(*agents, "agent")));
-                Err(format!("the agents belong to {} roles: pass {}", roles.len(), Vec::from_iter(choices).join(" or ")))
+                let choices = listed.map(|(role, agents)| {
+                    (Remedy::Family((*role).to_owned()), plural(*agents, "agent"))
+                });
+                Err(
+                    Advice::new(format!("the agents belong to {} roles: ", roles.len()))
+                        .choices(choices),
+                )
             }
         }
     }
@@ -139,15 +149,18 @@ pub(super) fn held(node: &Node, scope: &Scope) -> Held {
 }
 
 /// Also gives the piece's components the names that all of those agents know.
-pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Target, String> {
+pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Target, Advice> {
     let mut found = Found::of(node, scope.clone(), piece.types());
     let left_out = leave_out_optional(&mut found, piece);
     let (owner, agents) = found.only_role()?;
     if let Some((component, lacking)) = found.lacking.first_key_value() {
-        return Err(format!(
-            "the {component} is missing on {lacking} of {}: install a collector that has it, or pass a selector that leaves them out",
+        let problem = format!(
+            "the {component} is missing on {lacking} of {}: install a collector that has it, or ",
             plural(agents, "agent")
-        ));
+        );
+        return Err(Advice::new(problem)
+            .remedy(Remedy::Selector)
+            .text(" that leaves them out"));
     }
     if piece.edits_role() && scope.selector.is_some() {
         let role = Scope {
@@ -156,10 +169,11 @@ pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Targ
         };
         let all = node.complete(|| Found::of(node, role, BTreeSet::new()));
         if !all.is_ok_and(|it| it.roles == found.roles) {
-            return Err(format!(
-                "this recipe changes every agent of {owner}, not only the {} selected: pass `--family {owner}` without a selector",
+            let problem = format!(
+                "this recipe changes every agent of {owner}, not only the {} selected: ",
                 plural(agents, "agent")
-            ));
+            );
+            return Err(Advice::new(problem).remedy(Remedy::WholeRole(owner.to_owned())));
         }
     }
     for (kind, older) in &found.older {
@@ -177,7 +191,7 @@ pub(super) fn find(node: &Node, scope: &Scope, piece: &mut Piece) -> Result<Targ
 }
 
 /// Takes the optional processors that some builds lack out of the piece, and returns a warning for each.
-fn leave_out_optional(found: &mut Found, piece: &mut Piece) -> Vec<String> {
+fn leave_out_optional(found: &mut Found, piece: &mut Piece) -> Vec<Advice> {
     let mut warnings = Vec::new();
     for processor in piece.optional_types().to_vec() {
         if let Some(agents) = found
@@ -185,10 +199,11 @@ fn leave_out_optional(found: &mut Found, piece: &mut Piece) -> Vec<String> {
             .remove(&format!("{} {processor}", Kind::Processor))
         {
             piece.leave_out(&processor);
-            warnings.push(format!(
-                "the processor {processor} is missing on {}, so the records go without what it adds: install a collector that has it, then add the recipe again with `--replace`",
+            let problem = format!(
+                "the processor {processor} is missing on {}, so the records go without what it adds: install a collector that has it, then add the recipe again and ",
                 plural(agents, "agent")
-            ));
+            );
+            warnings.push(Advice::new(problem).remedy(Remedy::Replace));
         }
     }
     warnings

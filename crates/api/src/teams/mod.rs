@@ -99,7 +99,7 @@ fn no_role(caller: &Actor, method: &str, act: Act) -> Status {
     match actor::check(&caller.name, highest, act) {
         Err(refused) if !caller.grants.iter().any(|grant| allows(grant.role)) => denied(&refused),
         _ => outside(format!(
-            "{method} concerns the whole fleet, and {} has the roles {}: ask an operator whose role is not limited to a team",
+            "this call ({method}) concerns the whole fleet, and {} has the roles {}: ask an operator whose role is not limited to a team",
             caller.name, caller.grants
         )),
     }

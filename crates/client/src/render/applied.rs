@@ -81,26 +81,6 @@ pub fn keep_config(agents: u64) -> String {
     }
 }
 
-const NOTE_STARTS: [&str; 4] = [
-    "not tested for leaks: ",
-    "the stock engine costs ",
-    "the native engine costs ",
-    "it turns on `telemetry` in ",
-];
-
-/// Whether a finding says what holds for every such change, so that its author has nothing to fix.
-///
-/// The API's lowest severity is a warning, and these share their kinds with real ones. A reworded message is a warning again.
-pub fn is_note(finding: &api::Finding) -> bool {
-    matches!(
-        finding.kind(),
-        api::FindingKind::LeakTest | api::FindingKind::Overlay
-    ) && !is_error(finding)
-        && NOTE_STARTS
-            .iter()
-            .any(|start| finding.message.starts_with(*start))
-}
-
 /// One line for each validation error, warning or note, with all the roles that have it.
 pub fn findings(findings: &[api::Finding], style: &Style) -> String {
     let same = |a: &api::Finding, b: &api::Finding| {
@@ -109,7 +89,7 @@ pub fn findings(findings: &[api::Finding], style: &Style) -> String {
     let line = |group: Vec<&api::Finding>| {
         let finding = group[0];
         let (tone, severity) = match finding.severity.as_str() {
-            _ if is_note(finding) => (Tone::Quiet, "note"),
+            _ if finding.note => (Tone::Quiet, "note"),
             severity if is_error(finding) => (Tone::Bad, severity),
             severity => (Tone::InProgress, severity),
         };
@@ -156,17 +136,6 @@ family/web created
 family/old pruned
 "
         );
-    }
-
-    #[test]
-    fn the_server_still_words_its_notes_this_way() {
-        let server = concat!(
-            include_str!("../../../control/src/revisions/leak_tests.rs"),
-            include_str!("../../../control/src/preview/overlay/fit.rs")
-        );
-        for start in NOTE_STARTS {
-            assert!(server.contains(&format!("\"{start}")), "{start}");
-        }
     }
 
     #[test]

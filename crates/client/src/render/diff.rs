@@ -2,7 +2,7 @@
 
 use proto::api;
 
-use crate::render::applied::{findings, is_note, keep_config, not_checked, object};
+use crate::render::applied::{findings, keep_config, not_checked, object};
 use crate::render::families::{settings, unified};
 use crate::render::text::{clean, clean_lines, head, lines, plural, prefixed};
 use crate::render::{
@@ -220,7 +220,7 @@ fn findings_of(diff: &api::ObjectDiff) -> (Vec<api::Finding>, Vec<api::Finding>)
     let mut seen = std::collections::BTreeSet::new();
     let all = of_result.chain(of_revisions).chain(of_preview);
     let distinct = all.filter(|it| seen.insert((&it.role, &it.message)));
-    distinct.cloned().partition(is_note)
+    distinct.cloned().partition(|it| it.note)
 }
 
 fn object_chapter(diff: &api::ObjectDiff, diff_lines: usize, style: &Style) -> Chapter {

@@ -3,7 +3,7 @@
 use proto::api;
 
 use crate::compat::is_error;
-use crate::render::applied::{findings, is_note};
+use crate::render::applied::findings;
 use crate::render::governance::{given, tally};
 use crate::render::table::{facts, table};
 use crate::render::text::{
@@ -175,7 +175,7 @@ fn revision_section(revision: &api::Revision, with_config: bool, style: &Style) 
         2,
     );
     let mut found = revision.findings.clone();
-    found.retain(|it| style.wide || !is_note(it));
+    found.retain(|it| style.wide || !it.note);
     text += &indent(&findings(&found, style), 2);
     text.push('\n');
     for role in &revision.roles {

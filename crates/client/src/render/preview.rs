@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use proto::api;
 
-use crate::render::applied::{findings, is_note};
+use crate::render::applied::findings;
 use crate::render::families::{settings, unified};
 use crate::render::text::{
     agents_match, clean, grouped, head, indent, lines, plural, prefixed, roles, shell_quote, short,
@@ -171,7 +171,7 @@ fn other_findings(preview: &api::PreviewResponse) -> Vec<api::Finding> {
 
 /// Empty if no test ran and a finding already says so.
 fn test_results(preview: &api::PreviewResponse, detailed: bool, style: &Style) -> String {
-    let says_so = |it: &api::Finding| it.kind() == api::FindingKind::LeakTest && is_note(it);
+    let says_so = |it: &api::Finding| it.kind() == api::FindingKind::LeakTest && it.note;
     let not_run = |it: &api::LeakTestResult| it.outcome() == api::TestOutcome::NotTested;
     if !detailed && preview.findings.iter().any(says_so) && preview.tests.iter().all(not_run) {
         return String::new();

@@ -180,13 +180,11 @@ fn judge(observe: bool, measured: Option<&api::CheckEvidence>) -> Option<(&'stat
     let Some(measured) = measured else {
         return observe.then(|| (NOT_ENFORCED, "the plan only observes it".to_owned()));
     };
-    let summary = &measured.summary;
-    let detail = summary.strip_prefix("not verified: ").unwrap_or(summary);
     let kind = match measured.outcome() {
         _ if measured.accepted => OVERRIDDEN,
         api::Outcome::Pass if measured.passed > 0 => return None,
         api::Outcome::Fail if observe => NOT_ENFORCED,
         _ => NOT_VERIFIED,
     };
-    Some((kind, detail.to_owned()))
+    Some((kind, measured.summary.clone()))
 }

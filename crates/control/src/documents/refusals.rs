@@ -9,6 +9,7 @@ use fleet::governance::{actor, approval, freeze, pin, supersede, urgent};
 use fleet::membership::ReachExceeded;
 use fleet::revisions::{NoRollbackTarget, NotForward};
 use fleet::source;
+use primitives::advice::{Advice, Remedy};
 use primitives::digest::Digest;
 use proto::store;
 
@@ -203,9 +204,9 @@ pub enum Refused {
     NoPendingReview(String),
 
     // Undo.
-    #[error("{0} has no change to undo: list its rollouts with `muster rollout list --family {0}`")]
+    #[error("{}", nothing_to_undo(.0))]
     NothingToUndo(String),
-    #[error("rollout {0} is not the last change of {1}: undo that one with `muster rollout undo {1}`")]
+    #[error("{}", not_last_change(.0, .1))]
     NotLastChange(String, String),
     #[error("rollout {0} is itself an undo, or part of an overlay's rollout: roll it back with `muster rollout rollback {0}`")]
     NotAChange(String),
@@ -213,7 +214,7 @@ pub enum Refused {
     // Baselines.
     #[error("{0} has no baseline: remove it with `muster overlays delete {0}`, then roll that out")]
     OverlayBaseline(String),
-    #[error("family {0} has no stable revision to go back from: undo an open rollout with `muster rollout undo {0}`")]
+    #[error("{}", no_baseline(.0))]
     NoBaseline(String),
     #[error("family {0} can return only to the baseline of its stable revision, which is now {1}: run `muster rollout back \
              {0} --baseline`")]
@@ -277,6 +278,40 @@ pub enum Refused {
     PinNeverActive(String, RevisionName),
     #[error("pin {pin}: family {family} is deactivated, so nothing is sent to its agents: roll a revision out first")]
     PinDeactivated { pin: String, family: String },
+}
+
+impl Refused {
+    /// For the refusals that the console's dialogs can meet, and resolve in their own way.
+    pub fn advice(&self) -> Option<Advice> {
+        match self {
+            Refused::Reach { error, .. } => Some(error.advice()),
+            Refused::NothingToUndo(family) => Some(nothing_to_undo(family)),
+            Refused::NotLastChange(rollout, family) => Some(not_last_change(rollout, family)),
+            Refused::NoBaseline(family) => Some(no_baseline(family)),
+            _ => None,
+        }
+    }
+}
+
+fn nothing_to_undo(family: &str) -> Advice {
+    Advice::new(format!(
+        "{family} has no change to undo: list its rollouts "
+    ))
+    .remedy(Remedy::ListRollouts(family.to_owned()))
+}
+
+fn not_last_change(rollout: &str, family: &str) -> Advice {
+    Advice::new(format!(
+        "rollout {rollout} is not the last change of {family}: undo that one "
+    ))
+    .remedy(Remedy::Undo(family.to_owned()))
+}
+
+fn no_baseline(family: &str) -> Advice {
+    Advice::new(format!(
+        "family {family} has no stable revision to go back from: undo an open rollout "
+    ))
+    .remedy(Remedy::Undo(family.to_owned()))
 }
 
 /// This operator may not do it, but another may.

@@ -2,6 +2,7 @@
 
 use partition::client::Unreadable;
 use partition::ledger::{Fatal, ProposeError, ReadError};
+use primitives::advice::Advice;
 use state::layout::Region;
 
 use crate::controller::VerbError;
@@ -47,4 +48,14 @@ pub enum Error {
     Store(#[from] ProposeError),
     #[error(transparent)]
     Interrupted(#[from] tokio::task::JoinError),
+}
+
+impl Error {
+    /// The same message with typed remedies, if it has any.
+    pub fn advice(&self) -> Option<Advice> {
+        match self {
+            Error::Refused(refusal) => refusal.advice(),
+            _ => None,
+        }
+    }
 }

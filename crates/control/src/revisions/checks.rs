@@ -29,7 +29,7 @@ mod ports;
 
 pub use hosts::incomplete;
 pub use manifest::checks::{
-    blind_spots, conditional, configs, error, is_error, paste_warnings, warning,
+    blind_spots, conditional, configs, error, is_error, note, paste_warnings, warning,
 };
 pub use ports::closed_ports;
 
@@ -41,6 +41,7 @@ pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
     let soften = |it: Finding| match back {
         true => Finding {
             path: it.path.clone(),
+            note: it.note,
             ..warning(it.kind(), &it.role, it.message)
         },
         false => it,
@@ -99,12 +100,14 @@ pub fn found(revision: &store::Revision) -> Vec<Finding> {
             0 => kind_before_0_4(stored).into(),
             kind => kind,
         },
-        level: crate::typed::severity(&stored.severity).into(),
-        severity: stored.severity.clone(),
+        note: stored.note || is_note_before_0_6(stored),
         path: stored.path.clone(),
-        message: stored.message.clone(),
-        role: stored.role.clone(),
-        ..Finding::default()
+        ..manifest::checks::finding(
+            FindingKind::Unspecified,
+            &stored.role,
+            &stored.severity,
+            stored.message.clone(),
+        )
     };
     revision.findings.iter().map(shown).collect()
 }
@@ -119,6 +122,11 @@ fn kind_before_0_4(stored: &store::Finding) -> FindingKind {
     }
 }
 
+/// The only note that earlier releases stored.
+fn is_note_before_0_6(stored: &store::Finding) -> bool {
+    stored.message.starts_with("not tested for leaks: ")
+}
+
 /// The same revision with what its checks have found now.
 pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revision {
     let state = match findings.iter().any(is_error) {
@@ -129,6 +137,7 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
     errors_first.sort_by_key(|finding| !is_error(finding));
     let stored = errors_first.iter().map(|finding| store::Finding {
         kind: finding.kind,
+        note: finding.note,
         severity: finding.severity.clone(),
         path: finding.path.clone(),
         message: finding.message.clone(),

@@ -240,11 +240,7 @@ pub fn findings(documents: &Documents, results: &[LeakTestResult]) -> Vec<api::F
     {
         let message = "not tested for leaks: start the server with --otelcol for the collector that the agents run, or \
                        run `muster test`";
-        findings.push(checks::warning(
-            FindingKind::LeakTest,
-            "",
-            message.to_owned(),
-        ));
+        findings.push(checks::note(FindingKind::LeakTest, message.to_owned()));
     }
     findings
 }

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use fleet::drift::DriftKind;
 use fleet::reasons::AgentCondition;
 use fleet::versions::{self, Spread};
 use proto::api::{self, FindingKind};
 use proto::uid::Uid;
 use state::drift::version;
 
-pub use state::drift::{KINDS, Norms, Seen};
+pub use state::drift::{Norms, Seen};
 
 use crate::context::Context;
 use partition::Partition;
@@ -79,21 +80,19 @@ fn measured(cx: &Context, family: &str, tallies: &[Tally]) -> Norms {
 /// A family's agents by version and by drift.
 pub fn of_family(cx: &Context, family: &str, tallies: &[Tally]) -> FamilyDrift {
     let norms = measured(cx, family, tallies);
-    let mut counts: BTreeMap<&str, u64> = BTreeMap::new();
-    for tally in tallies {
-        for kind in tally.status.drift(&norms) {
-            *counts.entry(kind).or_default() += tally.agents;
-        }
-    }
-    let count = |kind: &str| counts.get(kind).copied().unwrap_or(0);
-    let kinds = KINDS.iter().map(|kind| api::DriftCount {
-        kind: (*kind).to_owned(),
+    let count = |kind: DriftKind| {
+        let has_it = |tally: &&Tally| tally.status.drift(&norms).any(|it| it == kind);
+        tallies.iter().filter(has_it).map(|it| it.agents).sum()
+    };
+    let kinds = DriftKind::ALL.into_iter().map(|kind| api::DriftCount {
+        kind: kind.name().to_owned(),
         drift_kind: crate::typed::drift_kind(kind).into(),
         agents: count(kind),
     });
+
     FamilyDrift {
         versions: norms.spread(family).cloned().unwrap_or_default(),
-        outside: count("version"),
+        outside: count(DriftKind::Version),
         kinds: kinds.filter(|kind| kind.agents > 0).collect(),
     }
 }

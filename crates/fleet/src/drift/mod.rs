@@ -11,6 +11,45 @@ use primitives::digest::Digest;
 /// How many previously applied hashes a record keeps.
 pub const EARLIER_MAX: usize = 8;
 
+/// A [`Drift`] without its details. [`DriftKind::name`] is released.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum DriftKind {
+    Content,
+    Assignment,
+    Version,
+    Identity,
+    Fallback,
+    /// The name of a kind that a node of a newer release has sent.
+    Other(&'static str),
+}
+
+impl DriftKind {
+    /// In the order in which they are shown.
+    pub const ALL: [DriftKind; 5] = [
+        Self::Content,
+        Self::Assignment,
+        Self::Version,
+        Self::Identity,
+        Self::Fallback,
+    ];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Content => "content",
+            Self::Assignment => "assignment",
+            Self::Version => "version",
+            Self::Identity => "identity",
+            Self::Fallback => "fallback",
+            Self::Other(name) => name,
+        }
+    }
+
+    pub fn named(name: &'static str) -> Self {
+        let known = Self::ALL.into_iter().find(|it| it.name() == name);
+        known.unwrap_or(Self::Other(name))
+    }
+}
+
 /// One way in which an agent is not what it should be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Drift {
@@ -183,20 +222,20 @@ pub fn answer(
 
 impl Drift {
     /// The kind, as people write it.
-    pub fn kind(&self) -> &'static str {
+    pub fn kind(&self) -> DriftKind {
         match self {
-            Drift::Content(_) => "content",
-            Drift::Assignment { .. } => "assignment",
-            Drift::Version(_) => "version",
-            Drift::Identity(_) => "identity",
-            Drift::Fallback { .. } => "fallback",
+            Drift::Content(_) => DriftKind::Content,
+            Drift::Assignment { .. } => DriftKind::Assignment,
+            Drift::Version(_) => DriftKind::Version,
+            Drift::Identity(_) => DriftKind::Identity,
+            Drift::Fallback { .. } => DriftKind::Fallback,
         }
     }
 }
 
 impl fmt::Display for Drift {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: ", self.kind())?;
+        write!(f, "{}: ", self.kind().name())?;
         match self {
             Drift::Content(differences) if differences.is_empty() => f.write_str(
                 "the effective config differs from the delivered one; the keys are unknown",

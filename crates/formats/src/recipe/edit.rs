@@ -6,6 +6,7 @@ use otelconfig::addon::follow::EVERY_PIPELINE;
 use otelconfig::model::{Config, Kind};
 use otelconfig::validate::Rule;
 use otelconfig::value::{Path, Value};
+use primitives::advice::{Advice, Remedy};
 use proto::api::Manifest;
 
 use super::family_file::{FamilyFile, family_in, list, put};
@@ -29,7 +30,7 @@ pub struct Placement<'a> {
     pub replace: bool,
 }
 
-pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Manifest, String> {
+pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Manifest, Advice> {
     checked_edit(
         manifest,
         to.family,
@@ -89,8 +90,8 @@ pub(super) fn checked_edit(
     manifest: &Manifest,
     family: &str,
     what: &str,
-    edit: impl FnOnce(&mut FamilyFile<'_>) -> Result<(), String>,
-) -> Result<Manifest, String> {
+    edit: impl FnOnce(&mut FamilyFile<'_>) -> Result<(), Advice>,
+) -> Result<Manifest, Advice> {
     // This applies the limits of a manifest before any of its configs is read.
     let known = errors(manifest, family)?;
 
@@ -100,7 +101,7 @@ pub(super) fn checked_edit(
 
     let found = errors(&edited, family).unwrap_or_else(|mistake| vec![mistake]);
     match found.iter().find(|it| !known.contains(it)) {
-        Some(error) => Err(format!("{what}, the manifest would not be valid: {error}")),
+        Some(error) => Err(format!("{what}, the manifest would not be valid: {error}").into()),
         None => Ok(edited),
     }
 }
@@ -123,17 +124,22 @@ fn edit_role(
     role: &Path,
     piece: &Piece,
     to: Placement<'_>,
-) -> Result<(), String> {
+) -> Result<(), Advice> {
     let base = file.config(role)?;
     for (kind, id) in piece.components() {
         if ![Kind::Processor, Kind::Exporter].contains(&kind) {
-            return Err("a recipe with `insert` can have only processors and exporters".to_owned());
+            return Err(
+                "a recipe with `insert` can have only processors and exporters"
+                    .to_owned()
+                    .into(),
+            );
         }
         if Config::of(&base).hides(kind) {
             return Err(format!(
                 "the role's `{}` come from a reference: write them out",
                 kind.section()
-            ));
+            )
+            .into());
         }
         let keys = [kind.section(), id];
         let settings = piece.config.at(&keys).cloned().unwrap_or_default();
@@ -144,7 +150,7 @@ fn edit_role(
     }
     insert::into_pipelines(file, role, piece, to)?;
     match &piece.may_drop {
-        Some(share) => may_drop::declare(file, piece, to.role, share),
+        Some(share) => Ok(may_drop::declare(file, piece, to.role, share)?),
         None => Ok(()),
     }
 }
@@ -154,7 +160,7 @@ fn write_addon(
     role: &Path,
     piece: &Piece,
     to: Placement<'_>,
-) -> Result<(), String> {
+) -> Result<(), Advice> {
     // Later edits of the role may have made its choice of pipeline unclear.
     if let Some(existing) = file.addons(role).get(&piece.name)
         && to.backend.is_empty()
@@ -172,7 +178,7 @@ fn write_addon(
     let Some(existing) = file.addons(role).remove(&piece.name) else {
         fields.insert("name".to_owned(), piece.name.as_str().into());
         fields.insert("config".to_owned(), write::document(&config).into());
-        return file.push_addon(role, Value::Map(fields));
+        return Ok(file.push_addon(role, Value::Map(fields))?);
     };
 
     let has_field = |key: &&str| file.get(&existing.key(key)) == fields.get(*key);
@@ -191,7 +197,7 @@ fn write_addon(
             None => file.unset(&existing, &[key])?,
         }
     }
-    file.set_in_config(&existing, &[], &config)
+    Ok(file.set_in_config(&existing, &[], &config)?)
 }
 
 /// A filter or backend that was added later may stand in the add-on's lists.
@@ -215,8 +221,10 @@ fn is_same_source(existing: &Value, new: &Value) -> bool {
 }
 
 /// The piece's config, and the pipelines that those of its own without exporters follow.
-fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<(Value, Follows), String> {
-    let clash = |id: &str| format!("the role's config already has `{id}`: pass another `--name`");
+fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<(Value, Follows), Advice> {
+    let clash = |id: &str| {
+        Advice::new(format!("the role's config already has `{id}`: ")).remedy(Remedy::OtherName)
+    };
     if let Some((_, id)) = piece
         .components()
         .find(|(kind, id)| role.settings(*kind, id).is_some())
@@ -259,8 +267,14 @@ fn connected(piece: &Piece, role: Config<'_>, backend: &str) -> Result<(Value, F
     Ok((config, follows))
 }
 
-fn taken(what: &str) -> String {
-    format!(
-        "the role already has a different {what}: pass another `--name`, or `--replace` to overwrite it"
-    )
+fn taken(what: &str) -> Advice {
+    name_in_use(format!("the role already has a different {what}"))
+}
+
+pub(super) fn name_in_use(problem: String) -> Advice {
+    Advice::new(problem + ": ")
+        .remedy(Remedy::OtherName)
+        .text(", or ")
+        .remedy(Remedy::Replace)
+        .text(" to overwrite it")
 }

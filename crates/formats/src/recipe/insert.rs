@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use otelconfig::model::{Config, Kind, Pipeline, Trait};
 use otelconfig::value::{Path, Value};
+use primitives::advice::{Advice, Remedy};
 
 use super::family_file::FamilyFile;
 use super::{Piece, Placement, route};
@@ -17,7 +18,7 @@ pub(super) fn into_pipelines(
     role: &Path,
     piece: &Piece,
     to: Placement<'_>,
-) -> Result<(), String> {
+) -> Result<(), Advice> {
     let mut as_delivered = delivered(file, to.role)?;
     let chosen = choose(Config::of(&as_delivered), piece, to.backend)?;
     let components = Vec::from_iter(piece.components().map(|(kind, id)| (kind, id.to_owned())));
@@ -60,10 +61,10 @@ pub(super) fn into_pipelines(
 
     match unchosen.first() {
         None => Ok(()),
-        Some(id) => Err(format!(
-            "{} is also in the pipeline {id}, which is not chosen now: pass another `--name`, or `--replace` to overwrite it",
+        Some(id) => Err(super::edit::name_in_use(format!(
+            "{} is also in the pipeline {id}, which is not chosen now",
             piece.name
-        )),
+        ))),
     }
 }
 
@@ -75,7 +76,7 @@ fn delivered(file: &FamilyFile<'_>, role: &str) -> Result<Value, String> {
 }
 
 /// The IDs of the pipelines that should have the piece.
-fn choose(config: Config<'_>, piece: &Piece, backend: &str) -> Result<BTreeSet<String>, String> {
+fn choose(config: Config<'_>, piece: &Piece, backend: &str) -> Result<BTreeSet<String>, Advice> {
     let is_chosen = |it: &Pipeline<'_>| {
         piece.signals.iter().any(|signal| *signal == it.signal())
             && (!it.is_known() || it.exits().next().is_some())
@@ -92,16 +93,16 @@ fn choose(config: Config<'_>, piece: &Piece, backend: &str) -> Result<BTreeSet<S
 
     let signals = piece.signals.join(" or ");
     match (chosen.len(), backend) {
-        (0, "") => Err(format!(
-            "the role's config has no pipeline that exports {signals}"
-        )),
-        (0, _) => Err(format!(
-            "the role exports no {signals} through `{backend}`: pass one of its exporters or pipelines to `--backend`"
-        )),
+        (0, "") => Err(format!("the role's config has no pipeline that exports {signals}").into()),
+        (0, _) => Err(Advice::new(format!(
+            "the role exports no {signals} through `{backend}`: "
+        ))
+        .remedy(Remedy::AnyBackend)),
         (1..=PIPELINES_MAX, _) => Ok(chosen),
-        _ => Err(format!(
-            "more than {PIPELINES_MAX} pipelines would change: choose some with `--backend`"
-        )),
+        _ => Err(Advice::new(format!(
+            "more than {PIPELINES_MAX} pipelines of the role would change: "
+        ))
+        .remedy(Remedy::AnyBackend)),
     }
 }
 
@@ -136,7 +137,7 @@ fn hidden(pipeline: &str) -> String {
 }
 
 /// An exporter in two pipelines with the same receiver would send its records twice.
-fn refuse_copies(pipelines: &[Pipeline<'_>]) -> Result<(), String> {
+fn refuse_copies(pipelines: &[Pipeline<'_>]) -> Result<(), Advice> {
     let mut seen = BTreeSet::new();
     for pipeline in pipelines {
         let signal = pipeline.signal();

@@ -1,5 +1,6 @@
 //! One question of a recipe, and the check of its answer.
 
+use primitives::advice::{Advice, Remedy};
 use regex::{Regex, RegexBuilder};
 
 const ANSWER_BYTES_MAX: usize = 1024;
@@ -28,7 +29,7 @@ pub struct Question {
 
 impl Question {
     /// No error quotes the answer, which may be a secret that was pasted in the wrong place.
-    pub(super) fn answer(&self, given: Option<&String>) -> Result<String, String> {
+    pub(super) fn answer(&self, given: Option<&String>) -> Result<String, Advice> {
         let key = &self.key;
         let help = if self.help.is_empty() {
             &self.label
@@ -36,33 +37,32 @@ impl Question {
             &self.help
         };
         let Some(text) = given.filter(|it| !it.is_empty()).or(self.default.as_ref()) else {
-            return Err(format!(
-                "`{key}` needs an answer: pass `--set {key}=VALUE` ({help})"
-            ));
+            return Err(Advice::new(format!("`{key}` needs an answer: "))
+                .choices([(Remedy::Answer(key.clone()), help.clone())]));
         };
         if text.is_empty() {
             return Ok(String::new());
         }
         if text.len() > ANSWER_BYTES_MAX || text.contains(char::is_control) {
-            return Err(format!(
-                "`{key}` must be one line of at most {ANSWER_BYTES_MAX} bytes"
-            ));
+            return Err(
+                format!("`{key}` must be one line of at most {ANSWER_BYTES_MAX} bytes").into(),
+            );
         }
         if !self.choices.is_empty() {
             let choice = self.choices.iter().find(|it| it.eq_ignore_ascii_case(text));
-            return choice
-                .cloned()
-                .ok_or_else(|| format!("`{key}` must be one of {}", self.choices.join(", ")));
+            return choice.cloned().ok_or_else(|| {
+                format!("`{key}` must be one of {}", self.choices.join(", ")).into()
+            });
         }
         if self.regex && compile(text).is_none() {
-            return Err(format!("`{key}` is not a valid regular expression"));
+            return Err(format!("`{key}` is not a valid regular expression").into());
         }
         if let Some(pattern) = &self.pattern {
             let whole = compile(&format!("^(?:{pattern})$"));
             let whole =
                 whole.ok_or_else(|| format!("the recipe's pattern for `{key}` is not valid"))?;
             if !whole.is_match(text) {
-                return Err(format!("`{key}` has the wrong form ({help})"));
+                return Err(format!("`{key}` has the wrong form ({help})").into());
             }
         }
         Ok(text.clone())

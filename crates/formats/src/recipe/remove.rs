@@ -7,6 +7,7 @@ use otelconfig::addon::Addon;
 use otelconfig::family::{Role, split_owner};
 use otelconfig::model::{Config, Kind, Pipeline};
 use otelconfig::value::Path;
+use primitives::advice::{Advice, Remedy};
 use proto::api::Manifest;
 
 use super::edit::checked_edit;
@@ -30,7 +31,7 @@ pub enum RemovalError {
     #[error("{0}")]
     NotFound(String),
     #[error("{0}")]
-    Refused(String),
+    Refused(Advice),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,8 +44,8 @@ enum Target {
 /// `owner` is `FAMILY` or `FAMILY/ROLE`.
 pub fn remove(manifest: &Manifest, owner: &str, name: &str) -> Result<Removal, RemovalError> {
     let (family, role) = split_owner(owner);
-    let spec = family_in(manifest, family).map_err(RemovalError::Refused)?;
-    let roles = roles_of(&spec, role).map_err(RemovalError::Refused)?;
+    let spec = family_in(manifest, family).map_err(|it| RemovalError::Refused(it.into()))?;
+    let roles = roles_of(&spec, role).map_err(|it| RemovalError::Refused(it.into()))?;
 
     let mut found = Vec::new();
     for role in &roles {
@@ -63,10 +64,11 @@ pub fn remove(manifest: &Manifest, owner: &str, name: &str) -> Result<Removal, R
         &format!("without {}", target.name()),
         |file| {
             let path = file.roles().remove(&role.name).unwrap_or_else(Path::root);
-            match target {
+            let removed = match target {
                 Target::Addon(name) => remove_addon(file, &path, role, name, &mut warnings),
                 Target::Components(all) => remove_components(file, &path, role, all, &mut warnings),
-            }
+            };
+            removed.map_err(Advice::from)
         },
     );
     Ok(Removal {
@@ -188,21 +190,17 @@ fn absent(roles: &[&Role], owner: &str, name: &str) -> String {
     format!("{owner} has no `{name}`: it has {}", listed.join(", "))
 }
 
-fn ambiguous(family: &str, name: &str, found: &[(&Role, Target)]) -> String {
+fn ambiguous(family: &str, name: &str, found: &[(&Role, Target)]) -> Advice {
+    let problem = Advice::new(format!("`{name}` is ambiguous: "));
     let roles = BTreeSet::from_iter(found.iter().map(|(role, _)| role.name.as_str()));
-    let choices: Vec<String> = match roles.len() {
-        1 => found
-            .iter()
-            .flat_map(|(_, it)| it.keys())
-            .map(|key| format!("`{key}`"))
-            .collect(),
-        _ => roles
-            .iter()
-            .map(|role| format!("`--family {family}/{role}`"))
-            .collect(),
-    };
-    let choices = Vec::from_iter(choices.into_iter().take(LISTED_MAX));
-    format!("`{name}` is ambiguous: pass {}", choices.join(" or "))
+    if roles.len() == 1 {
+        let keys = found.iter().flat_map(|(_, it)| it.keys()).take(LISTED_MAX);
+        let keys = Vec::from_iter(keys.map(|key| format!("`{key}`")));
+        return problem.text(format!("pass {}", keys.join(" or ")));
+    }
+
+    let choice = |role| (Remedy::Family(format!("{family}/{role}")), String::new());
+    problem.choices(roles.into_iter().take(LISTED_MAX).map(choice))
 }
 
 fn remove_addon(

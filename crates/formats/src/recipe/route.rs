@@ -4,6 +4,7 @@
 
 use otelconfig::addon::follow::{pipelines_for, takes_any_signal};
 use otelconfig::model::{Config, Kind, Pipeline, Trait};
+use primitives::advice::{Advice, Remedy};
 
 pub(super) enum Route<'a> {
     Follow {
@@ -20,12 +21,13 @@ pub(super) fn find<'a>(
     role: Config<'a>,
     signal: &str,
     backend: &'a str,
-) -> Result<Route<'a>, String> {
+) -> Result<Route<'a>, Advice> {
     let all = pipelines_for(role, signal);
     if role.hides_pipelines() || all.iter().any(|it| !it.is_known()) {
         return Err(format!(
             "the role's pipelines for {signal} come from a reference: write them out"
-        ));
+        )
+        .into());
     }
     if all.is_empty() {
         return without_pipeline(role, signal, backend);
@@ -62,14 +64,12 @@ pub(super) fn find<'a>(
 }
 
 /// Asks for one of these pipelines.
-pub(super) fn unclear(signal: &str, pipelines: &[Pipeline<'_>]) -> String {
-    let choices = pipelines
-        .iter()
-        .map(|it| format!("`--backend {}` (to {})", it.id, exporters(*it).join(", ")));
-    format!(
-        "the backend for {signal} is unclear: pass {}",
-        Vec::from_iter(choices).join(" or ")
-    )
+pub(super) fn unclear(signal: &str, pipelines: &[Pipeline<'_>]) -> Advice {
+    let choices = pipelines.iter().map(|it| {
+        let remark = format!("to {}", exporters(*it).join(", "));
+        (Remedy::Backend(it.id.to_owned()), remark)
+    });
+    Advice::new(format!("the backend for {signal} is unclear: ")).choices(choices)
 }
 
 /// Without those that only collect batches.
@@ -88,7 +88,7 @@ fn without_pipeline<'a>(
     role: Config<'a>,
     signal: &str,
     backend: &str,
-) -> Result<Route<'a>, String> {
+) -> Result<Route<'a>, Advice> {
     let is_used = |id: &str| {
         role.pipelines()
             .any(|it| it.stage(Kind::Exporter).contains(id))
@@ -114,12 +114,11 @@ fn without_pipeline<'a>(
         });
     }
 
-    let choices = Vec::from_iter(
-        role.defined(Kind::Exporter)
-            .map(|it| format!("`--backend {it}`")),
-    );
-    Err(match choices.is_empty() {
-        true => "the role's config has no exporter: add one, or import the hosts' files with `muster families import`".to_owned(),
-        false => format!("the role sends no {signal} yet: pass {}", choices.join(" or ")),
-    })
+    if role.defined(Kind::Exporter).next().is_none() {
+        let problem = "the role's config has no exporter: add one, or import the hosts' files ";
+        return Err(Advice::new(problem).remedy(Remedy::Import));
+    }
+    let choice = |id: &str| (Remedy::Backend(id.to_owned()), String::new());
+    let choices = role.defined(Kind::Exporter).map(choice);
+    Err(Advice::new(format!("the role sends no {signal} yet: ")).choices(choices))
 }

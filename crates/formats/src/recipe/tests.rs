@@ -55,7 +55,7 @@ fn files(yaml: &str, config: &str) -> Manifest {
     }
 }
 
-fn fill(id: &str, answers: &[(&str, &str)]) -> Result<Piece, String> {
+fn fill(id: &str, answers: &[(&str, &str)]) -> Result<Piece, primitives::advice::Advice> {
     let answers = answers
         .iter()
         .map(|(key, it)| (key.to_string(), it.to_string()));
@@ -166,7 +166,7 @@ fn an_unclear_backend_names_the_choices() {
     let manifest = files(FAMILY, &format!("{CONFIG}{AUDIT}"));
     let nginx = fill("nginx-logs", &[]).unwrap();
     for piece in [&nginx, &fill("otlp-backend", &BACKEND).unwrap()] {
-        let error = add(&manifest, piece, WEB).unwrap_err();
+        let error = add(&manifest, piece, WEB).unwrap_err().to_string();
         assert!(
             error.contains("`--backend logs/audit` (to otlp_http/archive)"),
             "{error}"
@@ -185,7 +185,12 @@ fn an_unclear_backend_names_the_choices() {
 fn a_different_piece_of_the_same_name_needs_replace() {
     let first = with(&files(FAMILY, CONFIG), "nginx-logs");
     let moved = fill("nginx-logs", &[("access_log", "/srv/access.log")]).unwrap();
-    assert!(add(&first, &moved, WEB).unwrap_err().contains("--replace"));
+    assert!(
+        add(&first, &moved, WEB)
+            .unwrap_err()
+            .to_string()
+            .contains("--replace")
+    );
     let replaced = add(
         &first,
         &moved,
@@ -205,7 +210,9 @@ fn a_different_piece_of_the_same_name_needs_replace() {
 fn a_file_of_two_roles_is_not_edited() {
     let yaml =
         format!("{FAMILY}    - {{name: edge, selector: role = edge, configFile: agent.yaml}}\n");
-    let error = add(&files(&yaml, CONFIG), &fill("drop-logs", &[]).unwrap(), WEB).unwrap_err();
+    let error = add(&files(&yaml, CONFIG), &fill("drop-logs", &[]).unwrap(), WEB)
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("its own copy"), "{error}");
 }
 
@@ -304,7 +311,7 @@ fn a_bad_answer_says_what_to_pass() {
         ("drop-logs", ("below", "fatal"), "INFO, WARN, ERROR"),
         ("drop-logs", ("share", "100%"), "below 100%"),
     ] {
-        let error = fill(id, &[answer]).unwrap_err();
+        let error = fill(id, &[answer]).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
 }
@@ -359,7 +366,7 @@ fn replace_takes_a_piece_out_of_the_pipelines_that_are_no_longer_chosen() {
     };
     for piece in [fill("drop-logs", &[]), fill("otlp-backend", &BACKEND)].map(Result::unwrap) {
         let wide = add(&plain, &piece, WEB).unwrap();
-        let error = add(&wide, &piece, narrow).unwrap_err();
+        let error = add(&wide, &piece, narrow).unwrap_err().to_string();
         assert!(
             error.contains("the pipeline logs,") && error.contains("--replace"),
             "{error}"
@@ -395,7 +402,7 @@ fn an_invalid_result_is_refused() {
         .unwrap()
         .fill("other", &BTreeMap::new());
     for piece in [same_port, fill("log-file", &[("path", "${var:nope}")])] {
-        let error = add(&first, &piece.unwrap(), WEB).unwrap_err();
+        let error = add(&first, &piece.unwrap(), WEB).unwrap_err().to_string();
         assert!(error.contains("would not be valid"), "{error}");
     }
 }

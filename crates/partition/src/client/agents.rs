@@ -1,5 +1,6 @@
 //! Queries about agents that several callers share.
 
+use fleet::offer::AgentState;
 use otelconfig::value::Value;
 use primitives::selector::Selector;
 use proto::store;
@@ -173,15 +174,12 @@ impl Query for CountMatching {
     }
 }
 
-/// Behind an alias, serde does not try to borrow it from the input.
-type StateName = &'static str;
-
 /// Agents with the same status and delivery state.
 #[derive(serde::Serialize, serde::Deserialize)]
 pub struct Tally {
     pub status: Status,
     #[serde(with = "state::wire")]
-    pub state: StateName,
+    pub state: AgentState,
     pub agents: u64,
 }
 

@@ -77,8 +77,7 @@ pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
 pub use state::partition::{
     SERVER_CAPABILITIES, StateContext, assignment_of, assignments_of, body, delivered_config,
     desired_config, desired_of, doubt_condition, effective, excluded_condition, history_key,
-    is_failing, is_quiet, merge, merged_config, millis, other_claims, quota, state_of,
-    unstable_keys,
+    is_quiet, merge, merged_config, millis, other_claims, quota, state_of, unstable_keys,
 };
 pub use state::retention::Retention;
 pub use troubled::{Sender, TroubledRoute};

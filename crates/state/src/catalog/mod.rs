@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use fleet::desired_state::{Difference, Snapshot};
+use fleet::offer::AgentState;
 use fleet::reasons::DeliveryFilter;
 use foldhash::HashMap;
 use proto::store::Link;
@@ -52,7 +53,7 @@ pub struct Class(u32);
 #[derive(Clone, Copy)]
 pub struct Cohort<'a> {
     pub status: &'a Arc<Status>,
-    pub state: &'static str,
+    pub state: AgentState,
     /// Not heard for two intervals.
     pub silent: bool,
     /// The error with ids, numbers and addresses replaced.

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use fleet::bucket::UNHEALTHY_AFTER_MS;
 use fleet::desired_state::{Assignment, Condition, Desired, Reason, Snapshot};
+use fleet::drift::DriftKind;
+use fleet::offer::AgentState;
 use fleet::offer::State;
 use fleet::restored::Doubt;
 use otelconfig::family::stop_delivery;
@@ -23,7 +25,7 @@ pub struct Status {
     pub healthy: bool,
     /// Its delivery state if it was heard lately, and if it was not.
     #[serde(with = "crate::wire")]
-    pub(super) states: [&'static str; 2],
+    pub(super) states: [AgentState; 2],
     /// It sends no heartbeats, so an open connection counts as being heard.
     pub(super) quiet: bool,
     /// Names of its conditions, each once.
@@ -31,7 +33,7 @@ pub struct Status {
     pub conditions: Vec<&'static str>,
     /// Kinds of drift apart from `version`, which depends on the rest of its family.
     #[serde(with = "crate::wire")]
-    drift: Vec<&'static str>,
+    drift: Vec<DriftKind>,
     #[serde(with = "crate::wire")]
     pub version: Arc<str>,
     pub owner: Option<Owner>,
@@ -130,13 +132,13 @@ impl Status {
     }
 
     /// Its kinds of drift, as [`Norms::drift`] finds them.
-    pub fn drift(&self, norms: &Norms) -> impl Iterator<Item = &'static str> {
-        let outside =
-            !self.drift.contains(&"identity") && norms.is_outside(self.family(), &self.version);
+    pub fn drift(&self, norms: &Norms) -> impl Iterator<Item = DriftKind> {
+        let outside = !self.drift.contains(&DriftKind::Identity)
+            && norms.is_outside(self.family(), &self.version);
         self.drift
             .iter()
             .copied()
-            .chain(outside.then_some("version"))
+            .chain(outside.then_some(DriftKind::Version))
     }
 }
 

@@ -227,18 +227,18 @@ fn the_catalog_answers_as_a_scan_of_the_rows_does() {
                 };
                 state_of(row, &desired_of(row, None, &desired), beside)
             };
-            states.extend(rows().map(state));
+            states.extend(rows().map(|row| state(row).name()));
             for name in &states {
-                let expected = scan(&|row| state(row) == *name);
+                let expected = scan(&|row| state(row).name() == *name);
                 assert_eq!(
-                    sorted(&catalog.select(|cohort| cohort.state == *name)),
+                    sorted(&catalog.select(|cohort| cohort.state.name() == *name)),
                     expected,
                     "{seed} {step} {name}"
                 );
                 let cohorts = catalog
                     .classes()
                     .flatten()
-                    .filter(|cohort| cohort.state == *name);
+                    .filter(|cohort| cohort.state.name() == *name);
                 assert_eq!(
                     cohorts.map(|cohort| cohort.agents).sum::<u64>(),
                     expected.len() as u64

@@ -19,9 +19,6 @@ use crate::control::{Documents, settings_in_force};
 use crate::inventory::{self, Row};
 use crate::partition::due::is_kept_behind;
 
-/// Every kind, in the order in which people read them.
-pub const KINDS: [&str; 5] = ["content", "assignment", "version", "identity", "fallback"];
-
 /// The last authorised offer, as far as drift goes.
 #[derive(Clone, Copy, Debug)]
 pub struct Last {

@@ -80,7 +80,7 @@ fn norms(versions: versions::Policy) -> Norms {
 
 fn kinds(row: &Row, desired: &Desired) -> Vec<&'static str> {
     let found = norms(versions::Policy::default()).drift(row, desired);
-    found.iter().map(Drift::kind).collect()
+    found.iter().map(|it| it.kind().name()).collect()
 }
 
 #[test]

@@ -7,6 +7,7 @@ use fleet::desired_state::{
     Assignment, Condition, Desired, Epoch, Reason, RevisionNumber, Snapshot, Subject, desired,
     desired_borrowed, key,
 };
+use fleet::offer::AgentState;
 use fleet::offer::{Decision, Reported, Situation, State, Why, decide};
 use fleet::restored::Doubt;
 use otelconfig::collector::INSTALL_ERROR;
@@ -221,28 +222,28 @@ impl StateContext {
     }
 }
 
-/// The name of an agent's state, as the API and the CLI show it.
-pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> &'static str {
+/// An agent's state, as the API and the CLI show it.
+pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> AgentState {
     let pinned = desired.reason == Reason::Pinned;
     let due = match row.link {
-        Link::Connected => "pending pickup",
-        Link::Lost | Link::Left | Link::Unspecified => "not reached",
+        Link::Connected => AgentState::PendingPickup,
+        Link::Lost | Link::Left | Link::Unspecified => AgentState::NotReached,
     };
     let Some(delivery) = &row.delivery else {
         return match desired.reason {
-            _ if row.is_report_only() => "report only",
-            Reason::Unassigned => "unassigned",
+            _ if row.is_report_only() => AgentState::ReportOnly,
+            Reason::Unassigned => AgentState::Unassigned,
             // It came from another region, whose record of it has not been read.
-            Reason::Stopped => "stopped",
+            Reason::Stopped => AgentState::Stopped,
             // Inherited from its predecessor.
             _ if desired
                 .delivery
                 .is_some_and(|hash| row.refused.contains(&hash)) =>
             {
-                "refused"
+                AgentState::Refused
             }
             _ if desired.offerable => due,
-            _ => "unassigned",
+            _ => AgentState::Unassigned,
         };
     };
     if desired.delivery.is_some_and(|hash| hash != delivery.hash) {
@@ -250,10 +251,10 @@ pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> &'static
             .delivery
             .is_some_and(|hash| row.refused.contains(&hash));
         return match (refused, desired.offerable) {
-            (true, _) => "refused",
+            (true, _) => AgentState::Refused,
             (false, true) => due,
-            (false, false) if pinned => "pinned",
-            (false, false) => "drifted",
+            (false, false) if pinned => AgentState::Pinned,
+            (false, false) => AgentState::Drifted,
         };
     }
     // As in a rollout, the effective config is proof enough for an agent that reports no config statuses.
@@ -264,11 +265,11 @@ pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> &'static
         state => state,
     };
     match state {
-        State::Offered | State::Withdrawn => "pending pickup",
-        State::Applying => "applying",
-        State::Failed => "failed",
-        State::RolledBackByAgent => "rolled back",
-        State::NoAnswer => "no answer",
+        State::Offered | State::Withdrawn => AgentState::PendingPickup,
+        State::Applying => AgentState::Applying,
+        State::Failed => AgentState::Failed,
+        State::RolledBackByAgent => AgentState::RolledBack,
+        State::NoAnswer => AgentState::NoAnswer,
         State::Applied => applied_state(row, delivery, desired, context),
     }
 }
@@ -279,41 +280,38 @@ fn applied_state(
     delivery: &Delivery,
     desired: &Desired,
     context: StateContext,
-) -> &'static str {
+) -> AgentState {
     let runs_another = row
         .reported
         .is_some_and(|(hash, status)| status == Reported::Applied && hash != delivery.hash);
     let unhealthy_ms = context.now_ms.saturating_sub(row.health_since_ms);
     match row.healthy {
-        _ if delivery.effective == store::Match::No => "drifted",
-        _ if runs_another || row.runs_other_version() => "drifted",
-        _ if is_kept_behind(desired) => "drifted",
+        _ if delivery.effective == store::Match::No => AgentState::Drifted,
+        _ if runs_another || row.runs_other_version() => AgentState::Drifted,
+        _ if is_kept_behind(desired) => AgentState::Drifted,
         // Includes an agent that was started again but has no config to run.
-        _ if delivery.hash == stop_delivery() => "stopped",
-        true if desired.reason == Reason::Pinned => "pinned",
+        _ if delivery.hash == stop_delivery() => AgentState::Stopped,
+        true if desired.reason == Reason::Pinned => AgentState::Pinned,
         // The last report of a disconnected agent is stale.
-        true if row.link != Link::Connected => "not reached",
+        true if row.link != Link::Connected => AgentState::NotReached,
         // A Supervisor reports itself unhealthy as it shuts down.
-        _ if row.link == Link::Left => "not reached",
-        _ if row.has_reported_stop() && (context.silent || row.link == Link::Lost) => "not reached",
-        _ if row.has_reported_stop() => "soaking",
-        true if context.silent => "soaking",
-        true if context.unchanged => "unchanged",
-        true => "converged",
+        _ if row.link == Link::Left => AgentState::NotReached,
+        _ if row.has_reported_stop() && (context.silent || row.link == Link::Lost) => {
+            AgentState::NotReached
+        }
+        _ if row.has_reported_stop() => AgentState::Soaking,
+        true if context.silent => AgentState::Soaking,
+        true if context.unchanged => AgentState::Unchanged,
+        true => AgentState::Converged,
         // The same rule as in a rollout.
-        false if delivery.was_healthy && unhealthy_ms >= UNHEALTHY_AFTER_MS => "failed",
-        false => "soaking",
+        false if delivery.was_healthy && unhealthy_ms >= UNHEALTHY_AFTER_MS => AgentState::Failed,
+        false => AgentState::Soaking,
     }
 }
 
 /// Whether this result of [`desired_of`] keeps the agent on another revision than its family's, which it then names.
 pub fn is_kept_behind(desired: &Desired) -> bool {
     desired.reason == Reason::Kept && desired.revision.is_some()
-}
-
-/// Whether this result of [`state_of`] means that the agent's config did not take.
-pub fn is_failing(state: &str) -> bool {
-    matches!(state, "failed" | "rolled back" | "no answer" | "refused")
 }
 
 #[cfg(test)]
@@ -358,26 +356,32 @@ mod tests {
         let mut row = runs_a(Link::Connected);
         row.delivery.as_mut().unwrap().state = State::NoAnswer;
         let state = |row: &Row| state_of(row, &should_run("a"), StateContext::default());
-        assert_eq!(state(&row), "no answer");
+        assert_eq!(state(&row), AgentState::NoAnswer);
         row.delivery.as_mut().unwrap().effective = store::Match::Yes;
-        assert_eq!(state(&row), "converged");
+        assert_eq!(state(&row), AgentState::Converged);
         // An agent that can report a status has to.
         row.capabilities |= AgentCapabilities::ReportsRemoteConfig as u64;
-        assert_eq!(state(&row), "no answer");
+        assert_eq!(state(&row), AgentState::NoAnswer);
     }
 
     #[test]
     fn a_disconnected_agent_with_a_due_offer_is_not_reached() {
         let state = |link| state_of(&runs_a(link), &should_run("b"), StateContext::default());
-        assert_eq!(state(Link::Connected), "pending pickup");
-        assert_eq!([Link::Lost, Link::Left].map(state), ["not reached"; 2]);
+        assert_eq!(state(Link::Connected), AgentState::PendingPickup);
+        assert_eq!(
+            [Link::Lost, Link::Left].map(state),
+            [AgentState::NotReached; 2]
+        );
     }
 
     #[test]
     fn a_disconnected_agent_is_not_converged() {
         let state = |link| state_of(&runs_a(link), &should_run("a"), StateContext::default());
-        assert_eq!(state(Link::Connected), "converged");
-        assert_eq!([Link::Lost, Link::Left].map(state), ["not reached"; 2]);
+        assert_eq!(state(Link::Connected), AgentState::Converged);
+        assert_eq!(
+            [Link::Lost, Link::Left].map(state),
+            [AgentState::NotReached; 2]
+        );
     }
 
     #[test]
@@ -390,7 +394,10 @@ mod tests {
             };
             state_of(&row, &should_run("a"), context)
         };
-        assert_eq!((state(true), state(false)), ("unchanged", "converged"));
+        assert_eq!(
+            (state(true), state(false)),
+            (AgentState::Unchanged, AgentState::Converged)
+        );
     }
 
     #[test]
@@ -403,7 +410,7 @@ mod tests {
             };
             state_of(&runs_a(Link::Connected), &should_run("a"), context)
         };
-        assert_eq!([true, false].map(state), ["soaking"; 2]);
+        assert_eq!([true, false].map(state), [AgentState::Soaking; 2]);
     }
 
     #[test]
@@ -419,12 +426,12 @@ mod tests {
         };
         assert_eq!(
             state(&row, UNHEALTHY_AFTER_MS),
-            "soaking",
+            AgentState::Soaking,
             "it was ill before"
         );
         row.delivery.as_mut().unwrap().was_healthy = true;
         let states = [UNHEALTHY_AFTER_MS - 1, UNHEALTHY_AFTER_MS].map(|ms| state(&row, ms));
-        assert_eq!(states, ["soaking", "failed"]);
+        assert_eq!(states, [AgentState::Soaking, AgentState::Failed]);
     }
 
     #[test]
@@ -441,8 +448,8 @@ mod tests {
             };
             state_of(&row, &should_run("a"), context)
         };
-        assert_eq!(state(Link::Connected, false), "soaking");
-        assert_eq!(state(Link::Connected, true), "not reached");
-        assert_eq!(state(Link::Lost, false), "not reached");
+        assert_eq!(state(Link::Connected, false), AgentState::Soaking);
+        assert_eq!(state(Link::Connected, true), AgentState::NotReached);
+        assert_eq!(state(Link::Lost, false), AgentState::NotReached);
     }
 }

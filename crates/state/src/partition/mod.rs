@@ -36,9 +36,7 @@ pub use affected::is_affected;
 pub use assignment::{assignment_of, assignments_of};
 pub use config::{delivered_config, desired_config, merged_config, removals, unstable_keys};
 pub use delivered::Delivered;
-pub use due::{
-    StateContext, desired_of, is_due, is_failing, next_for, other_claims, state_of, subject_of,
-};
+pub use due::{StateContext, desired_of, is_due, next_for, other_claims, state_of, subject_of};
 pub use evaluate::{SERVER_CAPABILITIES, history_key};
 pub use liveness::is_quiet;
 pub use status::{doubt_condition, excluded_condition};

@@ -7,6 +7,7 @@ use fleet::waves::Size;
 use otelconfig::components::Policy;
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::Sensitive;
+use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::control::{Documents, config_map, metrics_interval_ms, revision_settings};
 use partition::ledger::entry;
@@ -19,7 +20,8 @@ use proto::store;
 use crate::context::Context;
 use crate::documents::refusals::ENTRY_BYTES_MAX;
 use crate::preview::{Found, ask_candidates, impossible_checks, own_metrics_check};
-use crate::revisions::checks::warning;
+use crate::revisions::checks::{note, warning};
+use crate::revisions::drops;
 use crate::survey::starts::{REMEDY, Starts};
 use crate::survey::{FamilyReach, Reach};
 
@@ -125,53 +127,60 @@ pub(super) fn warnings(
     revisions: &BTreeMap<String, store::Revision>,
     reach: &Reach,
 ) -> Vec<Finding> {
-    let mut messages = Vec::new();
-    let mixed = reach
-        .families
-        .iter()
-        .filter(|(_, it)| it.lacking > 0 && it.changed > 0);
-    messages.extend(named(mixed.map(|(name, _)| name)).map(|families| {
-        format!("some agents of {families} cannot run the overlay: they keep their config, but their replacements would get none")
-    }));
-    let has_telemetry = |it: &store::Revision| {
-        it.settings
-            .as_ref()
-            .is_some_and(|it| it.telemetry.is_some())
+    let mut findings = Vec::new();
+    let all = reach.families.iter();
+    let partly_able = all.filter(|(_, it)| it.lacking > 0 && it.changed > 0);
+    if let Some(families) = named(partly_able.map(|(name, _)| name)) {
+        findings.push(warn(format!(
+            "some agents of {families} cannot run the overlay: they keep their config, but their replacements would get none"
+        )));
+    }
+
+    if let Some(sensitive) = &overlay.sensitive {
+        findings.extend(unreadable_sources(revisions).into_iter().map(warn));
+        findings.extend(cost(sensitive, reach));
+        findings.extend(new_telemetry(sensitive, revisions));
+        findings.extend(unverified(reach).map(warn));
+    }
+
+    let all = revisions.iter();
+    let silent = all.filter(|(_, it)| metrics_interval_ms(it).is_none());
+    if let Some(check) = own_metrics_check(plan)
+        && let Some(families) = named(silent.map(|(name, _)| name))
+    {
+        findings.push(warn(format!(
+            "check {check} of the plan cannot pass in {families}, without `telemetry`: choose another plan, or skip them"
+        )));
+    }
+
+    let documents = cx.control.read().clone();
+    findings.extend(drops::of_overlay(&documents, overlay, revisions));
+    findings.extend(outdated(overlay));
+    findings.extend(impossible_checks(cx, plan));
+    findings
+}
+
+fn warn(message: String) -> Finding {
+    warning(FindingKind::Overlay, "", message)
+}
+
+/// Names the families that get their own metrics from the overlay.
+fn new_telemetry(
+    sensitive: &Sensitive,
+    revisions: &BTreeMap<String, store::Revision>,
+) -> Option<Finding> {
+    let has_telemetry = |revision: &store::Revision| {
+        let settings = revision.settings.as_ref();
+        settings.is_some_and(|it| it.telemetry.is_some())
     };
     let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
-    if let Some(sensitive) = &overlay.sensitive {
-        messages.extend(unreadable_sources(revisions));
-        messages.extend(cost(sensitive, reach));
-        let interval_ms = sensitive
-            .interval_ms
-            .unwrap_or(otelconfig::telemetry::DEFAULT_INTERVAL_MS);
-        let interval = manifest::duration_text(interval_ms);
-        messages.extend(named(without.map(|(name, _)| name)).map(|families| {
-            format!("it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every {interval}")
-        }));
-        messages.extend(unverified(reach));
-    }
-    let silent = revisions
-        .iter()
-        .filter(|(_, it)| metrics_interval_ms(it).is_none());
-    if let Some((check, families)) =
-        own_metrics_check(plan).zip(named(silent.map(|(name, _)| name)))
-    {
-        messages.push(format!(
-            "check {check} of the plan cannot pass in {families}, without `telemetry`: choose another plan, or skip them"
-        ));
-    }
-    let findings = messages
-        .into_iter()
-        .map(|it| warning(FindingKind::Overlay, "", it));
-    let documents = cx.control.read().clone();
-    findings
-        .chain(crate::revisions::drops::of_overlay(
-            &documents, overlay, revisions,
-        ))
-        .chain(outdated(overlay))
-        .chain(impossible_checks(cx, plan))
-        .collect()
+    let families = named(without.map(|(name, _)| name))?;
+
+    let interval = manifest::duration_text(sensitive.interval_ms.unwrap_or(DEFAULT_INTERVAL_MS));
+    let message = format!(
+        "it turns on `telemetry` in {families}: their collectors will send their own metrics to Muster every {interval}"
+    );
+    Some(note(FindingKind::Overlay, message))
 }
 
 /// One sentence for each receiver whose text the overlay cannot read, with the families that have it.
@@ -194,11 +203,9 @@ fn unreadable_sources(revisions: &BTreeMap<String, store::Revision>) -> Vec<Stri
 /// Warns if an earlier release generated the overlay.
 pub(crate) fn outdated(overlay: &Overlay) -> Option<Finding> {
     let why = manifest::why_outdated(overlay)?;
-    Some(warning(
-        FindingKind::Overlay,
-        "",
-        format!("{why}: apply it with --refresh-patterns, and roll that version out"),
-    ))
+    Some(warn(format!(
+        "{why}: apply it with --refresh-patterns, and roll that version out"
+    )))
 }
 
 /// One sentence for each pattern that this overlay hashes, and that an overlay before it has already replaced in some family.
@@ -224,26 +231,35 @@ pub(crate) fn masked_earlier(documents: &Documents, overlay: &Overlay) -> Vec<St
 }
 
 /// What each engine in use costs, as `docs/reference/performance.md` measures it, and which families could use the cheaper one.
-fn cost(sensitive: &Sensitive, reach: &Reach) -> impl Iterator<Item = String> {
+fn cost(sensitive: &Sensitive, reach: &Reach) -> Vec<Finding> {
     let (native, stock): (Vec<_>, Vec<_>) = reach
         .families
         .iter()
         .partition(|(name, _)| sensitive.is_native_in(name));
+
+    let mut findings = Vec::new();
+    if let Some(families) = named(native.iter().map(|it| it.0)) {
+        let message = format!(
+            "the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards, and more with custom patterns"
+        );
+        findings.push(note(FindingKind::Overlay, message));
+    }
+    if let Some(families) = named(stock.iter().map(|it| it.0)) {
+        let message = format!(
+            "the stock engine costs {families} about 2 to 6 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns"
+        );
+        findings.push(note(FindingKind::Overlay, message));
+    }
+
     let able = stock
         .iter()
         .filter(|(_, it)| it.agents > 0 && it.native == it.agents);
-    let sentences = [
-        named(native.iter().map(|it| it.0)).map(|families| {
-            format!("the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards, and more with custom patterns")
-        }),
-        named(stock.iter().map(|it| it.0)).map(|families| {
-            format!("the stock engine costs {families} about 2 to 6 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns")
-        }),
-        named(able.map(|it| it.0)).map(|families| {
-            format!("the collectors of {families} have the cheaper native engine: to use it, extend spec.sensitive.native")
-        }),
-    ];
-    sentences.into_iter().flatten()
+    if let Some(families) = named(able.map(|it| it.0)) {
+        findings.push(warn(format!(
+            "the collectors of {families} have the cheaper native engine: to use it, extend spec.sensitive.native"
+        )));
+    }
+    findings
 }
 
 /// Warns of the families that have no stable revision to compose and count.
@@ -256,18 +272,14 @@ pub(super) fn not_previewed(
     let message = format!(
         "the counts and changes leave out {families}, still in a first rollout: this version follows when that completes"
     );
-    Some(warning(FindingKind::Overlay, "", message))
+    Some(warn(message))
 }
 
 pub(super) fn only_exceptions(families: &[store::OverlayFamily]) -> Option<Finding> {
     let families = named(families.iter().map(|it| &it.family))?;
-    Some(warning(
-        FindingKind::Overlay,
-        "",
-        format!(
-            "only exceptions, `tolerance` or `mayDrop` change for {families}: no config is sent, and this preview's totals do not include those agents"
-        ),
-    ))
+    Some(warn(format!(
+        "only exceptions, `tolerance` or `mayDrop` change for {families}: no config is sent, and this preview's totals do not include those agents"
+    )))
 }
 
 /// Warns if this version leaves data unmasked that the stable one masks.
@@ -287,10 +299,7 @@ fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
     let mut lost = masked(&documents.overlay(&overlay.name, head.value.stable)?);
     lost.retain(|it| !masked(overlay).contains(it));
     (!lost.is_empty()).then(|| {
-        warning(
-            FindingKind::Overlay,
-            "",
-            format!("it stops masking {}; agents that lose a pattern count as exposed until the rollout completes", lost.join(", ")),
+        warn(format!("it stops masking {}; agents that lose a pattern count as exposed until the rollout completes", lost.join(", ")),
         )
     })
 }
@@ -330,7 +339,7 @@ pub(super) fn untested_version(
     let message = format!(
         "it was tested on collector {tested}, but agents run versions from {oldest} on: test it on that one, or set spec.minVersion"
     );
-    Some(warning(FindingKind::Overlay, "", message))
+    Some(warn(message))
 }
 
 /// `family a` or `families a, b and 3 more`. `None` for none.
@@ -378,7 +387,7 @@ fn exposed_starts(
         "new agents of {} export unmasked data until their first offer: {REMEDY}",
         roles.join(", ")
     );
-    (!all.is_empty()).then(|| crate::revisions::checks::warning(FindingKind::Overlay, "", message))
+    (!all.is_empty()).then(|| warn(message))
 }
 
 /// Names the lost agents that this version would make unknown.
@@ -411,5 +420,5 @@ fn lost_agents(
         plural(lost.len() as u64, "lost agent"),
         crate::survey::short(&example)
     );
-    Some(warning(FindingKind::Overlay, "", message))
+    Some(warn(message))
 }

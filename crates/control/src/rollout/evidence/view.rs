@@ -3,6 +3,7 @@
 use fleet::evidence::{Cost, Example, Mean, Report, Symptom};
 use fleet::reasons::{Cause, Waiting};
 use fleet::rollout::{Check, CheckResult, Verdict};
+use primitives::wording::plural;
 use proto::api;
 use proto::uid::Uid;
 
@@ -87,8 +88,10 @@ pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
 pub(crate) fn stop_waiting(wave: &mut api::WaveEvidence) {
     let checks = [&mut wave.flow, &mut wave.resources, &mut wave.leaks];
     for check in checks.into_iter().flatten() {
-        // Recorded evidence has its reason only as text.
-        if let Some(agents) = check.summary.strip_prefix("Waiting for metrics from ") {
+        let agents = u64::from(check.waiting);
+        // Other reasons to wait have these counts too, and evidence records its reason only as text.
+        if check.summary == (Waiting::Metrics { agents }).to_string() {
+            let agents = plural(agents, "agent");
             check.summary =
                 format!("The rollout ended before enough metrics arrived from {agents}");
         }
@@ -196,6 +199,7 @@ mod tests {
             flow: Some(api::CheckEvidence {
                 outcome: api::Outcome::Inconclusive.into(),
                 summary: summary.to_owned(),
+                waiting: 2,
                 ..Default::default()
             }),
             ..Default::default()

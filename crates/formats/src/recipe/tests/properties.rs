@@ -187,7 +187,7 @@ proptest! {
         match (added_first, edited_first) {
             (Ok(added), Ok(expected)) => prop_assert_eq!(delivery(&family.edited(&added, &after)), delivery(&expected)),
             // With two OTLP exporters and no pipeline for metrics, the user has to choose.
-            (Err(why), _) | (_, Err(why)) => prop_assert!(why.contains("sends no metrics yet"), "{}", why),
+            (Err(why), _) | (_, Err(why)) => prop_assert!(why.to_string().contains("sends no metrics yet"), "{}", why),
         }
     }
 
