@@ -181,7 +181,7 @@ impl Api {
         let mut observed = figures.counted[&stored.id].observed.clone();
         observed.findings = self.node.check_runner.shown_findings(stored, domain);
         observed.churn = self.node.waiting.churn(&stored.id);
-        let mut measured = self.node.evidence.shown(stored);
+        let mut measured = control::rollout::evidence::shown(&self.node, stored);
         logged::add(&self.node, stored, measured.values_mut());
         evidence::add_findings(&measured, &mut observed.findings);
         let total = observed.total();

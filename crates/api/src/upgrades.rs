@@ -1,7 +1,7 @@
 //! Handlers for the checks before a collector upgrade. Neither stores anything.
 
 use control::documents::refusals::NotFound;
-use control::survey::upgrades::Inventory;
+use control::survey::upgrades::UpgradeInventory;
 use fleet::governance::actor::Act;
 use node::otelcol::{Binary, Versions};
 use primitives::selector::Version;
@@ -66,9 +66,9 @@ impl Api {
         &self,
         agents: &str,
         families: &[String],
-    ) -> Result<(Inventory, Vec<api::UnreadablePartition>), Status> {
+    ) -> Result<(UpgradeInventory, Vec<api::UnreadablePartition>), Status> {
         let agents = selector(agents)?;
-        let read = || Inventory::of(&self.node, agents, families);
+        let read = || UpgradeInventory::of(&self.node, agents, families);
         let (inventory, unreadable) = heavy::scan(|| self.node.partial(read)).await;
         let known = &inventory.documents().families;
         match families.iter().find(|name| !known.contains_key(*name)) {
@@ -79,7 +79,7 @@ impl Api {
 
     async fn try_configs(
         &self,
-        inventory: &Inventory,
+        inventory: &UpgradeInventory,
         binary: &Binary,
         report: &mut api::UpgradeReadiness,
     ) -> Result<(), Status> {
@@ -131,7 +131,7 @@ fn choose<'v>(
 }
 
 fn page(
-    inventory: &Inventory,
+    inventory: &UpgradeInventory,
     after: Option<&str>,
     cursor: &Cursor,
 ) -> api::ListStableConfigsResponse {

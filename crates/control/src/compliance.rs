@@ -88,6 +88,7 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
         checks.retain(|check| check.rule == request.rule);
         rules = vec![request.rule.clone()];
     }
+
     let scope = Scope::new(&documents, checks);
     let query = ComplianceQuery { scope, request };
     let mut report = Report {
@@ -110,12 +111,10 @@ pub fn compliance(cx: &Context, request: Request) -> Result<Report, UnknownRule>
             report.listed.pop_last();
         }
     }
-    for check in query
-        .scope
-        .checks
-        .chunk_by(|a, b| a.rule == b.rule)
-        .map(|it| &it[0])
-    {
+
+    // The checks of one rule have the same exceptions.
+    let by_rule = query.scope.checks.chunk_by(|a, b| a.rule == b.rule);
+    for check in by_rule.map(|it| &it[0]) {
         for (at, exception) in check.exceptions.iter().enumerate() {
             let covered = report.covered.remove(&(check.rule.clone(), at));
             let shown = accepted(&check.rule, exception, covered.unwrap_or_default());
@@ -139,11 +138,14 @@ pub(crate) fn gaps_in(
         exceptions: vec![],
         ..Check::of_overlay(documents, &version.family, &[version.number])
     };
-    let (scope, request) = (Scope::new(documents, vec![check]), Request::default());
+    let scope = Scope::new(documents, vec![check]);
+
+    let request = Request::default();
     let mut groups = Groups::default();
     for part in cx.gather(&ComplianceQuery { scope, request }) {
         groups.merge(part.groups);
     }
+
     let mut gaps = groups.into_api();
     gaps.retain(|gap| families.iter().any(|it| it.family == gap.family));
     gaps
@@ -172,8 +174,10 @@ fn checks(documents: &Documents) -> Vec<Check> {
             &accepted_versions(documents, &rule),
         ));
     }
+
     for policy in documents.fleet_policies() {
-        let (rule, exceptions) = (policy.rule(), exception::live(&policy.exceptions, now_ms()));
+        let rule = policy.rule();
+        let exceptions = exception::live(&policy.exceptions, now_ms());
         let destinations = Some(policy.destinations).filter(|globs| !globs.is_empty());
         let demands = policy.rules.into_iter().map(Demand::Rule);
         let demands = demands.chain(destinations.map(Demand::Destinations));
@@ -195,8 +199,13 @@ struct ComplianceQuery {
 
 partition::client::register!(ComplianceQuery, "compliance");
 
-/// The index of a check, with the cause and the detail of an agent's gap.
-type Gap = (usize, Cause, String);
+/// How an agent fails one check.
+struct AgentGap {
+    /// An index into the scope's checks.
+    check: usize,
+    cause: Cause,
+    detail: String,
+}
 
 impl Query for ComplianceQuery {
     type Reply = Report;
@@ -207,6 +216,7 @@ impl Query for ComplianceQuery {
         let counts = |row: &Row| {
             !row.alias && !runs_no_collector(row) && selector.is_none_or(|it| it.matches(row))
         };
+
         let is_judged = |row: &Row| row.link == Link::Connected && counts(row);
         let masks = |counter| {
             self.scope
@@ -215,12 +225,14 @@ impl Query for ComplianceQuery {
                 .flat_map(masking)
                 .any(|it| it.counter == counter)
         };
+
         let matches =
             leaks::Matches::since(partition, now_ms().saturating_sub(KEPT_MS) / 1000, masks);
         self.scope
             .judge()
             .scan(partition, is_judged, |columns, verdicts| {
-                let (mut report, usages) = (Report::default(), partition.usages());
+                let mut report = Report::default();
+                let usages = partition.usages();
                 let mut judged = vec![];
                 for row in columns.rows.values().filter(|row| counts(row)) {
                     if row.link != Link::Connected {
@@ -229,13 +241,10 @@ impl Query for ComplianceQuery {
                     }
                     let agent = self.scope.agent(row, &snapshot);
                     judged.clear();
-                    judged.extend(
-                        verdicts
-                            .of(row)
-                            .iter()
-                            .enumerate()
-                            .map(|(at, it)| agent.judge(at, it)),
-                    );
+                    for (at, verdict) in verdicts.of(row).iter().enumerate() {
+                        judged.push(agent.judge(at, verdict));
+                    }
+
                     // An agent that the requested rule does not cover must not count as following it.
                     let mut covering = judged.iter().filter(|it| **it != Compliance::NotSelected);
                     let is_covered = covering.clone().next().is_some();
@@ -250,7 +259,8 @@ impl Query for ComplianceQuery {
                         &agent,
                         &judged,
                         row,
-                        (usages.series(row.uid), matches.of(row.uid)),
+                        usages.series(row.uid),
+                        matches.of(row.uid),
                     );
                     self.add(&mut report, row, &agent, gaps);
                 }
@@ -260,34 +270,42 @@ impl Query for ComplianceQuery {
 }
 
 impl ComplianceQuery {
-    fn add(&self, report: &mut Report, row: &Row, agent: &Agent<'_>, mut gaps: Vec<Gap>) {
-        let has_gaps = !gaps.is_empty();
-        gaps.retain(|(at, ..)| {
-            let Some(exception) = agent.exception(*at) else {
+    fn add(&self, report: &mut Report, row: &Row, agent: &Agent<'_>, mut gaps: Vec<AgentGap>) {
+        if gaps.is_empty() {
+            report.compliant += 1;
+            return;
+        }
+
+        gaps.retain(|gap| {
+            let Some(exception) = agent.exception(gap.check) else {
                 return true;
             };
-            let key = (self.scope.checks[*at].rule.clone(), exception);
+            let key = (self.rule(gap).to_owned(), exception);
             report.covered.entry(key).or_default().add(row, "");
             false
         });
-        *match gaps
-            .iter()
-            .all(|(_, cause, _)| *cause == Cause::UnknownConfig)
-        {
-            _ if !has_gaps => &mut report.compliant,
-            _ if gaps.is_empty() => &mut report.excepted,
-            true => &mut report.unknown,
-            false => &mut report.violating,
-        } += 1;
-        for (at, cause, detail) in &gaps {
-            let rule = &self.scope.checks[*at].rule;
+
+        if gaps.is_empty() {
+            report.excepted += 1;
+        } else if gaps.iter().all(|it| it.cause == Cause::UnknownConfig) {
+            report.unknown += 1;
+        } else {
+            report.violating += 1;
+        }
+
+        for gap in &gaps {
+            let family = &agent.owner.family;
             report
                 .groups
-                .add(rule, *cause, &agent.owner.family, row, detail);
+                .add(self.rule(gap), gap.cause, family, row, &gap.detail);
         }
         if !gaps.is_empty() {
             self.list(&mut report.listed, row, agent, gaps);
         }
+    }
+
+    fn rule(&self, gap: &AgentGap) -> &str {
+        &self.scope.checks[gap.check].rule
     }
 
     /// At most one for each rule. A certain gap replaces an unknown one.
@@ -296,9 +314,10 @@ impl ComplianceQuery {
         agent: &Agent<'_>,
         judged: &[Compliance],
         row: &Row,
-        (series, spans): (Option<&Series>, &[MatchSpan]),
-    ) -> Vec<Gap> {
-        let mut gaps: Vec<Gap> = Vec::new();
+        series: Option<&Series>,
+        spans: &[MatchSpan],
+    ) -> Vec<AgentGap> {
+        let mut gaps: Vec<AgentGap> = Vec::new();
 
         for (at, check) in self.scope.checks.iter().enumerate() {
             let standing = &judged[at];
@@ -306,7 +325,11 @@ impl ComplianceQuery {
             if !matches!(standing, Compliance::Lacks(..))
                 && let Some(detail) = leak(check, row, series, spans)
             {
-                gaps.push((at, Cause::Leaking, detail));
+                gaps.push(AgentGap {
+                    check: at,
+                    cause: Cause::Leaking,
+                    detail,
+                });
                 continue;
             }
             let Some((cause, detail)) = standing.gap() else {
@@ -315,16 +338,19 @@ impl ComplianceQuery {
             if self.request.skip_pending && agent.awaits_fix(at, cause) {
                 continue;
             }
-            let gap = match agent.key_remedy(cause) {
-                Some(remedy) => (at, cause, short(&format!("{remedy} ({detail})")).to_owned()),
-                None => (at, cause, short(detail).to_owned()),
+
+            let detail = match agent.key_remedy(cause) {
+                Some(remedy) => short(&format!("{remedy} ({detail})")).to_owned(),
+                None => short(detail).to_owned(),
             };
-            match gaps
-                .last_mut()
-                .filter(|(at, ..)| self.scope.checks[*at].rule == check.rule)
-            {
+            let gap = AgentGap {
+                check: at,
+                cause,
+                detail,
+            };
+            match gaps.last_mut().filter(|it| self.rule(it) == check.rule) {
                 None => gaps.push(gap),
-                Some(last) if last.1 == Cause::UnknownConfig => *last = gap,
+                Some(last) if last.cause == Cause::UnknownConfig => *last = gap,
                 Some(_) => {}
             }
         }
@@ -337,7 +363,7 @@ impl ComplianceQuery {
         listed: &mut BTreeMap<(String, Uid), Violator>,
         row: &Row,
         agent: &Agent<'_>,
-        gaps: Vec<Gap>,
+        gaps: Vec<AgentGap>,
     ) {
         let Request { limit, after, .. } = &self.request;
         let name = row.name_text();
@@ -347,14 +373,16 @@ impl ComplianceQuery {
         if is_beyond || !after.as_ref().is_none_or(follows) {
             return;
         }
+
         let gaps = gaps.into_iter().take(LISTED_RULES_MAX);
         let violator = Violator {
             family: agent.owner.family.to_string(),
             role: agent.owner.role.to_string(),
             gaps: gaps
-                .map(|(at, cause, detail)| (self.scope.checks[at].rule.clone(), cause, detail))
+                .map(|gap| (self.rule(&gap).to_owned(), gap.cause, gap.detail))
                 .collect(),
         };
+
         listed.insert((key.0.to_owned(), key.1), violator);
         if listed.len() > *limit {
             listed.pop_last();
@@ -375,6 +403,7 @@ fn leak(check: &Check, row: &Row, series: Option<&Series>, spans: &[MatchSpan]) 
             span.examined.max(steps.map(Step::examined).sum()),
             "examined record",
         );
+
         let step = state::leaks::matches::to_step(span);
         let kinds = leaks::describe(leaks::kinds(&step, counter).into_iter().collect());
         Some(

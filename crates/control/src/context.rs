@@ -1,5 +1,6 @@
 //! What one node's controller and operator API share: handles to the cluster, and what the leader keeps in memory.
 
+pub mod evidence;
 pub mod status;
 pub mod tally;
 pub mod tester;
@@ -10,11 +11,11 @@ use std::sync::Arc;
 use partition::client::Partitions;
 use partition::ledger::Log;
 
+use self::evidence::EvidenceCache;
 use self::status::StatusCache;
-use self::tally::Tally;
+use self::tally::ControllerMetrics;
 use self::tester::LeakTester;
 use crate::external_checks;
-use crate::rollout::evidence::Evidence;
 
 /// What the controller and the operator API share on one node. Cheap to clone; it dereferences to [`Partitions`].
 #[derive(Clone)]
@@ -25,12 +26,12 @@ pub struct Context {
     /// What each open rollout waits for, as the controller saw it last.
     pub waiting: StatusCache,
     /// The controller's counters.
-    pub tally: Arc<Tally>,
+    pub tally: Arc<ControllerMetrics>,
     /// Runs the external checks of gates.
     pub check_runner: external_checks::CheckRunner,
     /// What the collectors' own metrics show about open waves.
-    pub evidence: Evidence,
-    pub(crate) turns: Arc<turns::Turns>,
+    pub evidence: EvidenceCache,
+    pub(crate) turns: Arc<turns::JobTurns>,
     /// `None` if the server has no collector binary.
     pub(crate) tester: Option<Arc<dyn LeakTester>>,
     pub(crate) package_hosts: Arc<[external_checks::Host]>,
@@ -51,7 +52,7 @@ impl Context {
             waiting: StatusCache::default(),
             tally: Arc::default(),
             check_runner: external_checks::CheckRunner::new(external_checks),
-            evidence: Evidence::default(),
+            evidence: EvidenceCache::default(),
             tester: None,
             package_hosts: Arc::default(),
             installation: Arc::default(),

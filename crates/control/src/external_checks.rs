@@ -59,21 +59,21 @@ pub struct Config {
 
 /// Runs external checks and keeps their latest results.
 #[derive(Clone)]
-pub struct CheckRunner(Arc<Inner>);
+pub struct CheckRunner(Arc<RunnerState>);
 
-struct Inner {
+struct RunnerState {
     config: Config,
     prometheus: Arc<http::Http>,
     webhooks: Arc<http::Http>,
     permits: Semaphore,
-    checks: Mutex<BTreeMap<Key, CheckState>>,
+    checks: Mutex<BTreeMap<CheckKey, CheckState>>,
     /// The last answer of each check of an open rollout. Only for display.
-    last: Mutex<BTreeMap<Key, CheckResult>>,
+    last: Mutex<BTreeMap<CheckKey, CheckResult>>,
 }
 
 /// One check of one wave.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
+struct CheckKey {
     rollout: String,
     role: String,
     wave: u32,
@@ -111,7 +111,7 @@ enum CheckRequest {
 impl CheckRunner {
     /// Sends nothing until [`CheckRunner::start_due`] is called.
     pub fn new(config: Config) -> Self {
-        CheckRunner(Arc::new(Inner {
+        CheckRunner(Arc::new(RunnerState {
             prometheus: http::Http::new(config.prometheus_credentials.clone()),
             webhooks: http::Http::new(config.webhook_credentials.clone()),
             config,
@@ -127,6 +127,7 @@ impl CheckRunner {
         let now = Instant::now();
         let mut checks = self.checks();
         checks.retain(|key, _| key.rollout != stored.id || active.contains(key));
+
         for key in active {
             let state = checks.entry(key.clone()).or_default();
             let converged = has_converged(&key, rollout, observed);
@@ -177,6 +178,7 @@ impl CheckRunner {
             let age_ms = millis(started.elapsed());
             of_wave.push(Finding::new(key.check.clone(), answer.clone(), age_ms));
         }
+
         for approval in &stored.answers {
             let wave = (approval.role.clone(), approval.wave);
             let of_wave = findings.entry(wave).or_default();
@@ -195,6 +197,7 @@ impl CheckRunner {
         if rollout.state == State::Running {
             return findings;
         }
+
         for key in judged_checks(&stored.id, rollout) {
             let last = self.last().get(&key).cloned();
             if let Some(answer) = last.or_else(|| recorded_failure(stored, &key)) {
@@ -236,7 +239,7 @@ impl CheckRunner {
             .retain(|key, _| open.binary_search(&key.rollout).is_ok());
     }
 
-    async fn run(self, key: Key, request: CheckRequest, started: Instant) {
+    async fn run(self, key: CheckKey, request: CheckRequest, started: Instant) {
         let answer = self.0.send_with_timeout(&request, &self.0.permits).await;
         // Discard the result if the check was dropped or started again meanwhile.
         if let Some(state) = self.checks().get_mut(&key)
@@ -247,16 +250,16 @@ impl CheckRunner {
         }
     }
 
-    fn last(&self) -> MutexGuard<'_, BTreeMap<Key, CheckResult>> {
+    fn last(&self) -> MutexGuard<'_, BTreeMap<CheckKey, CheckResult>> {
         self.0.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn checks(&self) -> MutexGuard<'_, BTreeMap<Key, CheckState>> {
+    fn checks(&self) -> MutexGuard<'_, BTreeMap<CheckKey, CheckState>> {
         self.0.checks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Inner {
+impl RunnerState {
     async fn send_with_timeout(&self, request: &CheckRequest, permits: &Semaphore) -> CheckResult {
         let answer = tokio::time::timeout(TIMEOUT, async {
             let _permit = permits.acquire().await;
@@ -284,7 +287,7 @@ impl Inner {
 impl CheckRequest {
     /// `None` for a check that needs no network request.
     fn new(
-        key: &Key,
+        key: &CheckKey,
         stored: &store::Rollout,
         rollout: &Rollout,
         observed: &Observed,
@@ -296,6 +299,7 @@ impl CheckRequest {
             role: &key.role,
             number: key.wave + 1,
         };
+
         match &key.check {
             Check::PromQl(text) => Some(CheckRequest::Expression(prometheus::expand(text, &wave))),
             Check::Webhook(url) => {
@@ -312,7 +316,7 @@ impl CheckRequest {
 }
 
 /// The checks to run: those of the waves whose gates are being evaluated, if the rollout is running.
-fn active_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
+fn active_checks(id: &str, rollout: &Rollout) -> Vec<CheckKey> {
     if rollout.state != State::Running {
         return vec![];
     }
@@ -320,8 +324,9 @@ fn active_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
 }
 
 /// The answer that stopped a rollout. After a restart or failover only the stored cause has it.
-fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<CheckResult> {
-    let (name, wave) = (key.check.to_string(), u64::from(key.wave) + 1);
+fn recorded_failure(stored: &store::Rollout, key: &CheckKey) -> Option<CheckResult> {
+    let name = key.check.to_string();
+    let wave = u64::from(key.wave) + 1;
     let cause = stored.reasons().into_iter().next()?;
     let is_this_check = (&cause.role, cause.wave, &cause.name) == (&key.role, wave, &name);
     if cause.kind() == ReasonKind::CheckFailed && is_this_check {
@@ -334,14 +339,14 @@ fn recorded_failure(stored: &store::Rollout, key: &Key) -> Option<CheckResult> {
     ))
 }
 
-fn judged_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
+fn judged_checks(id: &str, rollout: &Rollout) -> Vec<CheckKey> {
     let waves = rollout
         .roles
         .iter()
         .flat_map(|role| role.judged().map(move |wave| (role, wave)));
     let keys = waves.flat_map(|(role, wave)| {
         let checks = rollout.wave(role, wave).gate.checks.into_iter();
-        checks.map(move |spec| Key {
+        checks.map(move |spec| CheckKey {
             rollout: id.to_owned(),
             role: role.name.clone(),
             wave,
@@ -352,7 +357,7 @@ fn judged_checks(id: &str, rollout: &Rollout) -> Vec<Key> {
         .collect()
 }
 
-fn has_converged(key: &Key, rollout: &Rollout, observed: &Observed) -> bool {
+fn has_converged(key: &CheckKey, rollout: &Rollout, observed: &Observed) -> bool {
     let role = rollout.roles.iter().find(|role| role.name == key.role);
     let answers = role.map(|role| rollout.check_verdicts(role, key.wave, observed));
     let mut answers = answers.into_iter().flatten();
@@ -368,6 +373,7 @@ fn approval_finding(approval: &store::PersonAnswer) -> Finding {
             detail: approval.reason.clone(),
         }),
     };
+
     Finding {
         check: match approval.who.as_str() {
             "" => Check::Promote,

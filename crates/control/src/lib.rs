@@ -3,23 +3,29 @@
 //! It reaches the control group through [`Log`] and the agents through [`Partitions`], so it needs no storage or peers of
 //! its own, and runs in the simulator unchanged.
 //!
-//! | Module | Responsibility |
-//! |---|---|
-//! | `ops` | Operator actions: apply, start, approve, delete, pins, freezes, manual checks and ownership. Each stages writes and audit events on one snapshot and commits them as one entry. `ops::agents` changes agents' records, one entry for each |
-//! | `authority`, `failures`, `remaining` | Rules 3, 2 and 4 of "Evidence and authority" in ARCHITECTURE.md |
-//! | `controller` | Member lists, reconciliation, quotas and operator verbs |
-//! | `controller::external_checks` | Prometheus and webhook checks; the only sockets in this crate, and not simulated |
-//! | `preview`, `checks`, `approvals`, `drift` | Previews and validation |
-//! | `overlays` | Composition into revisions; an overlay's preview, and the rollout that starts one rollout per family |
-//! | `survey`, `leak_tests` | One pass over effective configs, for compliance, previews and certificates; the choice of a revision's leak tests |
-//! | `leaks` | Records the collectors' counts of sensitive data on each partition's leader, and reads them for reports, the gate, compliance, certificates and notifications |
-//! | `packages`, `upgrades` | The allowlist and progress of collector packages; the stable configs for an upgrade check |
-//! | `certificate` | Signed proof of convergence, published by the entry that completes its rollout; the statement about a period |
-//! | `withheld` | The agents that a family's variables keep out of its rollouts |
-//! | `typed` | Domain values as the API's enums and messages |
+//! # Floors
 //!
-//! Functions take a `Context`: the control group's log, the partitions and the controller's shared state. `Node`
-//! dereferences to it.
+//! A module uses only those that come after it in this table. `scripts/check` enforces that.
+//!
+//! | Floor | Module | Responsibility |
+//! |---|---|---|
+//! | Operations | [`ops`] | One file for each operator action. It stages writes and audit events on one snapshot, and commits them as one entry |
+//! | Controller | [`controller`] | Steps the rollouts of families and overlays: member lists, waves, quotas and operators' verbs |
+//! | Certificates | [`certificate`] | What a change did: signed proof of convergence, and the statement about a period. It does not use `preview` |
+//! | Previews | [`preview`] | What a change would do, for a family or an overlay |
+//! | Observing | [`rollout`] | One rollout's members, gate evidence, losses and failures |
+//! | | [`compliance`] | The agents that violate a policy or lack an overlay |
+//! | | [`leaks`] | Records the collectors' counts of sensitive data on each partition's leader, and reads them |
+//! | | [`survey`] | What the fleet runs: effective configs, drift, versions and restart risks |
+//! | | [`regions`] | The regions that a rollout needs |
+//! | Revisions | [`revisions`] | Composing, baselines, validation, leak tests, approvals and authority |
+//! | Documents | [`documents`] | Lookups and refusals |
+//! | Context | [`context`] | Handles to the cluster, and what the leader keeps in memory |
+//! | | [`external_checks`] | Prometheus and webhook checks; the only sockets in this crate, and not simulated |
+//! | | [`typed`] | Domain values as the API's enums and messages |
+//! | | `time` | Times as reports write them |
+//!
+//! Functions take a [`Context`]. `Node` dereferences to it.
 //!
 //! # Invariants
 //!

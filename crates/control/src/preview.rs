@@ -104,7 +104,7 @@ pub struct Preview {
     /// What would be delivered: the requested revision, with the overlays that its family has now.
     pub revision: Arc<store::Revision>,
     /// Set in the preview of an overlay.
-    pub overlay: Option<overlay::Planned>,
+    pub overlay: Option<overlay::OverlayStart>,
 }
 
 /// The revision to preview and the agents that it affects.

@@ -1,6 +1,6 @@
 //! The families of an overlay's rollout as the API shows them.
 
-use control::revisions::overlay_progress::{Progress, is_urgent, listed, results};
+use control::revisions::overlay_progress::{ParentProgress, is_urgent, listed, results};
 use fleet::bucket::{Bucket, Counts};
 use fleet::reasons::{Located, Waiting};
 use fleet::rollout::State;
@@ -48,7 +48,7 @@ impl Api {
         figures: &super::Figures,
     ) -> api::Rollout {
         let documents = &self.node.control.read().clone();
-        let progress = Progress::new(documents, parent);
+        let progress = ParentProgress::new(documents, parent);
         let families = progress.families_with_new_children();
         let mut statuses = progress.for_stages(&families);
         let has_ended = rollout_state(parent.state()).is_final();
@@ -150,7 +150,7 @@ fn final_status(
 
 fn family_view(
     documents: &Documents,
-    progress: &Progress<'_>,
+    progress: &ParentProgress<'_>,
     parent: &store::Rollout,
     family: &OverlayFamily,
     status: Status,

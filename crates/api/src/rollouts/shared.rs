@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use control::context::status::RolloutCounts;
 use control::documents::lookup;
-use control::rollout::counts::Counted;
-use control::rollout::window;
+use control::rollout::{counts, window};
 use partition::client::Batch;
 use partition::client::rollouts::CountLate;
 use partition::control::Documents;
@@ -24,7 +24,7 @@ const AGE_STEP_MS: u64 = 5_000;
 /// What a view needs from the partitions.
 pub(super) struct Figures {
     /// By ID: of the rollout itself, or of the children of an overlay's.
-    pub counted: BTreeMap<String, Arc<Counted>>,
+    pub counted: BTreeMap<String, Arc<RolloutCounts>>,
     pub window: Option<store::Window>,
     pub late: u64,
 }
@@ -51,7 +51,7 @@ impl Api {
         is_live: bool,
     ) -> impl FnOnce() -> Figures {
         let (cx, is_family) = (&self.node, stored.overlay.is_none());
-        let own = is_family.then(|| Counted::ask(cx, batch, stored, is_live));
+        let own = is_family.then(|| counts::ask(cx, batch, stored, is_live));
         let window = (is_family && stored.prepared && stored.window.is_none())
             .then(|| window::ask(cx, batch, stored));
         let late = lookup::is_open(stored).then(|| batch.gather(cx, CountLate(stored.id.clone())));
@@ -74,7 +74,7 @@ impl Api {
         &self,
         batch: &Batch,
         parent: &store::Rollout,
-    ) -> BTreeMap<String, Arc<Counted>> {
+    ) -> BTreeMap<String, Arc<RolloutCounts>> {
         let children = Vec::from_iter(
             self.node
                 .control
@@ -86,7 +86,7 @@ impl Api {
         let asked = Vec::from_iter(
             children
                 .iter()
-                .map(|it| (it.id.clone(), Counted::ask(&self.node, batch, it, false))),
+                .map(|it| (it.id.clone(), counts::ask(&self.node, batch, it, false))),
         );
         asked
             .into_iter()

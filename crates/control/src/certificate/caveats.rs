@@ -8,7 +8,7 @@ use proto::store;
 
 use crate::context::Context;
 use crate::regions;
-use crate::rollout::evidence::stop_waiting;
+use crate::rollout::evidence::{self, stop_waiting};
 use crate::rollout::members::observe;
 use crate::rollout::{account, failures};
 
@@ -149,7 +149,7 @@ fn missing_regions(cx: &Context, rollout: &store::Rollout) -> Vec<Caveat> {
 /// The checks that did not pass on evidence.
 fn checks(cx: &Context, stored: &store::Rollout) -> Vec<Caveat> {
     let rollout = cx.control.read().domain(stored);
-    let mut evidence = cx.evidence.shown(stored);
+    let mut evidence = evidence::shown(cx, stored);
     // A certificate is made just before the entry that ends its rollout.
     evidence.values_mut().for_each(stop_waiting);
     let mut caveats = Vec::new();

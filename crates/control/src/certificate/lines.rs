@@ -16,7 +16,7 @@ pub(super) const NOT_APPLIED: &str = "not applied";
 pub(super) const ACCEPTED: &str = "accepted exception";
 
 #[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct Observed {
+pub(super) struct PartitionLines {
     pub lines: Vec<Line>,
     pub group: Group,
     pub roles: Vec<Role>,
@@ -49,12 +49,14 @@ pub(super) fn line(
         uid: uid.to_string(),
         ..Line::default()
     };
+
     let Some(row) = row else {
         return listed;
     };
     let delivery = row.delivery.as_deref();
     let delivery =
         delivery.filter(|delivery| role.is_some_and(|role| role.delivers(delivery.hash)));
+
     let mut name = row.name();
     name.truncate(name.floor_char_boundary(NAME_BYTES_MAX));
     let connection = match row.link {
@@ -63,6 +65,7 @@ pub(super) fn line(
         Link::Left => "left",
         Link::Unspecified => "",
     };
+
     Line {
         connection: connection.to_owned(),
         converged_at: timestamp(delivery.map_or(0, |delivery| delivery.converged_ms)),

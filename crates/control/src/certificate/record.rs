@@ -18,7 +18,7 @@ use state::control::overlays::uses;
 use state::inventory::{List, Row};
 use state::ledger::unchanged;
 
-use super::lines::{NOT_APPLIED, Observed, line, position};
+use super::lines::{NOT_APPLIED, PartitionLines, line, position};
 use super::retention::{of_stable, removals};
 use super::survey::Survey;
 use super::{counts, lines_key, timestamp};
@@ -244,7 +244,7 @@ struct Evidence {
 partition::client::register!(Evidence, "certificate_lines");
 
 impl Query for Evidence {
-    type Reply = Result<Observed, StoreError>;
+    type Reply = Result<PartitionLines, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let id = &self.rollout.id;
@@ -291,7 +291,7 @@ impl Query for Evidence {
             lines.extend(self.non_member_line(row, roles, absent, &snapshot));
         }
         drop(columns);
-        Ok(Observed {
+        Ok(PartitionLines {
             lines,
             // After the rows, so that the position covers everything that the lines say.
             group: position(&*partition.ledger)?,

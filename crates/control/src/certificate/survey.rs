@@ -12,7 +12,7 @@ use partition::control::Documents;
 use proto::store::{self, Link};
 use state::inventory::Row;
 
-use super::lines::{ACCEPTED, NOT_APPLIED, Observed, line, position};
+use super::lines::{ACCEPTED, NOT_APPLIED, PartitionLines, line, position};
 use super::{elsewhere, timestamp};
 use crate::survey::scope::{Agent, Check, Scope, Stage, runs_no_collector};
 use crate::survey::short;
@@ -31,7 +31,7 @@ pub(super) struct Survey {
 partition::client::register!(Survey, "overlay_certificate_lines");
 
 impl Query for Survey {
-    type Reply = Result<Observed, StoreError>;
+    type Reply = Result<PartitionLines, StoreError>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
@@ -46,7 +46,7 @@ impl Query for Survey {
                 })
                 .collect()
             });
-        Ok(Observed {
+        Ok(PartitionLines {
             lines,
             // After the rows, so that the position covers everything that the lines say.
             group: position(&*partition.ledger)?,

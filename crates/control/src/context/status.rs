@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use fleet::account::Lost;
 use fleet::reasons::{Located, Waiting};
+use fleet::rollout::Observed;
+use proto::store;
 use state::partition::allocation::Load;
 
 use super::tally;
-use crate::rollout::counts::Counted;
 
 /// What each open rollout waits for, and how much of each budget is in use.
 #[derive(Clone, Default)]
@@ -15,7 +17,7 @@ pub struct StatusCache {
     waiting: Arc<Mutex<HashMap<String, Vec<Located<Waiting>>>>>,
     quotas: Arc<Mutex<QuotaStatus>>,
     churn: Arc<Mutex<HashMap<String, ChurnFindings>>>,
-    last_pass: Arc<Mutex<HashMap<String, Arc<Counted>>>>,
+    last_pass: Arc<Mutex<HashMap<String, Arc<RolloutCounts>>>>,
 }
 
 /// By role and wave.
@@ -30,7 +32,43 @@ pub struct QuotaStatus {
     pub loads: Option<BTreeMap<String, Load>>,
 }
 
-// === impl StatusCache ===
+/// A rollout's members and losses at one time.
+pub struct RolloutCounts {
+    pub observed: Observed,
+    /// `None` until the rollout has started.
+    pub losses: Option<LossTotals>,
+    pub at_ms: u64,
+    /// The counts are out of date once the rollout is in another.
+    pub(crate) phase: RolloutPhase,
+}
+
+/// Of a family's rollout.
+#[derive(Clone, Copy)]
+pub struct LossTotals {
+    pub lost: Lost,
+    /// The records that its members have sent. 0 until it has ended.
+    pub sent: u64,
+    /// Those whose offers wait for a backlog.
+    pub waiting_agents: u64,
+}
+
+#[derive(PartialEq)]
+pub(crate) struct RolloutPhase {
+    state: i32,
+    /// Changes with each resume.
+    failures_since: u64,
+    open_waves: u32,
+}
+
+impl RolloutPhase {
+    pub(crate) fn of(stored: &store::Rollout) -> Self {
+        RolloutPhase {
+            state: stored.state,
+            failures_since: stored.failures_since,
+            open_waves: stored.roles.iter().map(|it| it.open_waves).sum(),
+        }
+    }
+}
 
 impl StatusCache {
     /// Empty if the rollout is not open, or has just taken a step.
@@ -93,7 +131,7 @@ impl StatusCache {
         self.churn.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn last_pass(&self) -> MutexGuard<'_, HashMap<String, Arc<Counted>>> {
+    pub(crate) fn last_pass(&self) -> MutexGuard<'_, HashMap<String, Arc<RolloutCounts>>> {
         self.last_pass
             .lock()
             .unwrap_or_else(PoisonError::into_inner)

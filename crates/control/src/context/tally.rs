@@ -10,7 +10,7 @@ use proto::api::WaitingKind;
 
 /// Written by the controller after each pass, and read when metrics are collected.
 #[derive(Default)]
-pub struct Tally {
+pub struct ControllerMetrics {
     counts: Mutex<Counts>,
     observer: OnceLock<Box<dyn Fn(Duration) + Send + Sync>>,
 }
@@ -40,9 +40,9 @@ pub struct Gates {
     pub inconclusive: u64,
 }
 
-// === impl Tally ===
+// === impl ControllerMetrics ===
 
-impl Tally {
+impl ControllerMetrics {
     pub fn counts(&self) -> Counts {
         self.state().clone()
     }
@@ -144,7 +144,7 @@ mod tests {
 
     #[test]
     fn passes_accumulate_and_gates_are_those_of_the_last_pass() {
-        let tally = Tally::default();
+        let tally = ControllerMetrics::default();
         let gates = Gates {
             pass: 1,
             ..Gates::default()
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_node_that_does_not_lead_reports_no_gates() {
-        let tally = Tally::default();
+        let tally = ControllerMetrics::default();
         let gates = Gates {
             inconclusive: 2,
             ..Gates::default()

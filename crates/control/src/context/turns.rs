@@ -19,7 +19,7 @@ const ENTRY_BYTES: usize = 2 << 20;
 /// Longer than building any member list takes.
 const CLAIMS_KEPT: Duration = Duration::from_secs(600);
 
-pub(crate) struct Turns {
+pub(crate) struct JobTurns {
     /// For jobs that open a rollout, take a step, or only follow churn. One that gets none tries again in the next pass.
     pub openings: Semaphore,
     pub steps: Semaphore,
@@ -35,18 +35,18 @@ pub(crate) struct Turns {
 type Released = Arc<OnceLock<Instant>>;
 
 /// Held until a rollout has opened, or has failed to.
-pub(crate) struct Claim(Released);
+pub(crate) struct AgentClaim(Released);
 
-impl Drop for Claim {
+impl Drop for AgentClaim {
     fn drop(&mut self) {
         self.0.get_or_init(Instant::now);
     }
 }
 
-impl Default for Turns {
+impl Default for JobTurns {
     fn default() -> Self {
         let [openings, steps, stops] = [JOBS_MAX; 3].map(Semaphore::new);
-        Turns {
+        JobTurns {
             openings,
             steps,
             stops,
@@ -57,10 +57,10 @@ impl Default for Turns {
     }
 }
 
-impl Turns {
+impl JobTurns {
     /// Claims the listed agents that a rollout's family does not own. `None` if another rollout has held one of them since the
     /// listing `began`, so that the list may not have seen that rollout.
-    pub(crate) fn claim(&self, agents: BTreeSet<Uid>, began: Instant) -> Option<Claim> {
+    pub(crate) fn claim(&self, agents: BTreeSet<Uid>, began: Instant) -> Option<AgentClaim> {
         let mut claims = self.claims.lock().unwrap_or_else(PoisonError::into_inner);
         claims.retain(|(held, released)| {
             !held.is_empty() && released.get().is_none_or(|at| at.elapsed() < CLAIMS_KEPT)
@@ -72,12 +72,12 @@ impl Turns {
         }
         let released = Released::default();
         claims.push((agents, released.clone()));
-        Some(Claim(released))
+        Some(AgentClaim(released))
     }
 }
 
 impl super::Context {
-    /// Proposes an entry that writes one family's rollout: see [`Turns::writes`].
+    /// Proposes an entry that writes one family's rollout: see [`JobTurns::writes`].
     pub(crate) async fn propose_in_turn(&self, entry: Entry) -> Result<u64, ProposeError> {
         let _shared = self.turns.writes.read().await;
         self.control_ledger.propose(entry).await
@@ -109,7 +109,9 @@ impl super::Context {
 
 /// `change` is in the last entry, so that an interrupted order is not done, and a retry completes it.
 fn pack(change: Entry, children: Vec<Entry>) -> Vec<Entry> {
-    let (mut bytes, mut last, mut entries) = (change.encoded_len(), change, vec![]);
+    let mut bytes = change.encoded_len();
+    let mut last = change;
+    let mut entries = vec![];
     for mut child in children {
         bytes += child.encoded_len();
         if bytes > ENTRY_BYTES {
@@ -156,7 +158,8 @@ mod tests {
 
     #[test]
     fn only_lists_that_overlap_in_agents_and_in_time_conflict() {
-        let (turns, began) = (Turns::default(), Instant::now());
+        let turns = JobTurns::default();
+        let began = Instant::now();
         let agent = |id| BTreeSet::from([Uid::from_wire(&[id; 16]).unwrap()]);
         let first = turns.claim(agent(1), began).unwrap();
         assert!(turns.claim(agent(2), began).is_some() && turns.claim(agent(1), began).is_none());

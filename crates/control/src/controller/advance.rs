@@ -15,6 +15,7 @@ use super::{missed, overlay, run_blocking};
 use crate::context::{Context, tally};
 use crate::regions;
 use crate::revisions::authority;
+use crate::rollout::evidence;
 
 pub(super) async fn advance(
     open: &mut Open,
@@ -128,7 +129,11 @@ async fn commit(
     }
     // One halt and one fence stop every family of an overlay.
     if let Some(cause) = stop.filter(|_| !stored.parent.is_empty()) {
-        if !overlay::halt(cx, change, (&stored, version), (&stored.family, &cause)).await? {
+        let stopped = overlay::StoppedFamily {
+            family: &stored.family,
+            detail: &cause,
+        };
+        if !overlay::halt(cx, change, &stored, version, stopped).await? {
             return Ok(false);
         }
     } else {
@@ -154,7 +159,7 @@ async fn save_progress(
     now: Instant,
 ) -> Result<(), ProposeError> {
     if let Some(mut updated) = memory.checkpoint(stored, now) {
-        cx.evidence.record(&mut updated);
+        evidence::record(cx, &mut updated);
         memory.begin_write(&updated, now);
         let write = put(table::ROLLOUT, stored.id.as_str(), version, &updated);
         let change = entry(vec![write], vec![]);

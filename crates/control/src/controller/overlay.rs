@@ -22,7 +22,9 @@ use super::{promote, set_state, verbs};
 use crate::context::Context;
 use crate::preview::short_id;
 use crate::revisions::compose::with_version;
-use crate::revisions::overlay_progress::{Progress, is_urgent, listed, open_children, results};
+use crate::revisions::overlay_progress::{
+    ParentProgress, is_urgent, listed, open_children, results,
+};
 use crate::revisions::pending_approvals::still_missing;
 use crate::rollout::evidence::checks_leaks;
 use crate::survey::withheld::{self, CountWithheld};
@@ -66,22 +68,27 @@ async fn open(
         let why = format!("version {} was rejected {rejected}", parent.to);
         return verbs::abort(cx, version, parent, "controller", &why, "").await;
     }
+
     if let Some(missing) = still_missing(documents, &parent) {
         let waiting = missing.waiting().into_iter().map(Into::into);
         cx.waiting.write(&parent.id, waiting.collect());
         return Ok(());
     }
+
     let replaced = documents.rollouts.get(&parent.supersedes);
     let replaced = replaced.filter(|it| !rollout_state(it.value.state()).is_final());
     if replaced.is_some_and(|it| it.value.state() == RolloutState::RollingBack) {
         return Ok(());
     }
+
     let total = listed(&parent).len() as u64;
-    (parent.prepared, parent.started_ms) = (true, now_ms());
+    parent.prepared = true;
+    parent.started_ms = now_ms();
     parent.from = documents
         .head(&parent.family)
         .map_or(0, |it| it.value.stable);
     set_state(&mut parent, State::Running, Cause::OverlayStarted { total });
+
     let mut change = entry(vec![], vec![]);
     // Its open children are then rolled back, and their families start again with this rollout.
     if let Some(replaced) = replaced {
@@ -89,6 +96,7 @@ async fn open(
         change.writes.push(write);
         change.acts.push(event);
     }
+
     let key = revision_key(&parent.family, parent.to);
     change
         .writes
@@ -103,38 +111,34 @@ async fn advance(
     version: u64,
     parent: &store::Rollout,
 ) -> Result<(), ProposeError> {
-    let progress = Progress::new(documents, parent);
+    let progress = ParentProgress::new(documents, parent);
     let mut families = progress.families();
     let statuses = progress.for_stages(&families);
     if let Some(at) = statuses.iter().position(|it| it.status == Status::Failed) {
         let detail = failure_detail(&progress, &families[at]);
-        halt(
-            cx,
-            entry(vec![], vec![]),
-            (parent, version),
-            (&families[at].family, &detail),
-        )
-        .await?;
+        let stopped = StoppedFamily {
+            family: &families[at].family,
+            detail: &detail,
+        };
+        halt(cx, entry(vec![], vec![]), parent, version, stopped).await?;
         return cx.fence().await;
     }
+
     let count =
         |wanted: fn(Status) -> bool| statuses.iter().filter(|it| wanted(it.status)).count() as u64;
-    let (done, open) = (count(|it| it == Status::Done), count(|it| !it.is_settled()));
+    let done = count(|it| it == Status::Done);
+    let open = count(|it| !it.is_settled());
     let mut next = parent.clone();
     if open == 0 && open_children(documents, parent).next().is_none() {
         next.overlay = Some(store::OverlayProgress { families });
         if awaits_counts(cx, documents, &next).await {
             return Ok(());
         }
-        return finish(
-            cx,
-            documents,
-            version,
-            next,
-            (done, count(|it| it != Status::Gone)),
-        )
-        .await;
+        let total = count(|it| it != Status::Gone);
+        let completion = Cause::OverlayCompleted { done, total };
+        return finish(cx, documents, version, next, completion).await;
     }
+
     let needed = done + open;
     let mut waiting = vec![Waiting::Families { done, needed }.into()];
     let approvals = still_missing(documents, parent).and_then(|it| it.waiting());
@@ -156,15 +160,16 @@ async fn advance(
 /// The entry that starts as many of the due children as one pass allows.
 async fn start_children(
     cx: &Context,
-    progress: &Progress<'_>,
+    progress: &ParentProgress<'_>,
     families: &mut [OverlayFamily],
     stages::Next { stage, start }: stages::Next,
 ) -> Entry {
     let mut change = entry(vec![], vec![]);
     for at in start {
-        let (before, mut own) = (families[at].clone(), entry(vec![], vec![]));
+        let before = families[at].clone();
+        let mut own = entry(vec![], vec![]);
         let family = &mut families[at];
-        let has_tested = start_child(cx, progress, (family, stage), &mut own).await;
+        let has_tested = start_child(cx, progress, family, stage, &mut own).await;
         // A large child waits for an entry of its own.
         if !change.writes.is_empty() && own.encoded_len() > BATCH_BYTES {
             *family = before;
@@ -186,8 +191,11 @@ async fn awaits_counts(cx: &Context, documents: &Documents, parent: &store::Roll
     if parent.roll_back.is_some() || spec.is_none_or(|it| it.sensitive.is_none()) {
         return false;
     }
+
     let read = partition::runtime::unblock({
-        let (cx, documents, parent) = (cx.clone(), documents.clone(), parent.clone());
+        let cx = cx.clone();
+        let documents = documents.clone();
+        let parent = parent.clone();
         move || crate::leaks::awaited(&cx, &documents, &parent)
     });
     let agents = read.await.unwrap_or(0);
@@ -202,7 +210,7 @@ async fn awaits_counts(cx: &Context, documents: &Documents, parent: &store::Roll
 }
 
 /// Why a family failed: the error that kept its child from starting, or else the reason why the child ended.
-fn failure_detail(progress: &Progress<'_>, family: &OverlayFamily) -> String {
+fn failure_detail(progress: &ParentProgress<'_>, family: &OverlayFamily) -> String {
     match progress.child(family) {
         Some(child) if family.error.is_empty() => child.cause.clone(),
         _ => family.error.clone(),
@@ -212,18 +220,22 @@ fn failure_detail(progress: &Progress<'_>, family: &OverlayFamily) -> String {
 /// Adds a child to `change`, or sets the family's error. Returns whether it had to run leak tests.
 async fn start_child(
     cx: &Context,
-    progress: &Progress<'_>,
-    (family, stage): (&mut OverlayFamily, u32),
+    progress: &ParentProgress<'_>,
+    family: &mut OverlayFamily,
+    stage: u32,
     change: &mut Entry,
 ) -> bool {
-    let (documents, parent) = (progress.documents, progress.parent);
-    let (wanted, back) = (progress.wanted(family), progress.is_return(family));
+    let documents = progress.documents;
+    let parent = progress.parent;
+    let wanted = progress.wanted(family);
+    let back = progress.is_return(family);
     let (Some(head), Some(stable)) = (
         documents.families.get(&family.family),
         documents.stable_revision(&family.family),
     ) else {
         return false;
     };
+
     let overlay = documents.overlay(&parent.family, wanted);
     let revision = match with_version(
         documents,
@@ -237,10 +249,12 @@ async fn start_child(
             return false;
         }
     };
+
     if let Some(why) = crate::preview::overlay::fit::too_large(documents, stable, &revision) {
         family.error = why;
         return false;
     }
+
     // The family's config has changed since the preview, or the family is new.
     let must_test = parent.roll_back.is_none() && !is_tested(family, &revision);
     if must_test {
@@ -249,14 +263,14 @@ async fn start_child(
         family.tests = results.iter().map(|it| it.encode_to_vec().into()).collect();
         family.error = failure.filter(|_| !back).unwrap_or_default();
     }
+
     if family.error.is_empty() {
-        let child = child_of(documents, parent, (stable, &revision), back);
-        (family.child, family.retry) = (child.id.clone(), false);
-        family.stage = if parent.roll_back.is_some() {
-            family.stage
-        } else {
-            stage
-        };
+        let child = child_of(documents, parent, stable, &revision, back);
+        family.child.clone_from(&child.id);
+        family.retry = false;
+        if parent.roll_back.is_none() {
+            family.stage = stage;
+        }
         add_child(documents, head, &revision, &child, change);
     }
     must_test && results(family).any(|it| it.binary.is_some())
@@ -280,7 +294,8 @@ fn is_tested(family: &OverlayFamily, revision: &store::Revision) -> bool {
 fn child_of(
     documents: &Documents,
     parent: &store::Rollout,
-    (stable, revision): (&store::Revision, &store::Revision),
+    stable: &store::Revision,
+    revision: &store::Revision,
     back: bool,
 ) -> store::Rollout {
     let progress = |role: &store::Role| store::RoleProgress {
@@ -309,6 +324,7 @@ fn child_of(
             && checks_leaks(documents, revision, &parent.family),
         ..store::Rollout::default()
     };
+
     child.set_reasons([Cause::Requested {
         actor: parent.actor.clone(),
     }
@@ -319,7 +335,9 @@ fn child_of(
 /// One canary, then all agents. Like the rollback of a family's own rollout, it does not soak.
 fn undo_plan() -> PlanSpec {
     let mut plan = rollback_plan();
-    plan.waves.iter_mut().for_each(|wave| wave.soak_ms = 0);
+    for wave in &mut plan.waves {
+        wave.soak_ms = 0;
+    }
     plan
 }
 
@@ -335,6 +353,7 @@ fn add_child(
     if documents.revision(name, revision.number).is_none() {
         documents.put_revision(revision.clone(), &mut change.writes);
     }
+
     let family = store::Family {
         target: child.to,
         ..store::Family::clone(&head.value)
@@ -342,6 +361,7 @@ fn add_child(
     change
         .writes
         .push(put(table::FAMILY, name.as_str(), head.version, &family));
+
     change
         .writes
         .push(put(table::ROLLOUT, child.id.as_str(), 0, child));
@@ -373,7 +393,7 @@ async fn finish(
     documents: &Documents,
     version: u64,
     mut parent: store::Rollout,
-    (done, total): (u64, u64),
+    completion: Cause,
 ) -> Result<(), ProposeError> {
     let mut change = entry(vec![], vec![]);
     let action = if parent.roll_back.is_some() {
@@ -384,17 +404,18 @@ async fn finish(
             return Ok(());
         };
         change.writes = crate::certificate::record(cx, &parent, version).await?;
+
         // An ended rollout counts each family that it lists as done or skipped.
         let is_active = |it: &OverlayFamily| {
             documents.stable_revision(&it.family).is_some() || !it.skipped_by.is_empty()
         };
-        parent
-            .overlay
-            .iter_mut()
-            .for_each(|it| it.families.retain(is_active));
+        if let Some(progress) = &mut parent.overlay {
+            progress.families.retain(is_active);
+        }
+
         // A family that was activated while the certificate was recorded still needs the version.
         let now = cx.control.read().clone();
-        let progress = Progress::new(&now, &parent);
+        let progress = ParentProgress::new(&now, &parent);
         if !progress
             .families()
             .iter()
@@ -402,15 +423,16 @@ async fn finish(
         {
             return Ok(());
         }
+
         let inactive = now.families.iter().filter(|(_, it)| it.value.stable == 0);
         change
             .writes
             .extend(inactive.map(|(name, it)| unchanged(table::FAMILY, name.as_str(), it.version)));
-        let cause = Cause::OverlayCompleted { done, total };
-        set_state(&mut parent, State::Completed, cause);
+        set_state(&mut parent, State::Completed, completion);
         withheld::add_cause(&mut parent, left_out);
         "rollout.complete"
     };
+
     if let Some(head) = documents.overlays.get(&parent.family) {
         let mut next = store::Family::clone(&head.value);
         if parent.roll_back.is_none() {
@@ -424,6 +446,7 @@ async fn finish(
             &next,
         ));
     }
+
     parent.ended_ms = now_ms();
     save(&mut change, version, &parent, action);
     cx.control_ledger.propose(change).await.map(drop)
@@ -438,13 +461,22 @@ fn mark_rolled_back(parent: &mut store::Rollout) {
     parent.set_reasons(earlier.into_iter().chain(parent.reasons()));
 }
 
+/// The family because of which an overlay's rollout halts.
+#[derive(Clone, Copy)]
+pub(crate) struct StoppedFamily<'a> {
+    pub family: &'a str,
+    /// Why its own rollout stopped, or could not start.
+    pub detail: &'a str,
+}
+
 /// Commits `change`, and with it halts a parent and its other children because of one family. The caller fences after it.
 /// `decided` is the parent or the child that the halt was decided on. Returns false if that has changed since.
 pub(crate) async fn halt(
     cx: &Context,
     change: Entry,
-    (decided, version): (&store::Rollout, u64),
-    cause: (&str, &str),
+    decided: &store::Rollout,
+    version: u64,
+    stopped: StoppedFamily<'_>,
 ) -> Result<bool, ProposeError> {
     let _alone = cx.turns.writes.write().await;
     if !cx.still_decides(&decided.id, version) {
@@ -455,7 +487,7 @@ pub(crate) async fn halt(
     } else {
         &decided.parent
     };
-    let (change, siblings) = with_halts(&cx.control.read(), change, parent, cause);
+    let (change, siblings) = with_halts(&cx.control.read(), change, parent, stopped);
     cx.propose_with_children(change, siblings)
         .await
         .map(|()| true)
@@ -465,7 +497,7 @@ fn with_halts(
     documents: &Documents,
     mut change: Entry,
     parent: &str,
-    (family, detail): (&str, &str),
+    StoppedFamily { family, detail }: StoppedFamily<'_>,
 ) -> (Entry, Vec<Entry>) {
     let Some(parent) = documents.rollouts.get(parent) else {
         return (change, vec![]);
@@ -476,12 +508,14 @@ fn with_halts(
             State::Planned | State::Running | State::Paused
         )
     };
+
     let siblings = open_children(documents, &parent.value)
         .filter(|it| it.value.family != family && moves(&it.value));
     let is_moving = moves(&parent.value) || parent.value.state() == RolloutState::RollingBack;
     let add_halt = |doc: &Doc<store::Rollout>, mut change| {
         let mut halted = store::Rollout::clone(&doc.value);
-        let (family, detail) = (family.to_owned(), detail.to_owned());
+        let family = family.to_owned();
+        let detail = detail.to_owned();
         set_state(
             &mut halted,
             State::Halted,
@@ -492,6 +526,7 @@ fn with_halts(
         save(&mut change, doc.version, &halted, "rollout.stop");
         change
     };
+
     if is_moving {
         change = add_halt(parent, change);
     }

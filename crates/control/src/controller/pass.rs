@@ -16,9 +16,8 @@ use super::memory::Memory;
 use crate::context::Context;
 use crate::regions;
 use crate::revisions::authority;
-use crate::rollout::counts::Counted;
 use crate::rollout::members::observe_paced;
-use crate::rollout::{account, evidence};
+use crate::rollout::{account, counts, evidence};
 
 /// The rollouts whose samples and churn one pass reads. With more, they take turns. Members are counted in every pass.
 const SAMPLED_MAX: usize = 128;
@@ -40,7 +39,7 @@ pub(super) struct Seen {
     pub at: Instant,
     /// The regions that lack evidence.
     pub incomplete: BTreeSet<String>,
-    pub account: account::Status,
+    pub account: account::RolloutAccount,
     /// It had its turn, so its checks are current.
     pub is_sampled: bool,
     /// `None` if that was not asked.
@@ -88,8 +87,8 @@ impl Open {
         // A rollout that an operator has paused or halted decides nothing, so its members are not counted.
         let counts = (is_active(rollout) || rollout.is_watched())
             .then(|| observe_paced(cx, batch, stored, stored_in));
-        let account = account::Status::ask(cx, batch, stored);
-        let samples = cx.evidence.ask(cx, batch, (stored, rollout), is_sampled);
+        let account = account::RolloutAccount::ask(cx, batch, stored);
+        let samples = evidence::ask(cx, batch, stored, rollout, is_sampled);
         let checks_churn = is_sampled
             && rollout.state == State::Running
             && self
@@ -101,7 +100,7 @@ impl Open {
             let (mut observed, incomplete) = counts.map(|it| it()).unwrap_or_default();
             let account = account();
             let counted = (observed.is_fresh() && incomplete.is_empty())
-                .then(|| Counted::new(stored, observed.clone(), Some(&account)));
+                .then(|| counts::new(stored, observed.clone(), Some(&account)));
             match counted {
                 Some(counted) => cx.waiting.last_pass().insert(stored.id.clone(), counted),
                 None => cx.waiting.last_pass().remove(&stored.id),

@@ -298,7 +298,7 @@ async fn with_final_counts(
     };
     let (shared, old) = (cx.clone(), open.value);
     let count = move |cx: &Context| {
-        let loss = crate::rollout::account::Status::read(cx, &old).handed_over(&old);
+        let loss = crate::rollout::account::RolloutAccount::read(cx, &old).handed_over(&old);
         (ended_counts(&observe(cx, &old)), window::of(cx, &old), loss)
     };
     let counted = run_blocking(move || shared.complete(|| count(&shared))).await;

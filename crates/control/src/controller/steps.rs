@@ -39,7 +39,7 @@ pub fn apply(
         let (action, detail) = perform(cx, &mut stored, step, observed);
         acts.push(act("controller", action, object.clone(), detail));
     }
-    cx.evidence.record(&mut stored);
+    evidence::record(cx, &mut stored);
     evidence::resample(cx, &mut stored);
     let state = rollout_state(stored.state());
     if state.is_final() {

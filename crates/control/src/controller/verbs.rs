@@ -16,8 +16,8 @@ use super::steps::set_state;
 use crate::context::Context;
 use crate::revisions::overlay_progress;
 use crate::revisions::pending_approvals::still_missing;
-use crate::rollout::failures;
 use crate::rollout::members::observe;
+use crate::rollout::{evidence, failures};
 
 /// More than for other actions, because the controller writes an open rollout every few seconds, and an order to
 /// an overlay's rollout conflicts with a write of any of its children.
@@ -257,7 +257,7 @@ fn has_effect(verb: Verb, stored: &store::Rollout, next: State) -> Result<bool, 
 async fn failures_to_accept(cx: &Context, stored: &mut store::Rollout) -> Option<Observed> {
     let rollout = cx.control.read().domain(stored);
     let mut seen = count_members(cx, stored).await;
-    crate::rollout::evidence::add_findings(&cx.evidence.shown(stored), &mut seen.findings);
+    evidence::add_findings(&evidence::shown(cx, stored), &mut seen.findings);
     if !rollout.accepts(&seen) {
         return None;
     }
@@ -387,7 +387,7 @@ fn change(
     reason: &str,
 ) {
     let cause = verb.cause(actor.to_owned(), reason.to_owned());
-    cx.evidence.record(stored);
+    evidence::record(cx, stored);
     match verb {
         Verb::Pause | Verb::Halt => stored.held_by_person = true,
         // The rollback continues, so there are no failures to accept.

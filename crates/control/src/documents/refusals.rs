@@ -371,7 +371,8 @@ pub struct RevisionName {
 
 impl From<&store::Revision> for RevisionName {
     fn from(revision: &store::Revision) -> Self {
-        let (family, number) = (revision.family.clone(), revision.number);
+        let family = revision.family.clone();
+        let number = revision.number;
         RevisionName { family, number }
     }
 }

@@ -70,6 +70,7 @@ impl Credentials {
             let parsed = parse_headers(&read_text(&file.path)?);
             headers.extend(parsed.map_err(|why| format!("{}: {why}", file.path.display()))?);
         }
+
         if let Some(path) = &self.token {
             let text = read_text(path)?;
             let value = secret(&format!("Bearer {}", text.trim()))
@@ -150,6 +151,7 @@ fn parse_headers(text: &str) -> Result<HeaderMap, String> {
         }
         headers.append(name, value);
     }
+
     // Without its tenant header a query could be answered from another tenant's data.
     if headers.is_empty() {
         return Err("the file has no headers: write one `Name: value` per line".to_owned());
@@ -170,6 +172,7 @@ pub(super) fn tls_config(credentials: &Credentials) -> Result<ClientConfig, Stri
         ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into())
             .with_safe_default_protocol_versions()
             .map_err(|error| error.to_string())?;
+
     let mut roots = RootCertStore::empty();
     let builder = match &credentials.ca {
         Some(path) => {
@@ -184,6 +187,7 @@ pub(super) fn tls_config(credentials: &Credentials) -> Result<ClientConfig, Stri
             builder.with_root_certificates(roots)
         }),
     };
+
     let Some(files) = &credentials.identity else {
         return Ok(builder.with_no_client_auth());
     };

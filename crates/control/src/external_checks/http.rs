@@ -89,6 +89,7 @@ impl Http {
             .await?;
         let response = client.request(request).await;
         let (head, body) = response.map_err(|error| chain(&error))?.into_parts();
+
         let mut reason = String::new();
         // A redirect's or a success's body says nothing, and need not ever end.
         if head.status.is_client_error()
@@ -97,6 +98,7 @@ impl Http {
             reason =
                 otelconfig::redact::redact_text(String::from_utf8_lossy(&body.to_bytes()).trim());
         }
+
         let retry_after = head.headers.get(::http::header::RETRY_AFTER);
         Ok(Receipt {
             status: head.status,
@@ -110,7 +112,8 @@ impl Http {
         mut request: Request<Full<Bytes>>,
         credentials: Credentials,
     ) -> Result<(Client, Request<Full<Bytes>>), String> {
-        let (http, uri) = (self.clone(), request.uri().clone());
+        let http = self.clone();
+        let uri = request.uri().clone();
         let read_files = move || Ok::<_, String>((http.client()?, credentials.headers_for(&uri)?));
         let (client, headers) = tokio::task::spawn_blocking(read_files)
             .await

@@ -53,6 +53,7 @@ impl CheckRunner {
                 }
             }
         }
+
         let mut pending = Vec::new();
         for (expression, check) in expressions {
             pending.push(async move {

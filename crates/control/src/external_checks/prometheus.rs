@@ -51,6 +51,7 @@ pub(super) async fn check(
         .queries
         .split_first()
         .ok_or("the expression is empty")?;
+
     // The other operands are read at the same instant, so that a scrape cannot fall between them.
     let first = run(http, prometheus, first, None).await?;
     let others = others
@@ -93,6 +94,7 @@ pub(super) fn expand(expression: &str, wave: &Wave<'_>) -> String {
             .map_or(from.len(), |end| end + 1);
         let (name, after) = from.split_at(end);
         expanded.push_str(before);
+
         match name {
             "$rollout" => escape(wave.rollout, &mut expanded),
             "$family" => escape(wave.family, &mut expanded),
@@ -131,6 +133,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
         };
         return Err(format!("Prometheus returned {}: {why}", status.as_u16()));
     }
+
     // Some releases list style hints, such as a counter's name lacking `_total`, among the warnings.
     let warnings = body["warnings"].as_array().into_iter().flatten();
     let warning = warnings
@@ -142,6 +145,7 @@ fn read(status: StatusCode, body: &[u8]) -> Result<QueryResult, String> {
             "Prometheus may have returned partial data: {warning}"
         ));
     }
+
     let result = &body["data"]["result"];
     match (body["data"]["resultType"].as_str(), result.as_array()) {
         (Some("vector"), Some(series)) => Ok(QueryResult {
@@ -189,6 +193,7 @@ impl Prometheus {
                 }
             }
         }
+
         let _ = write!(url, "&timeout={}s", TIMEOUT.as_secs());
         if let Some(time) = time {
             let _ = write!(url, "&time={time}");

@@ -96,7 +96,7 @@ fn response(finding: &Finding) -> String {
 
 #[test]
 fn a_failed_check_is_recovered_from_the_stored_cause_of_either_release() {
-    let key = |wave| Key {
+    let key = |wave| CheckKey {
         rollout: String::new(),
         role: "agent".into(),
         wave,
@@ -210,7 +210,7 @@ async fn a_paused_or_ended_rollout_drops_its_results() {
 #[tokio::test]
 async fn the_result_of_an_outdated_request_is_dropped() {
     let runner = CheckRunner::new(Config::default());
-    let key = Key {
+    let key = CheckKey {
         rollout: "ro-1".into(),
         role: "agent".into(),
         wave: 0,

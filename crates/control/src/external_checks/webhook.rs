@@ -88,6 +88,7 @@ fn allowed(hosts: &[Host], url: &str) -> Result<Uri, String> {
     let Some((uri, host)) = uri.and_then(|uri| Some((uri.clone(), uri.host()?.to_owned()))) else {
         return Err("the URL must start with http:// or https://".to_owned());
     };
+
     match hosts.iter().any(|allowed| allowed.matches(&uri)) {
         true => Ok(uri),
         false => {
@@ -133,11 +134,13 @@ fn read(status: StatusCode, body: &[u8]) -> Result<CheckResult, String> {
             "the webhook returned {status}; redirects are not followed"
         ));
     }
+
     if matches!(status.as_u16(), 401 | 403) {
         return Err(format!(
             "the webhook returned {status}; check --webhook-headers-file"
         ));
     }
+
     if status != StatusCode::OK {
         return Err(format!("the webhook returned {status}"));
     }

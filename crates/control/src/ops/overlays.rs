@@ -24,7 +24,7 @@ use crate::documents::refusals::{Invalid, NotFound, Refused};
 use crate::preview::Preview;
 use crate::revisions::checks;
 use crate::revisions::compose::with_version;
-use crate::revisions::overlay_progress::{Progress, listed};
+use crate::revisions::overlay_progress::{ParentProgress, listed};
 
 /// The stable revisions of the selected families, except those for which only the exceptions would change.
 fn affected<'d>(
@@ -376,7 +376,7 @@ pub async fn skip(
         if stored.overlay.is_none() || request.families.is_empty() {
             return Err(Invalid::NotOverlay(stored.family.clone()).into());
         }
-        let progress = Progress::new(tx.documents, stored);
+        let progress = ParentProgress::new(tx.documents, stored);
         let mut families = progress.families();
         let is_named = |it: &&OverlayFamily| request.families.contains(&it.family);
         let is_late =

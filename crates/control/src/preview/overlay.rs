@@ -28,12 +28,12 @@ use super::{Error, Preview, Purpose, assign, canary, from_counts, short_id, with
 use crate::context::Context;
 use crate::revisions::compose::{roles, with_version};
 use crate::revisions::overlay_manifest::redacted_manifest;
-use crate::revisions::overlay_progress::{Progress, is_urgent, listed};
+use crate::revisions::overlay_progress::{ParentProgress, is_urgent, listed};
 use crate::revisions::{checks, leak_tests};
 use crate::{compliance, survey, typed};
 
 /// What a start needs from the preview of an overlay.
-pub struct Planned {
+pub struct OverlayStart {
     /// Those of [`api::OverlayPreview::families`] in that order, then those for which only the exceptions change.
     pub families: Vec<OverlayFamily>,
     /// The composed revisions, by family.
@@ -51,31 +51,43 @@ pub(crate) fn compute(
     let documents = &cx.control.read().clone();
     let (version, overlay) = load(documents, request)?;
     let parent = planned_parent(request, &version, &plan);
-    let progress = Progress::new(documents, &parent);
+    let progress = ParentProgress::new(documents, &parent);
     let (mut families, unchanged) = candidates(&progress, &overlay);
-    let revisions: BTreeMap<_, _> = families.iter().filter_map(Candidate::composed).collect();
+    let revisions: BTreeMap<_, _> = families
+        .iter()
+        .filter_map(PreviewedFamily::composed)
+        .collect();
+
     let reach = survey::preview(cx, documents, &overlay, &revisions);
     let gaps = compliance::gaps_in(cx, documents, &version, &unchanged);
     let mut findings = Vec::from_iter(fit::not_previewed(documents, &progress.families()));
     let oldest = fit::oldest(&overlay, &reach);
+
     for family in &mut families {
         family.shown.waits_for = progress.waits_for(&family.stored).unwrap_or_default();
         family.count(documents, &reach, request.back);
         findings.extend(family.check_policies(cx, documents, request.back));
     }
+
     check_plan(cx, documents, &plan, request.back, &mut families);
-    let first = Vec::from_iter(families.iter().flat_map(Candidate::before_canary));
+    let first = Vec::from_iter(families.iter().flat_map(PreviewedFamily::before_canary));
     sort_into_stages(&mut families, plan.urgent);
-    let duration = |it: &Candidate| it.duration(documents, &reach, &plan, request);
+    let duration = |it: &PreviewedFamily| it.duration(documents, &reach, &plan, request);
     let durations = Vec::from_iter(families.iter().filter_map(duration));
     findings.extend(fit::only_exceptions(&unchanged));
     let (families, previews) = listed_and_shown(documents, &request.family, families, unchanged);
+
     let mut shown = response(request, &version, &previews);
     shown.findings = findings;
     if purpose == Purpose::Show {
-        let composed = (&revisions, &reach, &*previews);
-        details::add(cx, documents, (&overlay, &plan), composed, &mut shown)?;
+        let composed = details::ComposedFamilies {
+            revisions: &revisions,
+            reach: &reach,
+            previews: &previews,
+        };
+        details::add(cx, documents, &overlay, &plan, composed, &mut shown)?;
     }
+
     compare_with_stable(documents, &overlay.name, &mut shown);
     shown.before_canary = canary::before_canary(&first);
     shown.expected_duration_ms = stages::expected_duration_ms(&durations, plan.urgent);
@@ -85,11 +97,12 @@ pub(crate) fn compute(
         escapes: [reach.escapes, gaps].concat(),
         ..describe(documents, &overlay, version.number)
     });
+
     Ok(Preview {
         ends_masking: None,
         kept: record(&shown, &version, &parent, &families),
         rollout: documents.domain(&parent),
-        overlay: Some(Planned {
+        overlay: Some(OverlayStart {
             families,
             revisions,
             oldest,
@@ -144,12 +157,15 @@ fn planned_parent(
 }
 
 /// Composes the next revision of each family that the rollout concerns. Also returns those for which only the exceptions change.
-fn candidates(progress: &Progress<'_>, overlay: &Overlay) -> (Vec<Candidate>, Vec<OverlayFamily>) {
+fn candidates(
+    progress: &ParentProgress<'_>,
+    overlay: &Overlay,
+) -> (Vec<PreviewedFamily>, Vec<OverlayFamily>) {
     let all = progress.families().into_iter();
     let (unchanged, others): (Vec<_>, _) = all.partition(|it| progress.keeps_version(it));
     let candidate = |family: OverlayFamily| {
         let wanted = progress.wanted(&family);
-        Candidate::new(progress.documents, family, overlay, wanted)
+        PreviewedFamily::new(progress.documents, family, overlay, wanted)
     };
     (others.into_iter().map(candidate).collect(), unchanged)
 }
@@ -160,12 +176,12 @@ fn check_plan(
     documents: &Documents,
     plan: &PlanSpec,
     back: bool,
-    families: &mut [Candidate],
+    families: &mut [PreviewedFamily],
 ) {
     const FAMILIES_PER_ROUND_TRIP: usize = 64;
     for families in families.chunks_mut(FAMILIES_PER_ROUND_TRIP) {
         let batch = Batch::default();
-        let ask = |it: &Candidate| {
+        let ask = |it: &PreviewedFamily| {
             fit::candidates(
                 cx,
                 &batch,
@@ -174,13 +190,11 @@ fn check_plan(
                 plan,
             )
         };
-        for (asked, family) in Vec::from_iter(families.iter().map(ask))
-            .into_iter()
-            .zip(families)
-        {
-            let Some(((candidates, _), revision)) =
-                asked.and_then(|it| it().ok()).zip(family.revision.as_ref())
-            else {
+        let asked = Vec::from_iter(families.iter().map(ask));
+
+        for (replies, family) in asked.into_iter().zip(families) {
+            let found = replies.and_then(|replies| replies().ok());
+            let (Some((candidates, _)), Some(revision)) = (found, &family.revision) else {
                 continue;
             };
             match assign(cx, &candidates, revision, plan, false) {
@@ -197,7 +211,7 @@ fn check_plan(
     }
 }
 
-fn sort_into_stages(families: &mut [Candidate], is_urgent: bool) {
+fn sort_into_stages(families: &mut [PreviewedFamily], is_urgent: bool) {
     // After a preview during an outage, the agents may be back by the start. They still need stages.
     if families.iter().all(|it| !it.stored.changes) {
         for family in families.iter_mut().filter(|it| it.stored.agents == 0) {
@@ -266,6 +280,7 @@ fn load(
             documents.overlay(name, doc.value.number)?,
         ))
     });
+
     found.ok_or_else(|| Error::Revision {
         family: name.clone(),
         revision: request.revision,
@@ -317,7 +332,7 @@ fn record(
 }
 
 /// One family while the preview is computed.
-struct Candidate {
+struct PreviewedFamily {
     stored: OverlayFamily,
     shown: FamilyPreview,
     /// `None` if it cannot be composed, or if the family's first rollout is still open.
@@ -326,7 +341,7 @@ struct Candidate {
     rollout: Option<Rollout>,
 }
 
-impl Candidate {
+impl PreviewedFamily {
     fn new(documents: &Documents, stored: OverlayFamily, overlay: &Overlay, wanted: u64) -> Self {
         let name = &stored.family;
         let mut shown = FamilyPreview {
@@ -341,6 +356,7 @@ impl Candidate {
                 .unwrap_or_default(),
             ..FamilyPreview::default()
         };
+
         let mut revision = None;
         if let Some(stable) = documents.stable_revision(name) {
             shown.revision = stable.number;
@@ -359,7 +375,8 @@ impl Candidate {
                 Err(error) => shown.blocked = error.to_string(),
             }
         }
-        Candidate {
+
+        PreviewedFamily {
             stored,
             shown,
             revision,
@@ -429,6 +446,7 @@ impl Candidate {
         else {
             return vec![];
         };
+
         let check = |it| {
             checks::fleet_policies(cx, documents, name, &roles(it), variables::of(it).as_ref())
         };
@@ -437,10 +455,12 @@ impl Candidate {
             let before = check(stable);
             found.retain(|it| !before.contains(it));
         }
+
         let errors = checks::errors(name, &found);
         if !errors.is_empty() && !back {
             self.shown.blocked = checks::summed(&errors);
         }
+
         let warning = |it: &api::Finding| {
             checks::warning(
                 FindingKind::Policy,
@@ -448,6 +468,7 @@ impl Candidate {
                 format!("family {name}, role {}: {}", it.role, it.message),
             )
         };
+
         found
             .iter()
             .filter(|it| !checks::is_error(it))
@@ -473,6 +494,7 @@ fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api
         }
         Value::Map([("service".to_owned(), service)].into())
     };
+
     let changed = stable
         .roles
         .iter()
@@ -493,7 +515,7 @@ fn role_changes(stable: &store::Revision, composed: &store::Revision) -> Vec<api
 pub(crate) async fn add_tests(
     cx: &Context,
     documents: &Documents,
-    planned: &mut Planned,
+    planned: &mut OverlayStart,
     shown: &mut api::PreviewResponse,
 ) {
     let back = shown.request.as_ref().is_some_and(|it| it.back);
@@ -506,6 +528,7 @@ pub(crate) async fn add_tests(
                 Some(revision) => test(cx, documents, name, revision).await,
                 None => (vec![], None),
             });
+
     let results = futures::future::join_all(runs).await;
     let previews = shown.overlay.iter_mut().flat_map(|it| &mut it.families);
     for ((family, preview), (results, failure)) in
@@ -517,6 +540,7 @@ pub(crate) async fn add_tests(
         }
         shown.tests.extend(results);
     }
+
     shown
         .findings
         .extend(fit::untested_version(planned.oldest.as_ref(), &shown.tests));
@@ -547,7 +571,7 @@ pub(crate) async fn test(
 fn listed_and_shown(
     documents: &Documents,
     overlay: &str,
-    families: Vec<Candidate>,
+    families: Vec<PreviewedFamily>,
     unchanged: Vec<store::OverlayFamily>,
 ) -> (Vec<store::OverlayFamily>, Vec<api::FamilyPreview>) {
     let (mut stored, previews): (Vec<_>, Vec<_>) =

@@ -53,12 +53,15 @@ pub fn missing(documents: &Documents, change: &Change<'_>) -> Vec<Waiting> {
             voided: 0,
         });
     }
+
     if let Some(content) = change.content.filter(|_| !exempt.overlays) {
         let mut families = others().chain([family]);
         missing.extend(families.find_map(|name| lacking_overlay(documents, name, content)));
     }
+
     if !exempt.freezes {
-        let (now_ms, families) = (now_ms(), (family, change.takes_from));
+        let now_ms = now_ms();
+        let families = (family, change.takes_from);
         let freezes = documents.live_freezes(now_ms);
         missing.extend(freeze::blocks(&freezes, families, exempt.returns, now_ms));
     }

@@ -52,6 +52,7 @@ fn revision(
         role.collector = None;
         role.addons.clear();
     }
+
     (spec.variables, spec.settings.telemetry) = (None, None);
     spec.settings.durability = None;
     spec.settings.may_drop.0.clear();

@@ -33,7 +33,7 @@ pub use manifest::checks::{
 };
 pub use ports::closed_ports;
 
-/// Errors that a message repeats; all of them stand with the revision.
+/// How many errors a message quotes. The revision stores all of them.
 const ERRORS_TOLD: usize = 5;
 
 /// No policy or test blocks a return to an earlier revision, so their errors become warnings.
@@ -49,7 +49,7 @@ pub fn for_start(findings: Vec<Finding>, back: bool) -> Vec<Finding> {
     findings.into_iter().map(soften).collect()
 }
 
-/// Everything that stands in the way, a line each.
+/// One line for each error.
 pub fn errors(family: &str, findings: &[Finding]) -> Vec<String> {
     refusals(family, findings).map(|it| it.message).collect()
 }
@@ -61,7 +61,7 @@ pub fn refusals(family: &str, findings: &[Finding]) -> impl Iterator<Item = Find
         .filter(|it| is_error(it))
         .map(move |it| Finding {
             message: match it.role.as_str() {
-                // What is about the whole family names it.
+                // A finding about the whole family names it already.
                 "" => it.message.clone(),
                 role => format!("family {family}, role {role}: {}", it.message),
             },
@@ -70,7 +70,7 @@ pub fn refusals(family: &str, findings: &[Finding]) -> impl Iterator<Item = Find
         })
 }
 
-/// Why a draft is neither approved nor started, with the way out; none: it is no draft.
+/// Why a draft cannot be approved or started, and how to fix that. `None` if the revision is no draft.
 pub fn draft_refusal(revision: &store::Revision) -> Option<String> {
     let store::Revision { family, number, .. } = revision;
     is_draft(revision).then(|| {
@@ -82,7 +82,7 @@ pub fn draft_refusal(revision: &store::Revision) -> Option<String> {
     })
 }
 
-/// A few errors in a line.
+/// The first few errors on one line.
 pub fn summed(errors: &[String]) -> String {
     let more = errors.len().saturating_sub(ERRORS_TOLD);
     let told = errors.iter().take(ERRORS_TOLD).cloned();
@@ -133,6 +133,7 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
         true => RevisionState::Draft,
         false => RevisionState::Validated,
     };
+
     let mut errors_first = findings.to_vec();
     errors_first.sort_by_key(|finding| !is_error(finding));
     let stored = errors_first.iter().map(|finding| store::Finding {
@@ -143,6 +144,7 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
         message: finding.message.clone(),
         role: finding.role.clone(),
     });
+
     store::Revision {
         state: state.into(),
         findings: stored.collect(),
@@ -150,7 +152,7 @@ pub fn checked(revision: &store::Revision, findings: &[Finding]) -> store::Revis
     }
 }
 
-/// What is to be said of a family without asking its agents: precedence, configs, and rules that count for every role.
+/// The findings that need no agents: precedence, configs, and rules that apply to every role.
 pub fn by_itself(precedences: &Precedences, family: &FamilySpec) -> Vec<Finding> {
     let mut findings: Vec<Finding> = precedences
         .conflict(family)
@@ -172,10 +174,8 @@ pub fn fleet_policies(
     roles: &[Role],
     variables: Option<&Variables>,
 ) -> Vec<Finding> {
-    let (policies, now_ms) = (
-        documents.fleet_policies().into_iter(),
-        partition::ledger::now_ms(),
-    );
+    let policies = documents.fleet_policies().into_iter();
+    let now_ms = partition::ledger::now_ms();
     let policies: Vec<_> = policies.map(|it| it.for_family(family, now_ms)).collect();
     manifest::checks::fleet_policies(&policies, roles, variables, |roles, rules| {
         census(cx, roles, rules)
@@ -221,6 +221,7 @@ impl Precedences {
             let both = latest.map(|latest| [found.value.precedence, latest.precedence]);
             both.into_iter().flatten().map(move |number| (name, number))
         });
+
         let stored = stored.filter(|(name, _)| !replaced.contains(name));
         let mut users: BTreeMap<i64, Vec<String>> = BTreeMap::new();
         for (name, precedence) in stored.chain(sent) {

@@ -21,11 +21,7 @@ use proto::store::{self, OverlayUse, RevisionState};
 use super::checks;
 
 /// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
-fn required(
-    documents: &Documents,
-    (family, owner): (&str, &str),
-    roles: &[Role],
-) -> Vec<OverlayUse> {
+fn required(documents: &Documents, family: &str, owner: &str, roles: &[Role]) -> Vec<OverlayUse> {
     if let Some(stable) = documents.stable_revision(family) {
         return uses(stable).to_vec();
     }
@@ -51,7 +47,7 @@ pub fn compose_spec(
     documents: &Documents,
     spec: &FamilySpec,
 ) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
-    let overlays = required(documents, (&spec.name, &spec.owner), &spec.roles);
+    let overlays = required(documents, &spec.name, &spec.owner, &spec.roles);
     let composed = composed(documents, spec, &overlays, None)?;
     let composition = (!overlays.is_empty()).then(|| store::Composition {
         authored_hash: spec.revision_hash().as_bytes().to_vec(),
@@ -114,7 +110,7 @@ pub fn deliverable(
     let owner = family.map_or("", |it| &it.value.owner);
     let overlays = match arriving(documents, &revision.family) {
         Some(composed) => uses(composed).to_vec(),
-        None => required(documents, (&revision.family, owner), &roles(revision)),
+        None => required(documents, &revision.family, owner, &roles(revision)),
     };
     with_overlays(documents, revision, overlays, None)
 }
@@ -151,6 +147,7 @@ pub fn with_version(
         }
         next
     }));
+
     overlays.sort_by(|a, b| a.name.cmp(&b.name));
     with_overlays(
         documents,
@@ -166,13 +163,15 @@ fn with_overlays(
     overlays: Vec<OverlayUse>,
     unstored: Option<&Overlay>,
 ) -> Result<store::Revision, ComposeError> {
-    let (name, original) = (&revision.family, documents.original(revision));
+    let name = &revision.family;
+    let original = documents.original(revision);
     let mut stored = documents
         .revisions
         .matching(name, |it| it.original == original.number);
     if let Some(same) = stored.find(|it| uses(&it.value) == overlays) {
         return Ok(store::Revision::clone(&same.value));
     }
+
     let family = documents.families.get(name).map(|doc| doc.value.clone());
     let composed = composed(
         documents,
@@ -180,6 +179,7 @@ fn with_overlays(
         &overlays,
         unstored,
     )?;
+
     let state = match is_draft(original) {
         true => RevisionState::Draft,
         false => RevisionState::Validated,
@@ -257,6 +257,7 @@ fn lost_pipeline(
             .flat_map(|it| &it.pipelines)
             .any(|id| id.contains('/'))
     });
+
     let merged = |role: &Role| merged_config(&role.config).unwrap_or_default();
     for (used, overlay) in overlays {
         for old in roles(stable)
@@ -294,6 +295,7 @@ pub fn secret_by_name(documents: &Documents, family: &str, owner: &str) -> Optio
         let numbers = [head.stable, head.target, head.latest].into_iter();
         numbers.filter_map(|number| documents.overlay(&head.name, number))
     });
+
     let has_secrets = |overlay: &Overlay| {
         proto::yaml::parse(&overlay.config).is_ok_and(|it| !literal_secrets(&it).is_empty())
     };

@@ -65,6 +65,7 @@ pub(crate) fn of_overlay(
             messages.insert(advice(&id, &signal, &setting));
         }
     }
+
     let head = documents.head(&qualified(&overlay.name));
     let stable = head.and_then(|it| documents.overlay(&overlay.name, it.value.stable));
     if let Some(old) = stable.filter(|it| !it.is_removal())
@@ -95,11 +96,13 @@ fn undeclared(
     let Some(old) = old.filter(|it| it.config != role.config) else {
         return vec![];
     };
+
     let [before, after] =
         [old, role].map(|it| merged_config(&config_map(&it.config)).unwrap_or_default());
     if why_silent(&after).is_some() {
         return vec![];
     }
+
     let shares = settings(to.settings.as_ref()).shares();
     let components = shares.of_components(&role.name);
     let is_declared = |signal: &str, id: &str| {

@@ -36,6 +36,7 @@ pub(crate) fn failure_of(rollout: &store::Rollout) -> Option<RevisionFailure> {
         RolloutState::Aborted | RolloutState::Superseded if !rollout.stopped_by.is_empty() => false,
         _ => return None,
     };
+
     let errors = &rollout.stopped_errors;
     let with_text = errors.iter().filter(|group| !group.error.is_empty());
     let most_frequent = with_text.rev().max_by_key(|group| group.agents);
@@ -59,6 +60,7 @@ pub(crate) fn warning(documents: &Documents, revision: &store::Revision) -> Opti
         .rollouts
         .matching(&revision.family, |it| !it.is_completed());
     unfinished.find(|it| has_content(&&*it.value))?;
+
     let last = documents
         .of_family(&revision.family)
         .map(|it| &*it.value)
@@ -114,6 +116,7 @@ fn lag(documents: &Documents, head: &store::Family) -> Option<SyncDetail> {
     if is_stable && returning.is_none() {
         return None;
     }
+
     let candidates = documents
         .rollouts
         .matching(name, |it| documents.original_number(name, it.to) == latest);
@@ -125,6 +128,7 @@ fn lag(documents: &Documents, head: &store::Family) -> Option<SyncDetail> {
         (_, Some(failure)) => (SyncState::OutOfSync, ending(&failure)),
         (Some(rollout), None) => progress(head, rollout),
     };
+
     Some(SyncDetail {
         family: name.clone(),
         state: state.into(),
@@ -144,7 +148,8 @@ fn progress(head: &store::Family, rollout: &store::Rollout) -> (SyncState, Strin
         RolloutState::Completed if head.stable == 0 => (OutOfSync, "was deactivated"),
         RolloutState::Completed => (OutOfSync, "was undone"),
         other => {
-            let (id, state) = (&rollout.id, rollout_state(other).name());
+            let id = &rollout.id;
+            let state = rollout_state(other).name();
             return (OutOfSync, format!("is not stable: rollout {id} is {state}"));
         }
     };

@@ -119,7 +119,8 @@ async fn run_role(
         runs = run_rows(
             &**tester,
             (&distributions, collector.as_ref().map(|it| &it.version)),
-            (&config, variables.as_ref()),
+            &config,
+            variables.as_ref(),
             &tests,
         )
         .await;
@@ -153,7 +154,8 @@ async fn run_role(
 async fn run_rows(
     tester: &dyn LeakTester,
     collectors: Collectors<'_>,
-    (config, variables): (&ConfigMap, Option<&Variables>),
+    config: &ConfigMap,
+    variables: Option<&Variables>,
     tests: &[LeakTest],
 ) -> Vec<Vec<LeakTestResult>> {
     let renderings = variables::pipeline_renderings(config, variables);

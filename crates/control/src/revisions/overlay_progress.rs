@@ -18,7 +18,7 @@ use super::authority::{self, Change};
 use crate::documents::lookup;
 
 /// A parent with what its families' statuses depend on.
-pub struct Progress<'d> {
+pub struct ParentProgress<'d> {
     pub(crate) documents: &'d Documents,
     pub(crate) parent: &'d store::Rollout,
     target: Option<Overlay>,
@@ -28,13 +28,13 @@ pub struct Progress<'d> {
     authority: Change<'d>,
 }
 
-impl<'d> Progress<'d> {
+impl<'d> ParentProgress<'d> {
     pub fn new(documents: &'d Documents, parent: &'d store::Rollout) -> Self {
         let open = documents.rollouts.open().map(|doc| &*doc.value);
         let mut authority = Change::by(documents, parent, "");
         // Until it opens, a rollout to a newer version waits for the approvals of all its families together.
         authority.exempt.approvals |= !parent.prepared && !parent.back;
-        Progress {
+        ParentProgress {
             target: documents.overlay(&parent.family, parent.to),
             open: open.map(|it| (it.family.as_str(), it)).collect(),
             authority,
@@ -49,6 +49,7 @@ impl<'d> Progress<'d> {
         if self.parent.roll_back.is_some() || rollout_state(self.parent.state()).is_final() {
             return families;
         }
+
         let known: BTreeSet<&str> = listed(self.parent)
             .iter()
             .map(|it| it.family.as_str())
@@ -104,7 +105,8 @@ impl<'d> Progress<'d> {
 
     /// Whether only the exceptions change for this family. A restart of the stable version still tests it.
     pub fn keeps_version(&self, family: &OverlayFamily) -> bool {
-        let (name, to) = (&self.parent.family, self.parent.to);
+        let name = &self.parent.family;
+        let to = self.parent.to;
         let stable = self.documents.head(name).map_or(0, |it| it.value.stable);
         let adopted = self.documents.adopted(&family.family, name);
         stable != to
@@ -132,12 +134,15 @@ impl<'d> Progress<'d> {
     }
 
     pub fn status(&self, family: &OverlayFamily) -> Status {
-        let (name, wanted) = (family.family.as_str(), self.wanted(family));
-        let (child, open) = (self.child(family), self.open.get(name));
+        let name = family.family.as_str();
+        let wanted = self.wanted(family);
+        let child = self.child(family);
+        let open = self.open.get(name);
         let is_active = self.documents.stable_revision(name).is_some();
         if !family.skipped_by.is_empty() {
             return Status::Skipped;
         }
+
         if child.is_some_and(|it| !rollout_state(it.state()).is_final()) {
             return Status::Open;
         }
@@ -145,16 +150,19 @@ impl<'d> Progress<'d> {
         if has_wanted && open.is_none_or(|it| self.version_of(it) == wanted) && is_active {
             return Status::Done;
         }
+
         // A family's first rollout, which has the right version, may wait for approvals for a long time.
         if !is_active && open.is_none_or(|it| self.is_equivalent(self.version_of(it), wanted)) {
             return Status::Gone;
         }
+
         let has_failed = |it: &store::Rollout| {
             rollout_state(it.state()) != State::Completed && self.version_of(it) == wanted
         };
         if !family.error.is_empty() || !family.retry && child.is_some_and(has_failed) {
             return Status::Failed;
         }
+
         match self.waits_for(family) {
             Some(_) => Status::Busy,
             None => Status::Pending,
@@ -167,6 +175,7 @@ impl<'d> Progress<'d> {
             let state = rollout_state(open.state()).name();
             return Some(format!("its rollout {} is {state}", open.id));
         }
+
         let missing = self.missing(family).into_iter().next()?;
         Some(match missing {
             Waiting::Freeze { name, .. } => format!("freeze `{name}` holds it"),
@@ -200,7 +209,8 @@ impl<'d> Progress<'d> {
     /// Whether a child would return the family to a version of the overlay that was stable in it. Going back to a version
     /// that the family never had is an ordinary change.
     pub fn is_return(&self, family: &OverlayFamily) -> bool {
-        let (name, wanted) = (&family.family, self.wanted(family));
+        let name = &family.family;
+        let wanted = self.wanted(family);
         let has_run = || {
             let rollouts = self.documents.of_family(name).map(|it| &*it.value);
             let completed = rollouts.filter(|it| rollout_state(it.state()) == State::Completed);
@@ -318,7 +328,7 @@ mod tests {
             let mut documents = Documents::default();
             let doc = partition::control::Doc { version: 1, value };
             documents.rollouts.insert(&id, doc);
-            let progress = Progress::new(&documents, &parent);
+            let progress = ParentProgress::new(&documents, &parent);
             let status = progress.status(&progress.families_with_new_children()[0]);
             assert_eq!(status == Status::Open, is_own, "{started_by}");
         }

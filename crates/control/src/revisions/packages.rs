@@ -126,13 +126,16 @@ pub fn progress(cx: &Context, rollout: &store::Rollout) -> Option<api::PackagePr
     if rollout.ended_ms != 0 || ![rollout.to, rollout.from].into_iter().any(has_packages) {
         return None;
     }
-    let (mut all, mut percent_sum) = (api::PackageProgress::default(), 0);
+
+    let mut all = api::PackageProgress::default();
+    let mut percent_sum = 0;
     for counts in cx.gather(&CountInstalls(rollout.id.clone())) {
         all.offered += counts.offered;
         all.downloading += counts.downloading;
         all.installing += counts.installing;
         percent_sum += counts.percent_sum;
     }
+
     let mean = percent_sum.checked_div(all.downloading).unwrap_or(0);
     all.download_percent = u32::try_from(mean).unwrap_or(100);
     (all != api::PackageProgress::default()).then_some(all)
@@ -162,6 +165,7 @@ impl Query for CountInstalls {
             let delivery = row.delivery.as_deref();
             row.link == Link::Connected && delivery.is_some_and(|it| *it.rollout == *self.0)
         };
+
         let members = offered.filter_map(|uid| columns.rows.get(uid));
         let mut counts = Installs::default();
         for row in members.filter(is_member) {

@@ -5,7 +5,7 @@ use partition::control::{self, Documents};
 use proto::store;
 
 use super::approvals::check_approvals;
-use super::overlay_progress::Progress;
+use super::overlay_progress::ParentProgress;
 use crate::documents::lookup;
 
 /// The least number of approvals that the agents' families demand of a stored rollout.
@@ -15,7 +15,8 @@ pub fn demanded_now(documents: &Documents, rollout: &store::Rollout) -> u32 {
         return rollout.approvals;
     }
     let is_running_parent = rollout.overlay.is_some() && rollout.prepared;
-    let awaited = is_running_parent.then(|| Progress::new(documents, rollout).awaited_approvals());
+    let awaited =
+        is_running_parent.then(|| ParentProgress::new(documents, rollout).awaited_approvals());
     let losing = rollout.takes_from.iter().map(|it| documents.asked_for(it));
     losing.chain(awaited).fold(rollout.approvals, u32::max)
 }

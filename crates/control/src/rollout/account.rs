@@ -18,14 +18,16 @@ use partition::ledger::now_ms;
 use proto::{api, store};
 use state::inventory::accounts::Account;
 
+use super::evidence;
 use crate::context::Context;
+use crate::context::status::LossTotals;
 
 /// How many of the rollouts that one has superseded are read. Older ones count with what they had lost when they ended.
 const REPLACED_MAX: usize = 3;
 
 /// Of one rollout, over all partitions.
 #[derive(Default)]
-pub(crate) struct Status {
+pub(crate) struct RolloutAccount {
     account: Account,
     /// By role name.
     pub draining: BTreeMap<String, Draining>,
@@ -35,8 +37,10 @@ pub(crate) struct Status {
     still_dropping: u64,
     /// What the rollout that it superseded had lost.
     inherited: Lost,
-    /// What its failed flow checks miss, and the same with the undecided ones.
-    missing: [Lost; 2],
+    /// What its failed flow checks miss.
+    missing: Lost,
+    /// The same with the undecided checks, which count once the rollout is given up.
+    missing_if_abandoned: Lost,
     /// A partition did not respond.
     is_partial: bool,
 }
@@ -51,13 +55,15 @@ impl Query for ReadQueues {
     type Reply = (Account, BTreeMap<u32, Draining>);
 
     fn run(&self, partition: &Partition) -> Self::Reply {
-        let (columns, now_ms) = (partition.index().read(), now_ms());
+        let columns = partition.index().read();
+        let now_ms = now_ms();
         let waiting = |uid| {
             let member = columns.lists.get(&self.0)?.get(uid)?;
             let (rollout, until_ms) = columns.rows.get(uid)?.draining()?;
             let left_ms = until_ms.checked_sub(now_ms)?;
             (rollout == self.0).then_some((member.role, left_ms))
         };
+
         let mut roles: BTreeMap<u32, Draining> = BTreeMap::new();
         for (role, left_ms) in columns.watched.draining.iter().filter_map(waiting) {
             let agents = 1;
@@ -83,7 +89,8 @@ impl Query for CountSent {
     type Reply = u64;
 
     fn run(&self, partition: &Partition) -> u64 {
-        let (columns, usages) = (partition.index().read(), partition.usages());
+        let columns = partition.index().read();
+        let usages = partition.usages();
         let members = columns
             .lists
             .get(&self.rollout)
@@ -97,17 +104,17 @@ impl Query for CountSent {
     }
 }
 
-impl Status {
-    pub fn read(cx: &Context, stored: &store::Rollout) -> Status {
-        Status::ask(cx, &Batch::default(), stored)()
+impl RolloutAccount {
+    pub fn read(cx: &Context, stored: &store::Rollout) -> RolloutAccount {
+        RolloutAccount::ask(cx, &Batch::default(), stored)()
     }
 
-    /// As [`Status::read`], as part of a batch.
+    /// As [`RolloutAccount::read`], as part of a batch.
     pub fn ask<'a>(
         cx: &'a Context,
         batch: &'a Batch,
         stored: &'a store::Rollout,
-    ) -> impl FnOnce() -> Status {
+    ) -> impl FnOnce() -> RolloutAccount {
         // An agent stays in the account of a superseded rollout until it gets its next offer.
         let ids = stored
             .replaced
@@ -115,6 +122,7 @@ impl Status {
             .take(REPLACED_MAX)
             .map(|it| &it.id)
             .chain([&stored.id]);
+
         let members = Vec::from_iter(ids.map(|id| {
             batch.about(
                 cx,
@@ -123,21 +131,26 @@ impl Status {
                 ReadQueues(id.clone()),
             )
         }));
+
         let senders = senders::ask(cx, batch, stored);
         move || {
-            let mut status = Status {
-                missing: missing(cx, stored),
-                ..Status::default()
+            let waves = evidence::shown(cx, stored).into_values();
+            let flows = Vec::from_iter(waves.filter_map(|it| it.flow));
+            let mut status = RolloutAccount {
+                missing: missing(&flows, &[api::Outcome::Fail]),
+                missing_if_abandoned: missing(
+                    &flows,
+                    &[api::Outcome::Fail, api::Outcome::Inconclusive],
+                ),
+                ..RolloutAccount::default()
             };
+
             let ((), missed) = track(|| {
-                status.add_members(
-                    cx,
-                    stored,
-                    members.into_iter().flat_map(|it| it()).flatten().collect(),
-                );
+                let replies = members.into_iter().flat_map(|replies| replies());
+                status.add_members(cx, stored, replies.flatten().collect());
                 status.add_senders(senders());
             });
-            Status {
+            RolloutAccount {
                 is_partial: !missed.is_empty(),
                 ..status
             }
@@ -170,7 +183,7 @@ impl Status {
         }
     }
 
-    fn add_senders(&mut self, all: Vec<senders::Found>) {
+    fn add_senders(&mut self, all: Vec<senders::RouteSenders>) {
         for found in all {
             self.account.loss = self.account.loss.combine(found.lost, u64::saturating_add);
             self.still_dropping += found.still_dropping;
@@ -192,7 +205,10 @@ impl Status {
 
     /// An operator may still accept what is missing, and a rollback opens an abandoned queue. So estimates are stored only at the end.
     fn so_far(&self, stored: &store::Rollout) -> Lost {
-        let missing = self.missing[usize::from(stored.roll_back.is_some())];
+        let missing = match stored.roll_back {
+            Some(_) => self.missing_if_abandoned,
+            None => self.missing,
+        };
         let mut estimates = self
             .account
             .loss
@@ -211,7 +227,7 @@ impl Status {
 
     /// The totals of a rollout that another supersedes now. That one takes over the restarts that are not accounted for yet.
     pub fn handed_over(mut self, stored: &store::Rollout) -> store::QueueLoss {
-        self.missing[0] = self.missing[1];
+        self.missing = self.missing_if_abandoned;
         to_store(self.so_far(stored))
     }
 
@@ -238,28 +254,15 @@ impl Status {
     }
 }
 
-/// See [`Status::missing`]. An undecided check counts once its rollout is given up.
-fn missing(cx: &Context, stored: &store::Rollout) -> [Lost; 2] {
-    let flows = Vec::from_iter(
-        cx.evidence
-            .shown(stored)
-            .into_values()
-            .filter_map(|it| it.flow),
-    );
-    [api::Outcome::Fail, api::Outcome::Inconclusive].map(|also| {
-        let flows = flows
-            .iter()
-            .filter(|it| [api::Outcome::Fail, also].contains(&it.outcome()));
-        let agents = flows.clone().map(|it| u64::from(it.missing_agents)).sum();
-        Lost {
-            missing: flows
-                .map(|it| it.missing_records)
-                .fold(0, u64::saturating_add),
-            estimated_agents: agents,
-            unknown_agents: agents,
-            ..Lost::default()
-        }
-    })
+/// What the flow checks with one of these outcomes miss.
+fn missing(flows: &[api::CheckEvidence], outcomes: &[api::Outcome]) -> Lost {
+    let mut lost = Lost::default();
+    for flow in flows.iter().filter(|it| outcomes.contains(&it.outcome())) {
+        lost.missing = lost.missing.saturating_add(flow.missing_records);
+        lost.estimated_agents += u64::from(flow.missing_agents);
+        lost.unknown_agents += u64::from(flow.missing_agents);
+    }
+    lost
 }
 
 /// Adds what the members have sent to a rollout that ends now.
@@ -284,6 +287,7 @@ fn to_store(lost: Lost) -> store::QueueLoss {
         stranded,
         missing,
     } = lost;
+
     store::QueueLoss {
         records,
         agents,
@@ -308,6 +312,7 @@ pub(crate) fn recorded(stored: &store::Rollout) -> Lost {
         missing,
         sent: _,
     } = stored.queue_loss.unwrap_or_default();
+
     Lost {
         records,
         agents,
@@ -322,15 +327,18 @@ pub(crate) fn recorded(stored: &store::Rollout) -> Lost {
 /// Adds up the totals of a family's rollout, or of those that an overlay's rollout has started.
 pub fn view(
     stored: &store::Rollout,
-    parts: impl Iterator<Item = Totals>,
+    parts: impl Iterator<Item = LossTotals>,
 ) -> Option<api::QueueLoss> {
-    let (lost, sent, waiting_agents) = parts.reduce(|a, b| {
-        (
-            a.0.combine(b.0, u64::saturating_add),
-            a.1.saturating_add(b.1),
-            a.2 + b.2,
-        )
+    let LossTotals {
+        lost,
+        sent,
+        waiting_agents,
+    } = parts.reduce(|sum, part| LossTotals {
+        lost: sum.lost.combine(part.lost, u64::saturating_add),
+        sent: sum.sent.saturating_add(part.sent),
+        waiting_agents: sum.waiting_agents + part.waiting_agents,
     })?;
+
     let total_records = if sent > 0 && rollout_state(stored.state()).is_final() {
         sent.saturating_add(lost.records)
     } else {
@@ -351,10 +359,10 @@ pub fn view(
 /// What a rollout has done to the flow of records.
 pub fn comparison(cx: &Context, stored: &store::Rollout) -> Option<api::FlowComparison> {
     let waves = of_families(cx, stored, |it| {
-        let waves = cx.evidence.shown(it).into_values();
+        let waves = evidence::shown(cx, it).into_values();
         Vec::from_iter(waves.filter_map(|it| it.comparison))
     });
-    super::evidence::total_comparison(waves.into_iter().flatten())
+    evidence::total_comparison(waves.into_iter().flatten())
 }
 
 /// Where the records or bytes of a rollout's members have changed. A family that was rolled back is left out.
@@ -362,10 +370,10 @@ pub fn volume_changes(cx: &Context, stored: &store::Rollout) -> Vec<api::VolumeC
     let waves = of_families(cx, stored, |it| {
         it.roll_back
             .is_none()
-            .then(|| cx.evidence.shown(it).into_values())
+            .then(|| evidence::shown(cx, it).into_values())
     });
     let waves = waves.into_iter().flatten().flatten();
-    super::evidence::total_volumes(waves.flat_map(|it| it.volumes))
+    evidence::total_volumes(waves.flat_map(|it| it.volumes))
 }
 
 /// Reads a family's rollout, or those that an overlay's rollout has started.
@@ -377,41 +385,46 @@ fn of_families<T>(
     if stored.overlay.is_none() {
         return vec![read(stored)];
     }
+
+    // The documents are unlocked before `read` runs.
+    let documents = cx.control.read();
     let children = Vec::from_iter(
-        cx.control
-            .read()
+        documents
             .rollouts
             .children(stored)
             .map(|it| it.value.clone()),
     );
+    drop(documents);
     children.iter().map(|it| read(it)).collect()
 }
 
-/// What a family's rollout has lost, the records that it has sent, and its offers that wait.
-pub type Totals = (Lost, u64, u64);
-
 /// `status` is `None` unless the rollout is open.
-pub(super) fn totals(stored: &store::Rollout, status: Option<&Status>) -> Option<Totals> {
+pub(super) fn totals(
+    stored: &store::Rollout,
+    status: Option<&RolloutAccount>,
+) -> Option<LossTotals> {
     let Some(status) = status else {
-        return Some((recorded(stored), stored.queue_loss?.sent, 0));
+        return Some(LossTotals {
+            lost: recorded(stored),
+            sent: stored.queue_loss?.sent,
+            waiting_agents: 0,
+        });
     };
-    let waiting = status
-        .draining
-        .values()
-        .filter(|_| stored.state() == store::RolloutState::Running);
-    Some((status.so_far(stored), 0, waiting.map(|it| it.agents).sum()))
+
+    let is_running = stored.state() == store::RolloutState::Running;
+    let waiting = status.draining.values().filter(|_| is_running);
+    Some(LossTotals {
+        lost: status.so_far(stored),
+        sent: 0,
+        waiting_agents: waiting.map(|it| it.agents).sum(),
+    })
 }
 
 /// See [`document::Statement::queue_loss`].
 pub(crate) fn certified(cx: &Context, stored: &store::Rollout) -> Option<document::QueueLoss> {
     // The entry that completes a rollout has its totals already.
-    let loss = view(
-        stored,
-        of_families(cx, stored, |it| totals(it, None))
-            .into_iter()
-            .flatten(),
-    )
-    .filter(|it| it.records > 0)?;
+    let parts = of_families(cx, stored, |it| totals(it, None));
+    let loss = view(stored, parts.into_iter().flatten()).filter(|it| it.records > 0)?;
     Some(document::QueueLoss {
         agents: loss.agents,
         records: loss.records,

@@ -14,7 +14,6 @@ mod sample;
 mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fleet::evidence::Senders;
 use fleet::rollout::{Check, Finding, Rollout, State};
@@ -22,22 +21,15 @@ use prost::Message;
 use proto::{api, store};
 
 use crate::context::Context;
+use crate::context::evidence::{WaveKey, WaveMeasurement};
 pub(crate) use comparison::{total_comparison, total_volumes};
 pub(crate) use leaks::checks_leaks;
-use measured::Measured;
 use partition::client::Batch;
 use partition::ledger::now_ms;
-use sample::Setup;
+use sample::SampleSettings;
 pub(crate) use sample::resample;
 pub(crate) use view::stop_waiting;
 pub use view::total_cost;
-
-/// Role name and wave index.
-type WaveKey = (String, u32);
-
-/// The latest evidence of open rollouts, by rollout ID.
-#[derive(Clone, Default)]
-pub struct Evidence(Arc<Mutex<BTreeMap<String, BTreeMap<WaveKey, Measured>>>>);
 
 /// Accepts the failures that are on record, as an operator does by resuming.
 pub(crate) fn accept_failures(stored: &mut store::Rollout) {
@@ -45,12 +37,7 @@ pub(crate) fn accept_failures(stored: &mut store::Rollout) {
         let shown = recorded(sample).unwrap_or_default();
         sample.flow_accepted |= shown.flow.as_ref().is_some_and(view::holds_for_loss);
         // A difference is accepted by itself, so the check goes on judging all else.
-        let has_difference = shown
-            .comparison
-            .iter()
-            .flat_map(comparison::stopping)
-            .next()
-            .is_some();
+        let has_difference = has_stopping_difference(&shown);
         sample.flow_accepted |= has_failed(shown.flow) && !has_difference;
         sample.resources_accepted |= has_failed(shown.resources);
         sample.leaks_accepted |= has_failed(shown.leaks);
@@ -76,13 +63,7 @@ fn accepted_or_stopping(sample: &store::WaveSample) -> impl Iterator<Item = Stri
 
 /// Whether it has failed because its members' totals fell, which is all that is known of some collectors.
 fn has_failed_for_drops(sample: &store::WaveSample) -> bool {
-    let shown = recorded(sample).filter(|it| {
-        it.comparison
-            .iter()
-            .flat_map(comparison::stopping)
-            .next()
-            .is_none()
-    });
+    let shown = recorded(sample).filter(|it| !has_stopping_difference(it));
     let flow = shown.and_then(|it| it.flow);
     let first = flow
         .iter()
@@ -92,14 +73,16 @@ fn has_failed_for_drops(sample: &store::WaveSample) -> bool {
     matches!(first, Some(api::Symptom::Dropping | api::Symptom::NoInput)) && has_failed(flow)
 }
 
+fn has_stopping_difference(evidence: &api::WaveEvidence) -> bool {
+    let mut stopping = evidence.comparison.iter().flat_map(comparison::stopping);
+    stopping.next().is_some()
+}
+
 /// Whether the `leaks` check of some wave has failed, and no operator has accepted that.
 pub(crate) fn has_open_leak(cx: &Context, stored: &store::Rollout) -> bool {
-    cx.evidence
-        .shown(stored)
-        .into_iter()
-        .any(|((role, wave), it)| {
-            has_failed(it.leaks) && !find(stored, &role, wave).is_some_and(|it| it.leaks_accepted)
-        })
+    shown(cx, stored).into_iter().any(|((role, wave), it)| {
+        has_failed(it.leaks) && !find(stored, &role, wave).is_some_and(|it| it.leaks_accepted)
+    })
 }
 
 fn has_failed(check: Option<api::CheckEvidence>) -> bool {
@@ -140,119 +123,106 @@ pub fn add_findings(
     }
 }
 
-impl Evidence {
-    /// Reads the waves that are due as part of a batch. The result judges them with their role's senders, and returns the evidence of
-    /// every wave that has opened. A rollout that rolls back has none. Unless it `has_turn`, only new and resumed waves are read.
-    pub(crate) fn ask<'a>(
-        &'a self,
-        cx: &'a Context,
-        batch: &'a Batch,
-        (stored, rollout): (&'a store::Rollout, &'a Rollout),
-        has_turn: bool,
-    ) -> impl FnOnce(&BTreeMap<String, Senders>) -> BTreeMap<WaveKey, api::WaveEvidence> {
-        let setup = Setup::of(cx, stored).filter(|it| is_measured(stored) && it.is_needed(rollout));
-        let mut before = self.lock().get(&stored.id).cloned().unwrap_or_default();
-        let (now, is_running) = (now_ms(), rollout.state == State::Running);
-        let mut asked = Vec::new();
-        for (role, setup) in rollout
-            .roles
-            .iter()
-            .filter_map(|it| Some((it, setup.as_ref()?)))
-        {
-            for wave in 0..role.open_waves {
-                let key = (role.name.clone(), wave);
-                let mut measured = before
-                    .remove(&key)
-                    .unwrap_or_else(|| Measured::resume(find(stored, &role.name, wave), now));
-                let decides = is_running && role.judged().contains(&wave);
+/// Reads the waves that are due as part of a batch. The result judges them with their role's senders, and returns the
+/// evidence of every wave that has opened.
+///
+/// A rollout that rolls back has none. Unless it `has_turn`, only new and resumed waves are read.
+pub(crate) fn ask<'a>(
+    cx: &'a Context,
+    batch: &'a Batch,
+    stored: &'a store::Rollout,
+    rollout: &'a Rollout,
+    has_turn: bool,
+) -> impl FnOnce(&BTreeMap<String, Senders>) -> BTreeMap<WaveKey, api::WaveEvidence> {
+    let setup =
+        SampleSettings::of(cx, stored).filter(|it| is_measured(stored) && it.is_needed(rollout));
+    let is_running = rollout.state == State::Running;
+    let now = now_ms();
 
-                let gate = || rollout.wave(role, wave).gate;
-                let replies = measured
-                    .is_due(now, is_running, decides, has_turn)
-                    .then(|| measured.ask(cx, batch, (stored, setup), &key, gate()));
-                asked.push((key, measured, replies, decides, wave + 1 == role.open_waves));
+    let mut earlier = cx.evidence.measurements(&stored.id);
+    let mut asked = Vec::new();
+    for role in &rollout.roles {
+        let Some(setup) = &setup else { break };
+        for wave in 0..role.open_waves {
+            let key = (role.name.clone(), wave);
+            let resumed = || WaveMeasurement::resume(find(stored, &role.name, wave), now);
+            let mut measurement = earlier.remove(&key).unwrap_or_else(resumed);
+
+            let decides = is_running && role.judged().contains(&wave);
+            let mut replies = None;
+            if measurement.is_due(now, is_running, decides, has_turn) {
+                let gate = rollout.wave(role, wave).gate;
+                replies = Some(measurement.ask(cx, batch, stored, setup, &key, gate));
             }
+
+            asked.push(AskedWave {
+                key,
+                measurement,
+                replies,
+                decides,
+                is_newest: wave + 1 == role.open_waves,
+            });
         }
-        move |senders| {
-            let mut waves = BTreeMap::new();
-            for (key, mut measured, replies, decides, is_newest) in asked {
-                if let Some((replies, setup)) = replies.zip(setup.as_ref()) {
-                    // Senders cannot tell a role's waves apart, so they count against its newest.
-                    let senders = senders.get(&key.0).filter(|_| is_newest);
-                    let new = measured.judge(cx, setup, replies(), senders);
-                    measured.shown = if decides {
-                        new
-                    } else {
-                        passed::revise(measured.shown, new, is_running)
-                    };
-                }
-                waves.insert(key, measured);
+    }
+
+    move |senders| {
+        let mut waves = BTreeMap::new();
+        let mut shown = BTreeMap::new();
+        for wave in asked {
+            let mut measurement = wave.measurement;
+            if let Some((replies, setup)) = wave.replies.zip(setup.as_ref()) {
+                // Senders cannot tell a role's waves apart, so they count against its newest.
+                let senders = senders.get(&wave.key.0).filter(|_| wave.is_newest);
+                let new = measurement.judge(cx, setup, replies(), senders);
+                measurement.shown = if wave.decides {
+                    new
+                } else {
+                    passed::revise(measurement.shown, new, is_running)
+                };
             }
-            let shown = waves
-                .iter()
-                .map(|(key, it)| (key.clone(), it.shown.clone()))
-                .collect();
-            self.lock().insert(stored.id.clone(), waves);
-            shown
+
+            shown.insert(wave.key.clone(), measurement.shown.clone());
+            waves.insert(wave.key, measurement);
         }
+
+        cx.evidence.insert(&stored.id, waves);
+        shown
+    }
+}
+
+/// A wave between its queries and their replies.
+struct AskedWave<F> {
+    key: WaveKey,
+    measurement: WaveMeasurement,
+    /// `None` if it is not due.
+    replies: Option<F>,
+    /// Its gate decides the rollout's next step.
+    decides: bool,
+    /// Among the open waves of its role.
+    is_newest: bool,
+}
+
+/// Each wave's latest evidence, for display. What the rollout has recorded fills in for the rest.
+pub fn shown(cx: &Context, stored: &store::Rollout) -> BTreeMap<WaveKey, api::WaveEvidence> {
+    let samples = stored.samples.iter();
+    let mut waves = BTreeMap::from_iter(samples.filter_map(|it| Some((key(it), recorded(it)?))));
+    if is_measured(stored) {
+        waves.extend(cx.evidence.latest(&stored.id));
     }
 
-    /// Each wave's latest evidence, for display. What the rollout has recorded fills in for the rest.
-    pub fn shown(&self, stored: &store::Rollout) -> BTreeMap<WaveKey, api::WaveEvidence> {
-        let latest = self.lock();
-        let latest = latest.get(&stored.id).filter(|_| is_measured(stored));
-        let recorded = stored
-            .samples
-            .iter()
-            .filter_map(|sample| Some((key(sample), recorded(sample)?)));
-        let latest = latest
-            .into_iter()
-            .flatten()
-            .map(|(key, measured)| (key.clone(), measured.shown.clone()));
-        let mut waves: BTreeMap<WaveKey, api::WaveEvidence> = recorded.chain(latest).collect();
-        if stored.ended_ms != 0 {
-            waves.values_mut().for_each(stop_waiting);
+    if stored.ended_ms != 0 {
+        waves.values_mut().for_each(stop_waiting);
+    }
+    waves
+}
+
+/// Copies the latest evidence into a rollout that is about to be written.
+pub(crate) fn record(cx: &Context, stored: &mut store::Rollout) {
+    let latest = cx.evidence.latest(&stored.id);
+    for sample in &mut stored.samples {
+        if let Some(evidence) = latest.get(&key(sample)) {
+            sample.evidence = evidence.encode_to_vec();
         }
-        waves
-    }
-
-    /// Copies the latest evidence into a rollout that is about to be written.
-    pub(crate) fn record(&self, stored: &mut store::Rollout) {
-        let latest = self.lock();
-        for sample in &mut stored.samples {
-            if let Some(measured) = latest
-                .get(&stored.id)
-                .and_then(|waves| waves.get(&key(sample)))
-            {
-                sample.evidence = measured.shown.encode_to_vec();
-            }
-        }
-    }
-
-    /// Makes the next pass measure this rollout again, and wait for samples as if it had just begun.
-    pub(crate) fn measure_again(&self, rollout: &str) {
-        for measured in self
-            .lock()
-            .entry(rollout.to_owned())
-            .or_default()
-            .values_mut()
-        {
-            (measured.at_ms, measured.watched_ms) = (0, now_ms());
-        }
-    }
-
-    /// Drops what the last pass found.
-    pub(crate) fn forget(&self, rollout: &str) {
-        self.lock().remove(rollout);
-    }
-
-    /// Forgets all other rollouts.
-    pub(crate) fn keep(&self, open: &[String]) {
-        self.lock().retain(|id, _| open.binary_search(id).is_ok());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeMap<WaveKey, Measured>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

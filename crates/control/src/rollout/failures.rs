@@ -55,7 +55,9 @@ pub(crate) fn record_observed(stored: &mut store::Rollout, seen: &Observed) {
 
 fn describe(role: &str, waves: &[Counts]) -> Option<String> {
     let mut all = Counts::default();
-    waves.iter().for_each(|wave| all.merge(wave));
+    for wave in waves {
+        all.merge(wave);
+    }
     let (status, agents) = all.main_failure(all.harmful() > 0)?;
     let failed = all.failures();
     let cause = Cause::Failures {
@@ -69,7 +71,8 @@ fn describe(role: &str, waves: &[Counts]) -> Option<String> {
 /// Marks every recorded failure as accepted by this operator.
 pub(crate) fn accept(stored: &mut store::Rollout, actor: &str, reason: &str) {
     for failure in stored.overrides.iter_mut().filter(|it| it.by.is_empty()) {
-        (failure.by, failure.reason) = (actor.to_owned(), reason.to_owned());
+        actor.clone_into(&mut failure.by);
+        reason.clone_into(&mut failure.reason);
     }
 }
 
@@ -94,6 +97,7 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RecordedF
         }));
         next = earlier;
     }
+
     all.reverse();
     all.extend(rollout.overrides.iter().map(|it| view(rollout, it)));
     all
@@ -215,7 +219,9 @@ pub(crate) fn same_roles(
     let Some((one, other)) = revision(number).zip(revision(other)) else {
         return vec![];
     };
-    let (ones, others) = (snapshot_roles(one), snapshot_roles(other));
+
+    let ones = snapshot_roles(one);
+    let others = snapshot_roles(other);
     let is_same = |role: &&store::Role| {
         let is_reformatted = |it: &store::Role| {
             it.collector == role.collector

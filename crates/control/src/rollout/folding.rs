@@ -30,6 +30,7 @@ pub fn error_groups(members: &[MemberView]) -> Vec<ErrorGroup> {
             group.examples.push(member.uid.as_bytes().to_vec());
         }
     }
+
     let mut groups: Vec<_> = groups.into_values().collect();
     groups.sort_by_key(|group| std::cmp::Reverse(group.agents));
     groups

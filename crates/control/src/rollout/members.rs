@@ -48,10 +48,8 @@ pub fn observe_paced<'a>(
     stored_in: Epoch,
 ) -> impl FnOnce() -> (Observed, BTreeSet<String>) {
     let pace = Pace::of(partition::runtime::batch(RECOUNT_MAX));
-    let (parts, lost) = (
-        query_partitions(cx, batch, stored, pace, stored_in),
-        still_lost(cx, batch, stored),
-    );
+    let parts = query_partitions(cx, batch, stored, pace, stored_in);
+    let lost = still_lost(cx, batch, stored);
     move || {
         let (observed, incomplete) = count(cx, stored, &parts());
         (
@@ -70,7 +68,8 @@ fn still_lost<'a>(
     batch: &'a Batch,
     stored: &'a store::Rollout,
 ) -> impl FnOnce() -> BTreeMap<String, u64> {
-    let (layout, mut lookups) = (cx.layout(), Vec::new());
+    let layout = cx.layout();
+    let mut lookups = Vec::new();
     let is_needed = stored.roles.iter().any(|role| !role.done);
     for role in stored.roles.iter().filter(|_| is_needed) {
         for uid in role.lost.iter().flat_map(|uid| Uid::from_wire(uid)) {
@@ -80,6 +79,7 @@ fn still_lost<'a>(
             ));
         }
     }
+
     move || {
         let mut lost = BTreeMap::new();
         for (role, rows) in lookups {
@@ -95,14 +95,14 @@ fn still_lost<'a>(
 }
 
 /// One partition's reply.
-struct Part {
+struct PartitionCounts {
     info: PartitionInfo,
     counts: MemberCounts,
     /// `None` if the reply does not count as evidence.
     age_ms: Option<u64>,
 }
 
-impl Part {
+impl PartitionCounts {
     fn is_fresh(&self) -> bool {
         self.age_ms.is_some_and(|age| age <= EVIDENCE_AGE_MS_MAX)
     }
@@ -115,16 +115,15 @@ fn query_partitions<'a>(
     stored: &'a store::Rollout,
     pace: Pace,
     stored_in: Epoch,
-) -> impl FnOnce() -> Vec<Option<Part>> {
-    let (sent, replies) = (
-        Instant::now(),
-        batch.about(
-            cx,
-            Subject::Rollout(stored.id.clone()),
-            &stored.members_by_partition,
-            Observe(outline(stored), pace.into()),
-        ),
+) -> impl FnOnce() -> Vec<Option<PartitionCounts>> {
+    let sent = Instant::now();
+    let replies = batch.about(
+        cx,
+        Subject::Rollout(stored.id.clone()),
+        &stored.members_by_partition,
+        Observe(outline(stored), pace.into()),
     );
+
     move || {
         let (replies, missed) = track(replies);
         let took_ms = partition::millis(sent.elapsed());
@@ -137,7 +136,7 @@ fn query_partitions<'a>(
                 && info.epoch >= stored_in
                 && !(info.stopped || info.unconfirmed || missed.stale.contains(&at));
             let delay_ms = if cx.client(at).is_local() { 0 } else { took_ms };
-            Some(Part {
+            Some(PartitionCounts {
                 age_ms: is_evidence.then_some(info.evidence_age_ms + delay_ms),
                 info,
                 counts,
@@ -150,7 +149,7 @@ fn query_partitions<'a>(
 fn count(
     cx: &Context,
     stored: &store::Rollout,
-    parts: &[Option<Part>],
+    parts: &[Option<PartitionCounts>],
 ) -> (Observed, BTreeSet<String>) {
     let revision = cx
         .control
@@ -161,19 +160,23 @@ fn count(
         .map(|r| r.roles.iter().map(|role| role.name.clone()).collect())
         .unwrap_or_default();
     let mut observed = without_members(stored);
-    let (mut visible, mut incomplete) = (BTreeMap::new(), BTreeSet::new());
+    let mut visible = BTreeMap::new();
+    let mut incomplete = BTreeSet::new();
     let mut listed = 0;
 
     for region in cx.layout().regions() {
         let part = |at: usize| parts.get(at).and_then(Option::as_ref);
-        let parts: Vec<Option<&Part>> = region.partitions.clone().map(part).collect();
-        let is_complete = parts.iter().all(|part| part.is_some_and(Part::is_fresh));
+        let parts: Vec<Option<&PartitionCounts>> = region.partitions.clone().map(part).collect();
+        let is_complete = parts
+            .iter()
+            .all(|part| part.is_some_and(PartitionCounts::is_fresh));
         if !is_complete {
             incomplete.insert(region.name.clone());
             if !regions::needs(cx, stored, region) {
                 continue;
             }
         }
+
         for part in parts {
             let ages = observed
                 .evidence_age_ms
@@ -187,20 +190,25 @@ fn count(
             }
         }
     }
+
     for (name, counts) in &mut observed.roles {
         let waves = observed
             .turnover
             .iter()
             .filter(|((role, _), _)| role == name);
         if waves.clone().any(|(_, turnover)| turnover.departed > 0) {
-            waves.for_each(|((_, wave), turnover)| turnover.write_off(&mut counts[*wave as usize]));
+            for ((_, wave), turnover) in waves {
+                turnover.write_off(&mut counts[*wave as usize]);
+            }
         }
     }
+
     if listed < stored.roles.iter().map(|role| role.members).sum() {
-        match stored.members_by_partition.is_empty() && stored.skipped_regions.is_empty() {
+        if stored.members_by_partition.is_empty() && stored.skipped_regions.is_empty() {
             // An older release opened it, so only the total shows that a list has not arrived.
-            true => observed.evidence_age_ms = None,
-            false => observed.skips_members = true,
+            observed.evidence_age_ms = None;
+        } else {
+            observed.skips_members = true;
         }
     }
     observed.visible = (!observed.is_fresh()).then_some(visible);
@@ -214,7 +222,8 @@ fn without_members(stored: &store::Rollout) -> Observed {
         ..Observed::default()
     };
     for role in stored.roles.iter().filter(|r| !r.wave_ends.is_empty()) {
-        let (name, waves) = (&role.role, role.wave_ends.len());
+        let name = &role.role;
+        let waves = role.wave_ends.len();
         observed
             .roles
             .insert(name.clone(), vec![Counts::default(); waves]);
@@ -225,11 +234,12 @@ fn without_members(stored: &store::Rollout) -> Observed {
     observed
 }
 
-fn add(observed: &mut Observed, names: &[String], part: &Part) {
+fn add(observed: &mut Observed, names: &[String], part: &PartitionCounts) {
     fn slot<T: Clone + Default>(waves: &mut Vec<T>, wave: u32) -> &mut T {
         waves.resize(waves.len().max(wave as usize + 1), T::default());
         &mut waves[wave as usize]
     }
+
     observed.offer_open_ms = observed.offer_open_ms.max(part.info.offer_open_ms);
     observed.load = observed.load.max(part.info.load);
     for (&(role, wave), (counts, health)) in &part.counts.waves {
@@ -246,7 +256,7 @@ fn add(observed: &mut Observed, names: &[String], part: &Part) {
 fn add_visible(
     visible: &mut BTreeMap<(String, u32), (Counts, HealthCounts)>,
     names: &[String],
-    part: &Part,
+    part: &PartitionCounts,
     is_region_complete: bool,
 ) {
     for (&(role, wave), (counts, health)) in &part.counts.waves {

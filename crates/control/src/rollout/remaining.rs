@@ -20,17 +20,24 @@ const EXAMPLES: usize = 10;
 
 /// Scans every agent. `None` if there is no such agent, or the rollout did not end by going back.
 pub fn of(cx: &Context, rollout: &store::Rollout) -> Option<api::RemainingAgents> {
-    went_back(rollout).then_some(())?;
-    let mut query = Remaining::default();
+    if !went_back(rollout) {
+        return None;
+    }
+
+    let mut query = CountRemaining::default();
     {
         let documents = cx.control.read();
         let children = listed(rollout).iter().map(|it| it.child.as_str());
         for id in children.chain([rollout.id.as_str()]) {
-            let found = documents.rollouts.get(id).map(|it| &*it.value);
-            found.into_iter().for_each(|it| query.add(&documents, it));
+            if let Some(found) = documents.rollouts.get(id) {
+                query.add(&documents, &found.value);
+            }
         }
     }
-    (!query.bad.is_empty()).then_some(())?;
+    if query.bad.is_empty() {
+        return None;
+    }
+
     let mut all = api::RemainingAgents::default();
     for (agents, examples) in cx.gather(&query) {
         all.agents += agents;
@@ -47,7 +54,7 @@ fn went_back(rollout: &store::Rollout) -> bool {
 
 /// Replies with the number of agents and some examples.
 #[derive(Default, serde::Serialize, serde::Deserialize)]
-struct Remaining {
+struct CountRemaining {
     rollouts: BTreeSet<String>,
     /// By family, the deliveries that those rollouts took away.
     bad: BTreeMap<String, BTreeSet<Digest>>,
@@ -56,9 +63,9 @@ struct Remaining {
     combined: BTreeMap<String, (Vec<store::Revision>, Vec<store::Revision>)>,
 }
 
-partition::client::register!(Remaining, "remaining");
+partition::client::register!(CountRemaining, "remaining");
 
-impl Remaining {
+impl CountRemaining {
     /// Ignores a rollout once a later one has opened in its family, since that decides what the agents run.
     fn add(&mut self, documents: &Documents, rollout: &store::Rollout) {
         let mut opened = documents.of_family(&rollout.family);
@@ -66,6 +73,7 @@ impl Remaining {
         if newest != Some(&rollout.id) || !went_back(rollout) || rollout.overlay.is_some() {
             return;
         }
+
         let (bad, good) = match rollout.state() {
             RolloutState::Completed => (rollout.from, vec![rollout.to]),
             _ => {
@@ -74,6 +82,7 @@ impl Remaining {
                 (rollout.to, good.collect())
             }
         };
+
         let bad = rollout.replaced.iter().map(|it| it.to).chain([bad]);
         let [bad, good] = [bad.collect(), good].map(|it| revisions(documents, rollout, it));
         if bad
@@ -85,6 +94,7 @@ impl Remaining {
             self.combined
                 .insert(rollout.family.clone(), (bad.clone(), good.clone()));
         }
+
         let [bad, good] = [bad, good].map(|it| deliveries(&it));
         self.rollouts.insert(rollout.id.clone());
         self.bad.insert(rollout.family.clone(), &bad - &good);
@@ -102,6 +112,7 @@ impl Remaining {
             Some([bad, good]) => has(bad) && !has(good),
             None => listed.contains(&last.hash),
         };
+
         let is_unconfirmed =
             || !is_confirmed(last.effective, last.state) && self.rollouts.contains(&*last.rollout);
         // A lost agent may still be running, unless it has been replaced.
@@ -149,7 +160,7 @@ fn deliveries(revisions: &[store::Revision]) -> BTreeSet<Digest> {
     hashes.collect()
 }
 
-impl Query for Remaining {
+impl Query for CountRemaining {
     type Reply = (u64, Vec<Uid>);
 
     fn run(&self, partition: &Partition) -> Self::Reply {

@@ -76,6 +76,7 @@ pub fn view(window: store::Window) -> api::Window {
         open,
         last,
     } = window;
+
     api::Window {
         p50_ms,
         p99_ms,
@@ -94,6 +95,7 @@ fn window(activated_ms: u64, converged: &[(u64, Uid)], open: u64) -> store::Wind
         converged: members,
         open,
     } = compliance::window(activated_ms, converged.iter().map(|(at, _)| *at), open);
+
     let last = converged.iter().max();
     store::Window {
         p50_ms: p50_ms.unwrap_or(0),

@@ -1,4 +1,4 @@
-//! Drift and versions over all agents that a node knows, by [`state::drift`].
+//! Drift and versions over the whole fleet. The rules are in [`state::drift`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,7 +31,7 @@ pub struct FamilyDrift {
     pub kinds: Vec<api::DriftCount>,
 }
 
-/// What every family says.
+/// Every family's version policy, with the versions that its agents run.
 pub fn norms(cx: &Context) -> Norms {
     let mut norms = Norms::of(&cx.control.read()).without_defaults();
     let mut by_family = None;
@@ -45,7 +45,7 @@ pub fn norms(cx: &Context) -> Norms {
     norms
 }
 
-/// What one family says, with what its agents run.
+/// The same for one family.
 pub fn norms_of(cx: &Context, family: &str) -> Norms {
     measured(cx, family, &tallies(cx, family))
 }
@@ -112,7 +112,7 @@ pub fn outside(
     if *policy == versions::Policy::default() {
         return vec![];
     }
-    // How far one is behind is told by those that are to come, too: a new family has none yet.
+    // The new members count towards the newest version too, since a new family has no agents yet.
     let spread = spread_of(&by_version(cx, members, Some(family)));
     // How many are outside for one reason, and the name of one of them.
     let mut reasons: BTreeMap<String, (u64, String)> = BTreeMap::new();
@@ -127,7 +127,7 @@ pub fn outside(
     findings(reasons)
 }
 
-/// One finding a reason, most agents first.
+/// One finding for each reason, those with the most agents first.
 fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
     let mut reasons: Vec<_> = reasons.into_iter().collect();
     reasons.sort_by_key(|(_, (agents, _))| std::cmp::Reverse(*agents));
@@ -136,6 +136,7 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
         .skip(FINDINGS)
         .map(|(_, (agents, _))| agents)
         .sum();
+
     let warning =
         |message: String| crate::revisions::checks::warning(FindingKind::Agents, "", message);
     let subject = |agents: u64| match agents {
@@ -151,6 +152,7 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
             ))
         })
         .collect();
+
     if rest > 0 {
         findings.push(warning(format!(
             "{} outside of the family's version policy for other reasons",
@@ -160,7 +162,7 @@ fn findings(reasons: BTreeMap<String, (u64, String)>) -> Vec<api::Finding> {
     findings
 }
 
-/// The condition of an agent whose build nobody tried its revision with; none: it has been, or nobody knows.
+/// The condition of an agent whose revision was not validated with its collector version. `None` if it was, or that is unknown.
 pub fn unvalidated(documents: &Documents, agent: &api::Agent) -> Option<AgentCondition> {
     let revision = &documents
         .revision(&agent.family, agent.revision)
@@ -227,6 +229,7 @@ impl Query for ByVersion {
                 .or_insert_with(|| (0, row.name()))
                 .0 += 1;
         }
+
         versions
             .into_iter()
             .map(|(version, found)| (version.to_owned(), found))
@@ -239,7 +242,7 @@ fn owns(family: &str, row: &Row) -> bool {
 }
 
 impl Context {
-    /// Agents of a family that run what no rollout brings any more.
+    /// The number of agents of a family that run a revision which no rollout delivers any more.
     pub fn left_behind(&self, family: &str) -> u64 {
         let tallies = tallies(self, family).into_iter();
         let behind = tallies.filter(|tally| tally.status.conditions.contains(&"left behind"));

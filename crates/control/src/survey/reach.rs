@@ -28,7 +28,7 @@ use state::control::overlays::uses;
 use state::control::{addons, config_map, needs, variables};
 use state::inventory::Row;
 
-use super::restart_risks::Hosts;
+use super::restart_risks::HostConfigs;
 use super::scope::{Owner, is_out_of_reach, runs_no_collector};
 use super::verdicts::Judge;
 use super::withheld::Withheld;
@@ -45,7 +45,7 @@ pub struct Reach {
     /// Most agents first.
     pub escapes: Vec<api::GapGroup>,
     /// What the changed agents run, by family and role.
-    pub restarts: BTreeMap<(String, String), Hosts>,
+    pub restarts: BTreeMap<(String, String), HostConfigs>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -74,7 +74,7 @@ pub struct FamilyReach {
     /// The oldest collector among the changed agents, if it has an upstream version.
     #[serde(default)]
     pub oldest: Option<Version>,
-    /// By role, the keys of [`Hosts`] for the changed agents of one partition.
+    /// By role, the keys of [`HostConfigs`] for the changed agents of one partition.
     #[serde(default)]
     pub restarts: BTreeMap<String, BTreeSet<(bool, String)>>,
     /// `changed`, by role.
@@ -154,7 +154,7 @@ pub fn preview(
         .map(|name| (name.clone(), FamilyReach::default()))
         .collect();
     let mut escapes = Groups::default();
-    let mut restarts: BTreeMap<_, Hosts> = BTreeMap::new();
+    let mut restarts: BTreeMap<_, HostConfigs> = BTreeMap::new();
     for (at, part) in cx.gather_each(&query).into_iter().enumerate() {
         let Some(part) = part else { continue };
         for (name, counted) in part.families {

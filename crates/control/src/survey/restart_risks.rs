@@ -21,7 +21,7 @@ const UNKNOWN: &str = "unknown";
 
 /// Sorted so that a long list loses the risks of a rollback first.
 #[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
+struct RiskEntry {
     rollback: bool,
     family: String,
     role: String,
@@ -30,23 +30,31 @@ struct Entry {
     text: String,
 }
 
-/// Distinct risks.
-#[derive(Default)]
-pub struct Risks {
-    entries: BTreeSet<Entry>,
-    /// Queues that a rollback to an idle config would abandon. Every first config with a persistent queue has those, so a
-    /// preview does not warn of them.
-    first_queues: BTreeSet<Entry>,
-    /// Only a preview has these: advice on the new config, and risks whose outcome the rollout measures.
-    advice: BTreeSet<Entry>,
+/// The role whose agents restart.
+#[derive(Clone, Copy)]
+pub(crate) struct RoleName<'a> {
+    /// Empty except in an overlay's preview.
+    pub family: &'a str,
+    pub role: &'a str,
 }
 
-impl Risks {
-    /// Adds the risks of one host's restart and of its rollback. `family` is empty except in an overlay's preview.
+/// Distinct risks.
+#[derive(Default)]
+pub struct RestartRisks {
+    entries: BTreeSet<RiskEntry>,
+    /// Queues that a rollback to an idle config would abandon. Every first config with a persistent queue has those, so a
+    /// preview does not warn of them.
+    first_queues: BTreeSet<RiskEntry>,
+    /// Only a preview has these: advice on the new config, and risks whose outcome the rollout measures.
+    advice: BTreeSet<RiskEntry>,
+}
+
+impl RestartRisks {
+    /// Adds the risks of one host's restart and of its rollback.
     /// `delivered` are the two configs without the host's local files.
     pub(crate) fn add(
         &mut self,
-        (family, role): (&str, &str),
+        RoleName { family, role }: RoleName<'_>,
         delivered: [&Value; 2],
         [before, after]: &[Value; 2],
         mask: &Mask,
@@ -54,7 +62,7 @@ impl Risks {
         let entry = |mut risk: Risk, rollback| {
             mask.hide_in_text(&mut risk.component);
             mask.hide_in_text(&mut risk.text);
-            Entry {
+            RiskEntry {
                 rollback,
                 family: family.to_owned(),
                 role: role.to_owned(),
@@ -65,35 +73,37 @@ impl Risks {
         };
 
         for risk in restart::risks(before, after) {
-            match risk.kind.is_advice() || is_measured(&risk, delivered, before) {
-                true => self.advice.insert(entry(risk, false)),
-                false => self.entries.insert(entry(risk, false)),
-            };
+            if risk.kind.is_advice() || is_measured(&risk, delivered, before) {
+                self.advice.insert(entry(risk, false));
+            } else {
+                self.entries.insert(entry(risk, false));
+            }
         }
 
         let back = restart::risks(after, before).into_iter();
         for risk in back.filter(|it| !it.kind.is_advice()) {
-            match risk.kind == RiskKind::AbandonedQueue && restart::is_idle(before) {
-                true => self.first_queues.insert(entry(risk, true)),
-                false => self.entries.insert(entry(risk, true)),
-            };
+            if risk.kind == RiskKind::AbandonedQueue && restart::is_idle(before) {
+                self.first_queues.insert(entry(risk, true));
+            } else {
+                self.entries.insert(entry(risk, true));
+            }
         }
     }
 
     /// Records that agents of a role may have local components which were not examined.
-    pub(crate) fn add_unread(&mut self, (family, role): (&str, &str)) {
-        self.entries.insert(Entry {
+    pub(crate) fn add_unread(&mut self, RoleName { family, role }: RoleName<'_>) {
+        self.entries.insert(RiskEntry {
             family: family.to_owned(),
             role: role.to_owned(),
             kind: UNKNOWN.to_owned(),
             text: "the agents run too many different configs to check the local files of all"
                 .to_owned(),
-            ..Entry::default()
+            ..RiskEntry::default()
         });
     }
 
     pub(crate) fn into_api(self) -> Vec<api::RestartRisk> {
-        let shown = |it: Entry| api::RestartRisk {
+        let shown = |it: RiskEntry| api::RestartRisk {
             text: match it.rollback {
                 true => format!("in a rollback, {}", it.text),
                 false => it.text,
@@ -104,6 +114,7 @@ impl Risks {
             family: it.family,
             rollback: it.rollback,
         };
+
         listed(&(&self.entries | &self.advice))
             .into_iter()
             .map(shown)
@@ -111,7 +122,7 @@ impl Risks {
     }
 
     pub(crate) fn to_store(&self) -> Vec<store::RestartRisk> {
-        let stored = |it: Entry| store::RestartRisk {
+        let stored = |it: RiskEntry| store::RestartRisk {
             kind: it.kind,
             role: it.role,
             component: it.component,
@@ -130,7 +141,7 @@ impl Risks {
             .restart_risks
             .iter()
             .filter(|it| with_rollback || it.resumed || !it.rollback);
-        self.entries.extend(taken.cloned().map(|it| Entry {
+        self.entries.extend(taken.cloned().map(|it| RiskEntry {
             rollback: it.rollback,
             family: family.to_owned(),
             role: it.role,
@@ -151,25 +162,26 @@ fn is_measured(risk: &Risk, [old, new]: [&Value; 2], running: &Value) -> bool {
 }
 
 /// A risk that both directions have is listed once.
-fn listed(entries: &BTreeSet<Entry>) -> Vec<Entry> {
-    let is_repeated = |it: &Entry| {
+fn listed(entries: &BTreeSet<RiskEntry>) -> Vec<RiskEntry> {
+    let is_repeated = |it: &RiskEntry| {
         it.rollback
-            && entries.contains(&Entry {
+            && entries.contains(&RiskEntry {
                 rollback: false,
                 ..it.clone()
             })
     };
+
     let mut distinct = entries.iter().filter(|it| !is_repeated(it));
-    let mut listed: Vec<Entry> = distinct.by_ref().take(RISKS_MAX).cloned().collect();
+    let mut listed: Vec<RiskEntry> = distinct.by_ref().take(RISKS_MAX).cloned().collect();
     if let Some(next) = distinct.next() {
-        listed.push(Entry {
+        listed.push(RiskEntry {
             rollback: next.rollback,
             kind: UNKNOWN.to_owned(),
             text: format!(
                 "the list is cut, and leaves out {} more",
                 distinct.count() + 1
             ),
-            ..Entry::default()
+            ..RiskEntry::default()
         });
     }
     listed
@@ -184,7 +196,7 @@ pub(crate) fn keep_rollback(rollout: &mut store::Rollout) {
 
 /// The risks that a rollout has taken since it opened. An overlay's rollout has those of its children.
 pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRisk> {
-    let mut risks = Risks::default();
+    let mut risks = RestartRisks::default();
     let has_gone_back = rollout.roll_back.is_some();
     risks.add_stored("", rollout, has_gone_back);
     // Its rollback also returns the agents of the rollouts that it replaced.
@@ -192,6 +204,7 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRi
     for earlier in replaced.filter_map(|it| documents.rollouts.get(&it.id)) {
         risks.add_stored("", &earlier.value, true);
     }
+
     if rollout.overlay.is_some() {
         for child in documents.rollouts.children(rollout).map(|it| &it.value) {
             risks.add_stored(&child.family, child, child.roll_back.is_some());
@@ -202,4 +215,4 @@ pub fn of(documents: &Documents, rollout: &store::Rollout) -> Vec<api::RestartRi
 
 /// Effective configs by their addresses, each with a partition that stores it. Those that may have local components sort
 /// first, under `false`.
-pub(crate) type Hosts = BTreeMap<(bool, Arc<str>), usize>;
+pub(crate) type HostConfigs = BTreeMap<(bool, Arc<str>), usize>;

@@ -25,11 +25,11 @@ use crate::revisions::leak_tests;
 use crate::typed;
 
 /// The stable revisions and their connected agents at one moment.
-pub struct Inventory {
+pub struct UpgradeInventory {
     documents: Documents,
     /// By family and role.
-    roles: BTreeMap<(String, String), Agents>,
-    unassigned: Agents,
+    roles: BTreeMap<(String, String), RoleAgents>,
+    unassigned: RoleAgents,
 }
 
 /// One of a role's distinct configs, not rendered yet.
@@ -44,7 +44,7 @@ pub struct Delivery<'a> {
 }
 
 #[derive(Default, serde::Serialize, serde::Deserialize)]
-struct Agents {
+struct RoleAgents {
     by_version: BTreeMap<String, u64>,
     /// By what the stable revision delivers to them.
     by_delivery: Vec<(Digest, u64)>,
@@ -53,7 +53,7 @@ struct Agents {
     is_supervised: bool,
 }
 
-impl Inventory {
+impl UpgradeInventory {
     /// With a selector, it has only the roles that own a matching agent. Without `families`, it has all.
     pub fn of(cx: &Context, selector: Option<Selector>, families: &[String]) -> Self {
         let documents = cx.control.read().clone();
@@ -62,9 +62,16 @@ impl Inventory {
         let mut roles = BTreeMap::new();
         for revision in names.filter_map(|name| documents.stable_revision(name)) {
             let key = |role: &store::Role| (revision.family.clone(), role.name.clone());
-            roles.extend(revision.roles.iter().map(|it| (key(it), Agents::default())));
+            roles.extend(
+                revision
+                    .roles
+                    .iter()
+                    .map(|it| (key(it), RoleAgents::default())),
+            );
         }
-        let (mut unassigned, is_filtered) = (Agents::default(), selector.is_some());
+
+        let mut unassigned = RoleAgents::default();
+        let is_filtered = selector.is_some();
         for (owner, agents) in cx.gather(&CountByRole(selector)).flatten() {
             match roles.get_mut(&owner) {
                 Some(known) => known.merge(agents),
@@ -72,8 +79,9 @@ impl Inventory {
                 None => {}
             }
         }
+
         roles.retain(|_, agents| !is_filtered || !agents.by_version.is_empty());
-        Inventory {
+        UpgradeInventory {
             documents,
             roles,
             unassigned,
@@ -84,7 +92,7 @@ impl Inventory {
         &self.documents
     }
 
-    fn stored(&self) -> impl Iterator<Item = (&store::Revision, &store::Role, &Agents)> {
+    fn stored(&self) -> impl Iterator<Item = (&store::Revision, &store::Role, &RoleAgents)> {
         self.roles.iter().filter_map(|((family, name), agents)| {
             let revision = self.documents.stable_revision(family)?;
             let role = revision.roles.iter().find(|role| role.name == *name)?;
@@ -94,7 +102,8 @@ impl Inventory {
 
     /// Without results, and compared with the newest version that an agent of a role reports.
     pub fn report(&self) -> api::UpgradeReadiness {
-        let (mut roles, mut newest) = (vec![], None);
+        let mut roles = vec![];
+        let mut newest = None;
         for (revision, role, agents) in self.stored() {
             let bridge = state::bridge::resource_keys(&config_map(&role.config)).is_some();
             let spread = agents.spread();
@@ -112,6 +121,7 @@ impl Inventory {
                 ..api::RoleReadiness::default()
             });
         }
+
         let mut report = api::UpgradeReadiness {
             roles,
             unassigned: typed::versions(&self.unassigned.spread()),
@@ -134,10 +144,12 @@ impl Inventory {
                     }
                 }
             }
+
             let mut counts: BTreeMap<Digest, u64> = BTreeMap::new();
             for (hash, count) in &agents.by_delivery {
                 *counts.entry(*hash).or_default() += count;
             }
+
             all.extend(rows.into_iter().map(|(hash, rows)| Delivery {
                 documents: &self.documents,
                 revision,
@@ -155,7 +167,8 @@ impl Inventory {
 impl Delivery<'_> {
     /// A space sorts before every character of a name.
     pub fn key(&self) -> String {
-        let (family, role) = (&self.revision.family, &self.role.name);
+        let family = &self.revision.family;
+        let role = &self.role.name;
         format!("{family} {role} {}", self.hash.to_hex())
     }
 
@@ -173,6 +186,7 @@ impl Delivery<'_> {
             feature_gates: self.role.feature_gates.clone(),
             ..api::StableConfig::default()
         };
+
         let file = |name, body| api::ConfigFile {
             name,
             body,
@@ -186,12 +200,14 @@ impl Delivery<'_> {
             };
             return bridge_configs(&config).into_iter().map(collector).collect();
         }
+
         let files = |config: ConfigMap| {
             config
                 .into_iter()
                 .map(|(name, it)| file(name, it.body))
                 .collect()
         };
+
         let baseline = (!self.role.baseline.is_empty()).then(|| api::StableConfig {
             resource: "baseline".to_owned(),
             files: files(config_map(&self.role.baseline)),
@@ -240,8 +256,8 @@ fn bridge_configs(config: &ConfigMap) -> Vec<(String, String)> {
     config.keys().filter_map(collector).collect()
 }
 
-impl Agents {
-    fn merge(&mut self, other: Agents) {
+impl RoleAgents {
+    fn merge(&mut self, other: RoleAgents) {
         for (version, agents) in other.by_version {
             *self.by_version.entry(version).or_default() += agents;
         }
@@ -263,7 +279,7 @@ struct CountByRole(Option<Selector>);
 partition::client::register!(CountByRole, "count_versions_by_role");
 
 impl Query for CountByRole {
-    type Reply = Vec<((String, String), Agents)>;
+    type Reply = Vec<((String, String), RoleAgents)>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
         let snapshot = partition.snapshot();
@@ -300,6 +316,7 @@ impl CountByRole {
                 .family(family)
                 .and_then(|it| it.role(it.stable?, role));
             let version = row.get("service.version").unwrap_or_default();
+
             // A role is checked once, with all its add-ons.
             let delivery = stable.and_then(|it| match it.combinations() {
                 Some(all) => Some(all.of_agent(row)?.whole()),
@@ -316,10 +333,11 @@ impl CountByRole {
             );
             *groups.entry(group).or_default() += 1;
         }
-        let mut owners = BTreeMap::<_, Agents>::new();
+
+        let mut owners = BTreeMap::<_, RoleAgents>::new();
         for ((family, role, version, delivery, accepts, is_supervised), count) in groups {
             let agents = owners.entry((family.to_owned(), role.to_owned()));
-            agents.or_default().merge(Agents {
+            agents.or_default().merge(RoleAgents {
                 by_version: [(version.to_owned(), count)].into(),
                 by_delivery: delivery.map(|hash| (hash, count)).into_iter().collect(),
                 accept_packages: if accepts { count } else { 0 },

@@ -78,6 +78,7 @@ impl CountWithheld {
                 revisions.insert(it.family.clone(), head.value.stable);
             }
         }
+
         revisions.retain(|name, number| {
             snapshot.family(name).is_some_and(|family| {
                 let roles = family.roles(RevisionNumber(*number));

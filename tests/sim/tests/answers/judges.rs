@@ -166,7 +166,7 @@ async fn gate(situation: &mut Situation<'_>) -> Result<String, String> {
     let patch = parse_map("service: {telemetry: {logs: {level: warn}}}");
     situation.apply_config(&patch).await?;
     let rollout = situation.roll_out(FAMILY).await?;
-    let waves = situation.server().cx.evidence.shown(&rollout);
+    let waves = control::rollout::evidence::shown(&situation.server().cx, &rollout);
     let checks = waves.into_values().filter_map(|it| it.leaks);
     Ok(list_or("no check", checks.map(|it| outcome(&it))))
 }

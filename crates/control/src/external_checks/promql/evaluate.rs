@@ -126,6 +126,7 @@ impl<'a> Results<'a> {
                 || matches!(truth, Truth::NoData(_))
                 || scope.contains(&signature(labels, matching)) == keep_matched
         });
+
         if outcomes.is_empty() {
             return overall(Truth::NoData(format!(
                 "no data: no series is left after matching {}",
@@ -142,6 +143,7 @@ impl<'a> Results<'a> {
                 self.quote(subject)
             )));
         }
+
         let mut bounds: BTreeMap<Signature<'_>, Vec<f64>> = BTreeMap::new();
         if let Bound::Query(query, matching) = bound {
             for sample in &self.samples[*query] {
@@ -151,6 +153,7 @@ impl<'a> Results<'a> {
                     .push(sample.value);
             }
         }
+
         let truth = |sample: &'a Sample| {
             let name = || self.series_name(subject, &sample.labels);
             let limit = match bound {
@@ -172,6 +175,7 @@ impl<'a> Results<'a> {
                     }
                 }
             };
+
             let reason = || {
                 format!(
                     "{} is {}, expected {operator} {limit}",
@@ -179,12 +183,14 @@ impl<'a> Results<'a> {
                     sample.value
                 )
             };
+
             match satisfies(sample.value, operator, limit) {
                 Some(true) => Truth::True,
                 Some(false) => Truth::False(reason()),
                 None => Truth::Unknown(reason()),
             }
         };
+
         self.samples[subject]
             .iter()
             .map(|sample| (&sample.labels, truth(sample)))
@@ -245,6 +251,7 @@ fn counterparts(
         let known = index.entry(signature(labels, matching)).or_insert(truth);
         *known = truth.min(*known);
     }
+
     let of_all = worst(others);
     let found = series
         .iter()

@@ -73,6 +73,7 @@ pub(super) fn unfiltered(expr: &Expr) -> Expr {
             _ => {}
         }
     }
+
     let mut expr = expr.clone();
     rewrite(&mut expr);
     expr
@@ -87,6 +88,7 @@ pub(super) fn unmatched(expr: &Expr) -> Vec<Expr> {
             .flat_map(unmatched)
             .collect();
     };
+
     let (own, other) = sides(binary);
     let mut found = unmatched(own);
     if binary.op.is_set_operator() || is_join(binary) {
@@ -102,10 +104,12 @@ pub(super) fn unmatched(expr: &Expr) -> Vec<Expr> {
         };
         return found.iter().map(scoped).collect();
     }
+
     let is_sum = binary.op.id() == T_ADD && !is_grouped(binary);
     if is_sum || is_scalar(own) {
         found.extend(unmatched(other));
     }
+
     if !is_scalar(own) && !is_scalar(other) {
         let unless = |left: &Expr, right: &Expr| {
             set_operation(

@@ -26,6 +26,7 @@ impl Assertion {
                 "the expression has more than {TEXT_BYTES_MAX} bytes or {OPERATORS_MAX} operators: split it into several checks"
             ));
         }
+
         let expr = parser::parse(&quoted).map_err(|why| format!("invalid PromQL: {why}"))?;
         if !matches!(expr.value_type(), ValueType::Vector | ValueType::Scalar) {
             return Err(
@@ -33,6 +34,7 @@ impl Assertion {
                     .to_owned(),
             );
         }
+
         let mut queries = Queries::default();
         let condition = queries.condition(&expr)?;
         if queries.all.len() - queries.auxiliary > OPERANDS_MAX {
@@ -40,6 +42,7 @@ impl Assertion {
                 "the expression has more than {OPERANDS_MAX} operands: split it into several checks"
             ));
         }
+
         Ok(Assertion {
             queries: queries.all,
             condition,
@@ -50,7 +53,8 @@ impl Assertion {
 /// Returns the text with backtick strings in double quotes, because the parser wrongly reads escapes in them, and the
 /// text outside of strings. Comments are removed from both.
 fn scan(text: &str) -> (String, String) {
-    let (mut quoted, mut code) = (String::new(), String::new());
+    let mut quoted = String::new();
+    let mut code = String::new();
     let mut open = None;
     let mut chars = text.chars();
     while let Some(c) = chars.next() {
@@ -119,8 +123,10 @@ impl Queries {
         if hides_series(&subject) {
             return Err(NESTED_FILTER.to_owned());
         }
+
         let dropped: Vec<String> = unmatched(&subject).iter().map(Expr::to_string).collect();
-        let (subject, bound) = (self.add(&subject), bound(self));
+        let subject = self.add(&subject);
+        let bound = bound(self);
         let operands = self.all.len();
         let unmatched = (!dropped.is_empty()).then(|| self.add_text(dropped.join(" or ")));
         self.auxiliary += self.all.len() - operands;
@@ -166,6 +172,7 @@ impl Queries {
             }
             left => (None, left),
         };
+
         let right = &*binary.rhs;
         let cardinality = binary.modifier.as_ref().map(|modifier| &modifier.card);
         let group_right = matches!(cardinality, Some(VectorMatchCardinality::OneToMany(_)));
@@ -174,6 +181,7 @@ impl Queries {
                 true => (right, mirrored(binary.op), left),
                 false => (left, binary.op, right),
             };
+
         let compare = self.compare(subject, operator, |queries| match unwrapped(bound) {
             Expr::NumberLiteral(number) => Bound::Number(number.val),
             _ if is_scalar(bound) => {
@@ -181,6 +189,7 @@ impl Queries {
             }
             _ => Bound::Query(queries.operand(bound), matching(binary)),
         })?;
+
         Ok(match earlier {
             Some(earlier) => (Condition::And(earlier.into(), compare.into()), subject),
             None => (compare, subject),
@@ -197,6 +206,7 @@ impl Queries {
         if !is_condition(lhs) {
             return Err(uncompared("left"));
         }
+
         let left = Box::new(self.condition(lhs)?);
         Ok(match op.id() {
             T_LOR if is_constant(rhs) => Condition::Fallback(left, self.condition(rhs)?.into()),

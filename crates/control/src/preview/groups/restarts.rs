@@ -16,7 +16,7 @@ use super::super::returns::{Destination, destinations};
 use super::super::{Error, located};
 use super::{Base, Comparer, Delivered, addresses, unread};
 use crate::context::Context;
-use crate::survey::restart_risks::{Hosts, Risks};
+use crate::survey::restart_risks::{HostConfigs, RestartRisks, RoleName};
 
 /// Effective configs that are read for one role. Its other agents are judged by what they were sent.
 const READ_MAX: usize = 128;
@@ -28,7 +28,7 @@ pub(crate) fn of_members(
     cx: &Context,
     revision: &store::Revision,
     candidates: &[Vec<Candidate>],
-) -> Result<Risks, Error> {
+) -> Result<RestartRisks, Error> {
     let mut comparer = Comparer::new(cx, &revision.family);
     comparer.prefetch(candidates)?;
     let documents = cx.control.read().clone();
@@ -40,12 +40,12 @@ pub(crate) struct Restart<'a> {
     pub role: &'a str,
     /// The stable one, and the composed one.
     pub revisions: [&'a store::Revision; 2],
-    pub hosts: &'a Hosts,
+    pub hosts: &'a HostConfigs,
 }
 
 /// The risks of an overlay's rollout.
-pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Risks, Error> {
-    let mut risks = Risks::default();
+pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<RestartRisks, Error> {
+    let mut risks = RestartRisks::default();
     while !restarts.is_empty() {
         let (mut comparer, mut wanted, mut part) = (Comparer::new(cx, ""), vec![], vec![]);
         while wanted.len() < FETCHED_MAX
@@ -67,10 +67,11 @@ pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Ris
                 ))
             };
             let [old, new] = revisions.map(|it| config(it).unwrap_or_default());
-            let (place, mask) = (
-                (&*revisions[1].family, *role),
-                masks::of_revision(revisions[1]),
-            );
+            let place = RoleName {
+                family: &revisions[1].family,
+                role,
+            };
+            let mask = masks::of_revision(revisions[1]);
             let read = comparer.read_hosts(hosts, place, &mut risks)?;
             for effective in effective_configs(hosts, &read) {
                 risks.add(place, [&old, &new], &on_host(&old, &new, effective), &mask);
@@ -82,7 +83,7 @@ pub(crate) fn of_hosts(cx: &Context, mut restarts: &[Restart<'_>]) -> Result<Ris
 }
 
 /// The effective configs to read, each with its partition.
-fn chosen(hosts: &Hosts) -> Vec<(usize, Arc<str>)> {
+fn chosen(hosts: &HostConfigs) -> Vec<(usize, Arc<str>)> {
     let reported = hosts.iter().filter(|((_, address), _)| !address.is_empty());
     reported
         .take(READ_MAX)
@@ -92,7 +93,7 @@ fn chosen(hosts: &Hosts) -> Vec<(usize, Arc<str>)> {
 
 /// With one `None` for all hosts whose config is unknown.
 fn effective_configs<'v>(
-    hosts: &Hosts,
+    hosts: &HostConfigs,
     read: &'v BTreeMap<Arc<str>, Arc<Value>>,
 ) -> Vec<Option<&'v Value>> {
     let known = hosts.keys().filter_map(|(_, address)| read.get(address));
@@ -108,27 +109,31 @@ impl Comparer<'_> {
     pub(in crate::preview) fn restart_risks(
         &mut self,
         destinations: &[Destination<'_>],
-    ) -> Result<Risks, Error> {
+    ) -> Result<RestartRisks, Error> {
         destinations
             .iter()
-            .try_fold(Risks::default(), |risks, (revision, candidates)| {
+            .try_fold(RestartRisks::default(), |risks, (revision, candidates)| {
                 self.add_restart_risks(risks, revision, candidates)
             })
     }
 
     fn add_restart_risks(
         &mut self,
-        mut risks: Risks,
+        mut risks: RestartRisks,
         revision: &store::Revision,
         candidates: &[Vec<Candidate>],
-    ) -> Result<Risks, Error> {
+    ) -> Result<RestartRisks, Error> {
         let mask = self.mask(revision, candidates);
         for (index, role) in revision.roles.iter().enumerate() {
             let Some(target) = Written::of_role(String::new(), revision, role) else {
                 continue;
             };
-            let (plain, place) = (files::delivery(&role.config), ("", &*role.name));
-            let mut restarts: BTreeMap<_, Hosts> = BTreeMap::new();
+            let plain = files::delivery(&role.config);
+            let place = RoleName {
+                family: "",
+                role: &role.name,
+            };
+            let mut restarts: BTreeMap<_, HostConfigs> = BTreeMap::new();
             for (partition, member) in located(candidates, index)
                 .filter(|(_, it)| !(it.unchanged || it.pinned || it.refuses))
             {
@@ -145,7 +150,7 @@ impl Comparer<'_> {
                     hosts.insert((is_all, member.effective.clone()), partition);
                 }
             }
-            let all: Hosts = restarts.values().flat_map(Hosts::clone).collect();
+            let all: HostConfigs = restarts.values().flat_map(HostConfigs::clone).collect();
             let read = self.read_hosts(&all, place, &mut risks)?;
             for ((delivered, next), hosts) in restarts {
                 let written =
@@ -186,9 +191,9 @@ impl Comparer<'_> {
     /// Reads in one round trip.
     fn read_hosts(
         &mut self,
-        hosts: &Hosts,
-        place: (&str, &str),
-        risks: &mut Risks,
+        hosts: &HostConfigs,
+        place: RoleName<'_>,
+        risks: &mut RestartRisks,
     ) -> Result<BTreeMap<Arc<str>, Arc<Value>>, Error> {
         let mut reported = hosts.iter().filter(|((_, address), _)| !address.is_empty());
         if reported

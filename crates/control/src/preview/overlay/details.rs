@@ -17,18 +17,31 @@ use crate::typed;
 /// The composed revisions, by family.
 type Revisions = BTreeMap<String, Revision>;
 
+/// What the preview has found out about the overlay's families.
+pub(super) struct ComposedFamilies<'a> {
+    pub revisions: &'a Revisions,
+    pub reach: &'a Reach,
+    pub previews: &'a [FamilyPreview],
+}
+
 pub(super) fn add(
     cx: &Context,
     documents: &Documents,
-    (overlay, plan): (&Overlay, &PlanSpec),
-    (revisions, reach, families): (&Revisions, &Reach, &[FamilyPreview]),
+    overlay: &Overlay,
+    plan: &PlanSpec,
+    ComposedFamilies {
+        revisions,
+        reach,
+        previews,
+    }: ComposedFamilies<'_>,
     shown: &mut PreviewResponse,
 ) -> Result<(), Error> {
     let back = shown.request.as_ref().is_some_and(|it| it.back);
+
     let mut findings = fit::warnings(cx, overlay, plan, revisions, reach);
     findings.extend(fit::unmasked(cx, documents, overlay, revisions));
     findings.append(&mut shown.findings);
-    findings.extend(backlog::of_families(cx, families, plan, back));
+    findings.extend(backlog::of_families(cx, previews, plan, back));
     shown.findings = findings;
     shown.effects = effects(documents, revisions, reach).finish();
     let all = reach.restarts.iter().filter_map(|((family, role), hosts)| {

@@ -71,6 +71,7 @@ pub(crate) fn too_large(
     {
         return None;
     }
+
     let mut change = entry(vec![], vec![]);
     all.into_values()
         .for_each(|it| documents.put_revision(it.clone(), &mut change.writes));
@@ -81,6 +82,7 @@ pub(crate) fn too_large(
         }
         _ => "split the family",
     };
+
     (bytes > BYTES_MAX).then(|| {
         format!(
             "family {} is too large to store with the overlay ({} KiB, limit {} KiB): {fix}",
@@ -107,6 +109,7 @@ pub(super) fn candidates<'a>(
                 (0, Size::Count(1)) | (1.., Size::Percent(_))
             )
     };
+
     if !plan.interleave && plan.waves.iter().enumerate().all(fits_any) {
         return None;
     }
@@ -295,6 +298,7 @@ fn ends_masking(documents: &Documents, overlay: &Overlay) -> Option<Finding> {
             .map(|it| format!("the key {it}"));
         patterns.chain(keys).collect::<Vec<_>>()
     };
+
     let head = documents.head(&qualified(&overlay.name))?;
     let mut lost = masked(&documents.overlay(&overlay.name, head.value.stable)?);
     lost.retain(|it| !masked(overlay).contains(it));
@@ -383,6 +387,7 @@ fn exposed_starts(
     roles.extend(
         (all.len() > NAMED_MAX).then(|| plural((all.len() - NAMED_MAX) as u64, "more role")),
     );
+
     let message = format!(
         "new agents of {} export unmasked data until their first offer: {REMEDY}",
         roles.join(", ")

@@ -46,10 +46,12 @@ pub fn incomplete(cx: &Context, roles: &[Role], variables: Option<&Variables>) -
                 if found.is_empty() {
                     return found;
                 }
+
                 let gaps: Vec<String> = found.iter().map(|it| it.message.clone()).collect();
                 if judged.len() == GAPS_MAX && !judged.contains_key(&gaps) {
                     return found;
                 }
+
                 let known = judged.entry(gaps);
                 known
                     .or_insert_with(|| {
@@ -57,6 +59,7 @@ pub fn incomplete(cx: &Context, roles: &[Role], variables: Option<&Variables>) -
                     })
                     .clone()
             });
+
             let mut new = told(role, found);
             new.retain(|it| alone.is_none() || !findings.contains(it));
             findings.extend(new);
@@ -92,6 +95,7 @@ fn on_hosts(cx: &Context, role: &Role, config: (&Value, LocalConfig)) -> Local {
             }
         }
     }
+
     if distinct.is_empty() {
         return Local::Incomplete;
     }

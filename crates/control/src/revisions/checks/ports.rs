@@ -70,6 +70,7 @@ fn hosts(cx: &Context, role: &Role) -> Vec<Host> {
                 .map(|(kind, row)| (kind, (at, row))),
         );
     }
+
     let kinds = Vec::from_iter(kinds.into_iter().take(KINDS_MAX));
     let queries = kinds
         .iter()

@@ -19,7 +19,7 @@ use crate::context::Context;
 
 /// A role that takes OTLP, and whose first wave has opened.
 #[derive(Serialize, Deserialize)]
-struct Gateway {
+struct ReceivingRole {
     role: String,
     opened_ms: u64,
     addresses: BTreeSet<String>,
@@ -31,12 +31,12 @@ struct Gateway {
 #[derive(Serialize, Deserialize)]
 struct ReadSenders {
     family: String,
-    gateways: Vec<Gateway>,
+    gateways: Vec<ReceivingRole>,
 }
 
 /// The senders on one route.
 #[derive(Default, Serialize, Deserialize)]
-pub(super) struct Found {
+pub(super) struct RouteSenders {
     /// The role that they send to.
     pub gateway: String,
     /// They do so only if it listened on this port.
@@ -50,9 +50,9 @@ pub(super) struct Found {
 partition::client::register!(ReadSenders, "rollout_senders");
 
 impl Query for ReadSenders {
-    type Reply = Vec<Found>;
+    type Reply = Vec<RouteSenders>;
 
-    fn run(&self, partition: &Partition) -> Vec<Found> {
+    fn run(&self, partition: &Partition) -> Vec<RouteSenders> {
         let routes = partition.troubled_routes();
         let on_route = |(route, senders): (&TroubledRoute, &Vec<Sender>)| {
             let own_role = route
@@ -75,8 +75,8 @@ impl Query for ReadSenders {
     }
 }
 
-impl Gateway {
-    fn reached_by(&self, route: &TroubledRoute) -> Option<Found> {
+impl ReceivingRole {
+    fn reached_by(&self, route: &TroubledRoute) -> Option<RouteSenders> {
         let is_dependent = self.dependents.contains(&route.role);
         let is_declared = route
             .hosts
@@ -92,15 +92,15 @@ impl Gateway {
         } else {
             Some(named.find_map(|it| it.1)?)
         };
-        Some(Found {
+        Some(RouteSenders {
             gateway: self.role.clone(),
             port,
-            ..Found::default()
+            ..RouteSenders::default()
         })
     }
 }
 
-impl Found {
+impl RouteSenders {
     fn add(&mut self, sender: &Sender, role: &str, opened_ms: u64) {
         self.senders
             .add(*sender.uid.as_bytes(), role, &sender.episodes, opened_ms);
@@ -110,6 +110,7 @@ impl Found {
         } else {
             u64::MAX
         };
+
         let was_failing = |new: &Loss| {
             sender.losses.iter().any(|old| {
                 old.key == new.key && old.seen_ms <= opened_ms && old.to_ms >= new.from_ms
@@ -118,6 +119,7 @@ impl Found {
         let new = sender.losses.iter().filter(|it| {
             it.is_counted() && it.seen_ms > opened_ms && it.to_ms <= until_ms && !was_failing(it)
         });
+
         let records = new.clone().map(Loss::records).fold(0, u64::saturating_add);
         self.lost.records = self.lost.records.saturating_add(records);
         self.lost.agents += u64::from(records > 0);
@@ -129,7 +131,7 @@ pub(super) fn ask<'a>(
     cx: &'a Context,
     batch: &'a Batch,
     stored: &'a store::Rollout,
-) -> impl FnOnce() -> Vec<Found> {
+) -> impl FnOnce() -> Vec<RouteSenders> {
     let gateways = gateways(cx, stored);
     let replies = (!gateways.is_empty()).then(|| {
         batch.about(
@@ -142,6 +144,7 @@ pub(super) fn ask<'a>(
             },
         )
     });
+
     move || {
         confirm_ports(
             cx,
@@ -154,8 +157,8 @@ pub(super) fn ask<'a>(
 fn confirm_ports(
     cx: &Context,
     stored: &store::Rollout,
-    found: impl Iterator<Item = Found>,
-) -> Vec<Found> {
+    found: impl Iterator<Item = RouteSenders>,
+) -> Vec<RouteSenders> {
     let stable = cx
         .control
         .read()
@@ -175,7 +178,7 @@ fn confirm_ports(
         .collect()
 }
 
-fn gateways(cx: &Context, stored: &store::Rollout) -> Vec<Gateway> {
+fn gateways(cx: &Context, stored: &store::Rollout) -> Vec<ReceivingRole> {
     let roles = cx.control.read().domain(stored).roles;
     let gateway = |role: &fleet::rollout::Role| {
         let samples = stored
@@ -187,7 +190,8 @@ fn gateways(cx: &Context, stored: &store::Rollout) -> Vec<Gateway> {
             .flat_map(|it| &it.members)
             .filter(|it| it.receives_otlp);
         members.clone().next()?;
-        Some(Gateway {
+
+        Some(ReceivingRole {
             role: role.name.clone(),
             opened_ms: samples.map(|it| it.opened_ms).min()?,
             addresses: members

@@ -36,6 +36,7 @@ pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
         position: it.position,
         is_local: it.is_local,
     };
+
     let filter = |it: Filter| store::FilterBalance {
         id: it.id,
         settings: it.settings,
@@ -43,6 +44,7 @@ pub(super) fn to_store(balance: Balance) -> store::FlowBalance {
         input: it.input,
         kept: (it.kept != Filter::ALL_KEPT).then(|| level_to_store(it.kept)),
     };
+
     let destination = |it: Destination| store::DestinationBalance {
         name: it.name,
         route: it.route,
@@ -80,6 +82,7 @@ pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
         is_local: it.is_local,
         ..Source::default()
     };
+
     let filter = |it: store::FilterBalance| Filter {
         id: it.id,
         settings: it.settings,
@@ -88,6 +91,7 @@ pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
         kept: it.kept.map_or(Filter::ALL_KEPT, level),
         ..Filter::default()
     };
+
     let destination = |it: store::DestinationBalance| Destination {
         name: it.name,
         route: it.route,
@@ -113,6 +117,7 @@ pub(super) fn from_store(stored: store::FlowBalance) -> Balance {
             ..empty
         })
     };
+
     Balance {
         version: stored.version,
         signals: stored.signals.into_iter().filter_map(signal).collect(),

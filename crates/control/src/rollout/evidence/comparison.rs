@@ -89,6 +89,7 @@ fn to_api(difference: &Difference, role: &str) -> api::FlowDifference {
         DifferenceKind::Repeated => api::DifferenceKind::Repeated,
         DifferenceKind::Destination => api::DifferenceKind::Destination,
     };
+
     let result = match difference.result {
         DifferenceResult::Stated | DifferenceResult::Unconfirmed => api::DifferenceResult::Stated,
         DifferenceResult::Accepted => api::DifferenceResult::Accepted,
@@ -128,6 +129,7 @@ fn from_api(shown: &api::FlowDifference) -> Option<Difference> {
         api::DifferenceKind::Repeated => DifferenceKind::Repeated,
         api::DifferenceKind::Destination => DifferenceKind::Destination,
     };
+
     let result = match shown.result() {
         api::DifferenceResult::Unspecified | api::DifferenceResult::Stated => {
             DifferenceResult::Stated
@@ -169,12 +171,14 @@ pub(super) fn volumes(report: &Report) -> Vec<api::VolumeChange> {
             records_after: difference.after.unwrap_or_default(),
             ..api::VolumeChange::default()
         };
+
         let mut counted = own.clone();
         if difference.has_shared_bytes {
             all.push(own);
             counted.signal.clear();
             (counted.records_before, counted.records_after) = (0.0, 0.0);
         }
+
         counted.bytes_before = difference.bytes.map(|it| it[0]);
         counted.bytes_after = difference.bytes.map(|it| it[1]);
         all.push(counted);
@@ -220,6 +224,7 @@ pub(crate) fn total_volumes(
         );
         !changes.is_empty()
     });
+
     all.sort_by(|a, b| b.records_before.total_cmp(&a.records_before));
     all.truncate(VOLUMES_MAX);
     all

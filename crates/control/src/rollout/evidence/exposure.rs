@@ -27,7 +27,9 @@ pub(super) fn members(
     if suspects.is_empty() {
         return BTreeMap::new();
     }
-    let (documents, snapshot) = (partition.control().read().clone(), partition.snapshot());
+
+    let documents = partition.control().read().clone();
+    let snapshot = partition.snapshot();
     let masking = documents
         .revision(&rollout.family, rollout.to)
         .map_or(vec![], |it| documents.masking(&it.value));
@@ -37,6 +39,7 @@ pub(super) fn members(
         ..Check::of_overlay(&documents, &qualified(&used.name), &[used.version])
     });
     let scope = Scope::of_families(&documents, checks.collect(), |it| it == rollout.family);
+
     // What a superseded rollout exposed is this one's failure too.
     let replaced = rollout
         .replaced
@@ -56,8 +59,9 @@ pub(super) fn members(
                     if matches!(judged, Compliance::Lacks(..))
                         && gates(*counter, row)
                         && !matches.was_exposed(row.uid, &used.name, started_ms)
+                        && let Some((cause, detail)) = judged.gap()
                     {
-                        exposed.extend(judged.gap().map(|it| (row.uid, describe(it))));
+                        exposed.insert(row.uid, describe(cause, detail));
                     }
                 }
             }
@@ -87,7 +91,7 @@ fn suspects(partition: &Partition, rollout: &store::Rollout, matches: &Matches) 
 }
 
 /// A member that has applied the revision can lack masking only through a local file, or its debug log.
-fn describe((cause, detail): (Cause, &str)) -> String {
+fn describe(cause: Cause, detail: &str) -> String {
     let remedy = match cause {
         Cause::LocalPipeline => {
             "set `localConfig: replace` on the role, or edit the host's local config file"

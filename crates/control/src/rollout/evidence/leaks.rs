@@ -26,7 +26,7 @@ use crate::leaks::{Matches, current_process};
 
 /// A counter that must have no new matches.
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
-pub(super) struct Gated {
+pub(super) struct GatedCounter {
     counter: u32,
     exempt_roles: Vec<String>,
     exceptions: Vec<Exception>,
@@ -34,7 +34,11 @@ pub(super) struct Gated {
 
 /// The counters of the overlays that mask `revision`. `parent` is the overlay whose rollout delivers it, if one does. That
 /// rollout goes on despite its own matches, since some masking is better than none.
-pub(super) fn gated(documents: &Documents, revision: &store::Revision, parent: &str) -> Vec<Gated> {
+pub(super) fn gated(
+    documents: &Documents,
+    revision: &store::Revision,
+    parent: &str,
+) -> Vec<GatedCounter> {
     let others = documents.masking(revision).into_iter();
     let others = others.filter(|(used, _)| qualified(&used.name) != parent);
     let gated = |(used, counter): (&store::OverlayUse, u32)| {
@@ -45,7 +49,7 @@ pub(super) fn gated(documents: &Documents, revision: &store::Revision, parent: &
         let all = spec.map_or(vec![], |it| exceptions(&it.exceptions));
         exception::of_family(&all, &revision.family, now_ms())
             .is_none()
-            .then(|| Gated {
+            .then(|| GatedCounter {
                 counter,
                 exempt_roles: used.exempt_roles.clone(),
                 exceptions: exception::live(&all, now_ms()),
@@ -65,24 +69,25 @@ pub(crate) fn checks_leaks(
 
 /// What the members of one wave have counted since their update.
 #[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct CountMembers {
+pub(super) struct CountMemberLeaks {
     pub rollout: store::Rollout,
     pub role: (u32, String),
     pub wave: u32,
-    pub gated: Vec<Gated>,
+    pub gated: Vec<GatedCounter>,
     pub interval_ms: u64,
     /// Since when the controller has watched the wave. Counts from before may have been lost in a restart.
     pub watched_ms: u64,
     pub now_ms: u64,
 }
 
-partition::client::register!(CountMembers, "member_leaks");
+partition::client::register!(CountMemberLeaks, "member_leaks");
 
-impl Query for CountMembers {
+impl Query for CountMemberLeaks {
     type Reply = Leaks;
 
     fn run(&self, partition: &Partition) -> Leaks {
-        let (rollout, snapshot) = (&self.rollout, partition.snapshot());
+        let rollout = &self.rollout;
+        let snapshot = partition.snapshot();
         let mut scan = StatusScan::of(rollout, &snapshot, now_ms(), partition.silent_after_ms());
         let (matches, mut exposed) = self.stored(partition);
         let columns = partition.index().read();
@@ -100,7 +105,9 @@ impl Query for CountMembers {
                 leaks.add_exposed(*uid.as_bytes(), lacking);
                 continue;
             }
-            let (row, series) = (columns.rows.get(uid), usages.series(*uid));
+
+            let row = columns.rows.get(uid);
+            let series = usages.series(*uid);
             let delivery = row.and_then(|it| it.delivery.as_deref());
             let is_running = match row.map(|row| scan.bucket(row, member, true)) {
                 Some(Bucket::Waiting | Bucket::PendingPickup | Bucket::Applying) => {
@@ -113,6 +120,7 @@ impl Query for CountMembers {
                 None if !matches.of(*uid).is_empty() => false,
                 _ => continue,
             };
+
             let applied_ms = delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms));
             let due_ms = applied_ms.max(self.watched_ms) + first_sample_ms(self.interval_ms);
             let gated = || self.gated.iter().filter(|it| self.applies(it, row));
@@ -131,6 +139,7 @@ impl Query for CountMembers {
                 offered_ms: row.map_or(rollout.started_ms, |it| judged_since_ms(it, series)),
                 is_overdue: !is_running || self.now_ms >= due_ms,
             };
+
             leaks.add(
                 &updated,
                 |counter| gated().any(|it| it.counter == counter),
@@ -141,7 +150,7 @@ impl Query for CountMembers {
     }
 }
 
-impl CountMembers {
+impl CountMemberLeaks {
     /// The stored matches, and the members that have lost masking.
     fn stored(&self, partition: &Partition) -> (Matches, BTreeMap<Uid, String>) {
         let since_s = self.rollout.started_ms.saturating_sub(KEPT_MS) / 1000;
@@ -153,7 +162,7 @@ impl CountMembers {
         (matches, exposed)
     }
 
-    fn applies(&self, gated: &Gated, row: Option<&Row>) -> bool {
+    fn applies(&self, gated: &GatedCounter, row: Option<&Row>) -> bool {
         let is_excepted = |row| {
             gated
                 .exceptions

@@ -12,33 +12,20 @@ use partition::client::rollouts::outline;
 use proto::store::SampledAgent;
 use proto::{api, store};
 
-use super::leaks::CountMembers;
-use super::query::{Choose, Read};
-use super::sample::Setup;
-use super::{WaveKey, comparison, find, passed, recorded, view};
+use super::leaks::CountMemberLeaks;
+use super::query::{ChooseSample, ReadSample};
+use super::sample::SampleSettings;
+use super::{comparison, find, passed, recorded, view};
 use crate::context::Context;
+use crate::context::evidence::{WaveKey, WaveMeasurement};
 
 /// How often a wave's sample is read.
 const PASS_MS: u64 = 1_000;
 /// How often a wave whose sampled members departed is searched for others.
 const TOP_UP_MS: u64 = 10_000;
 
-#[derive(Clone, Default)]
-pub(super) struct Measured {
-    /// Since when the wave has been measured without interruption.
-    pub watched_ms: u64,
-    pub at_ms: u64,
-    pub shown: api::WaveEvidence,
-    was_running: bool,
-    /// Members that stand in for departed ones. They are compared with the control group.
-    extra: Vec<SampledAgent>,
-    /// How many of those it needs.
-    vacancies: usize,
-    topped_up_ms: u64,
-}
-
 /// What the partitions have replied about one wave.
-pub(super) struct Replies<'a> {
+pub(super) struct WaveReplies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
     /// See [`evidence::Wave`] for these two.
@@ -51,18 +38,24 @@ pub(super) struct Replies<'a> {
     leaks: Option<Leaks>,
 }
 
-impl Measured {
+impl WaveMeasurement {
     /// Starts from the evidence that the rollout has recorded.
-    pub fn resume(sample: Option<&store::WaveSample>, now_ms: u64) -> Self {
-        Measured {
+    pub(super) fn resume(sample: Option<&store::WaveSample>, now_ms: u64) -> Self {
+        WaveMeasurement {
             watched_ms: now_ms,
             shown: sample.and_then(recorded).unwrap_or_default(),
-            ..Measured::default()
+            ..WaveMeasurement::default()
         }
     }
 
     /// If so, the wave counts as read now.
-    pub fn is_due(&mut self, now_ms: u64, is_running: bool, decides: bool, has_turn: bool) -> bool {
+    pub(super) fn is_due(
+        &mut self,
+        now_ms: u64,
+        is_running: bool,
+        decides: bool,
+        has_turn: bool,
+    ) -> bool {
         // A pass can run while a resume is being committed. Its verdicts then lack what the operator has accepted.
         let is_resumed = !std::mem::replace(&mut self.was_running, is_running) && is_running;
         let is_due = is_resumed
@@ -73,14 +66,15 @@ impl Measured {
         is_due
     }
 
-    pub fn ask<'a>(
+    pub(super) fn ask<'a>(
         &self,
         cx: &'a Context,
         batch: &'a Batch,
-        (stored, setup): (&'a store::Rollout, &Setup),
+        stored: &'a store::Rollout,
+        setup: &SampleSettings,
         (role, wave): &WaveKey,
         gate: Gate,
-    ) -> impl FnOnce() -> Replies<'a> + use<'a> {
+    ) -> impl FnOnce() -> WaveReplies<'a> + use<'a> {
         // A wave that an older release opened has no sample.
         let none = || {
             Cow::Owned(store::WaveSample {
@@ -89,6 +83,7 @@ impl Measured {
                 ..Default::default()
             })
         };
+
         let sample = find(stored, role, *wave).map_or_else(none, Cow::Borrowed);
         let is_urgent = stored.plan.as_ref().is_some_and(|it| it.urgent);
         let is_enforced = gate
@@ -96,6 +91,7 @@ impl Measured {
             .iter()
             .any(|it| it.check == Check::Flow && !it.observe);
         let may_ask = is_enforced && !is_urgent && !stored.back;
+
         let checks = Vec::from_iter(gate.checks.into_iter().map(|it| it.check));
         let of_role = stored.samples.iter().filter(|it| it.role == *role);
         let accepted = of_role
@@ -108,13 +104,14 @@ impl Measured {
             (&sample.control, None),
         ];
         let groups = groups.map(|(agents, wave)| {
-            let read = || Read {
+            let read = || ReadSample {
                 rollout: outline(stored),
                 agents: agents.clone(),
                 wave,
             };
             (!agents.is_empty()).then(|| batch.of_members(cx, stored, read()))
         });
+
         let tops_up = self.vacancies > 0
             && (self.extra.is_empty() || self.at_ms >= self.topped_up_ms + TOP_UP_MS);
         let limit = self.vacancies;
@@ -125,13 +122,14 @@ impl Measured {
                 setup.choose(stored, role, *wave..wave + 1, limit),
             )
         });
+
         let leaks = checks
             .contains(&Check::Leaks)
             .then(|| batch.of_members(cx, stored, self.count_leaks(cx, stored, setup, &sample)));
         move || {
             let [members, extra, control] =
                 groups.map(|it| it.into_iter().flat_map(|it| it()).flatten().collect());
-            Replies {
+            WaveReplies {
                 sample,
                 checks,
                 accepted,
@@ -139,7 +137,7 @@ impl Measured {
                 members,
                 extra,
                 control,
-                stand_ins: stand_ins.map(|it| Choose::merge(it(), limit)),
+                stand_ins: stand_ins.map(|it| ChooseSample::merge(it(), limit)),
                 leaks: leaks.map(|it| it().into_iter().fold(Leaks::default(), Leaks::merge)),
             }
         }
@@ -149,11 +147,11 @@ impl Measured {
         &self,
         cx: &Context,
         stored: &store::Rollout,
-        setup: &Setup,
+        setup: &SampleSettings,
         sample: &store::WaveSample,
-    ) -> CountMembers {
+    ) -> CountMemberLeaks {
         let store::WaveSample { role, wave, .. } = sample;
-        CountMembers {
+        CountMemberLeaks {
             rollout: outline(stored),
             role: (setup.index(role), role.clone()),
             wave: *wave,
@@ -165,28 +163,31 @@ impl Measured {
     }
 
     /// The sampled members and, if half of them have departed, their stand-ins. Those count as pending until they are read.
-    fn with_stand_ins(&mut self, replies: &mut Replies<'_>) -> Vec<Agent> {
-        let (sampled, mut members) = (
-            &replies.sample.members,
-            std::mem::take(&mut replies.members),
-        );
+    fn with_stand_ins(&mut self, replies: &mut WaveReplies<'_>) -> Vec<Agent> {
+        let sampled = &replies.sample.members;
+        let mut members = std::mem::take(&mut replies.members);
         let present = members
             .iter()
             .filter(|it| it.progress != Progress::Gone)
             .count();
         if present * 2 > sampled.len() {
-            (self.extra, self.vacancies) = (vec![], 0);
+            self.extra.clear();
+            self.vacancies = 0;
             return members;
         }
+
         let has_searched = std::mem::replace(&mut self.vacancies, MEMBERS_MAX - present) > 0;
         if let Some(mut chosen) = replies.stand_ins.take() {
             chosen.retain(|agent| sampled.iter().all(|known| known.uid != agent.uid));
             // They may already run the revision, so their usage is no baseline.
-            chosen
-                .iter_mut()
-                .for_each(|it| (it.baseline, it.balance) = (None, None));
-            (self.extra, self.topped_up_ms) = (chosen, self.at_ms);
+            for agent in &mut chosen {
+                agent.baseline = None;
+                agent.balance = None;
+            }
+            self.extra = chosen;
+            self.topped_up_ms = self.at_ms;
         }
+
         if !has_searched || replies.extra.is_empty() && !self.extra.is_empty() {
             self.at_ms = 0;
             return vec![Agent::default()];
@@ -195,15 +196,16 @@ impl Measured {
         members
     }
 
-    pub fn judge(
+    pub(super) fn judge(
         &mut self,
         cx: &Context,
-        setup: &Setup,
-        mut replies: Replies<'_>,
+        setup: &SampleSettings,
+        mut replies: WaveReplies<'_>,
         senders: Option<&Senders>,
     ) -> api::WaveEvidence {
-        let (now_ms, members) = (self.at_ms, self.with_stand_ins(&mut replies));
-        let Replies {
+        let now_ms = self.at_ms;
+        let members = self.with_stand_ins(&mut replies);
+        let WaveReplies {
             sample,
             checks,
             accepted,
@@ -212,10 +214,12 @@ impl Measured {
             leaks,
             ..
         } = replies;
+
         let mut declared = setup.declared(cx, &sample.role);
         if sample.drops_accepted {
             declared.signals = [1.0; 3];
         }
+
         let wave = evidence::Wave {
             members,
             control,
@@ -229,6 +233,7 @@ impl Measured {
             watched_ms: self.watched_ms,
             now_ms,
         };
+
         // Without a source, report nothing. A check in the plan would otherwise pass although it can never be evaluated.
         let has_source =
             setup.is_configured() || sample.members.iter().any(|agent| agent.baseline.is_some());

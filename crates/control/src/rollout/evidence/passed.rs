@@ -54,6 +54,7 @@ pub(super) fn revise(old: WaveEvidence, new: WaveEvidence, is_running: bool) -> 
         }
         _ => new.or(old),
     };
+
     // Which process a member ran before its update is remembered for an hour, or until a restart.
     let known = old.leaks.as_ref().map_or(0, |it| it.no_baseline);
     let is_known = |it: &CheckEvidence| it.failed > 0 && it.failed + it.no_baseline <= known;
@@ -63,6 +64,7 @@ pub(super) fn revise(old: WaveEvidence, new: WaveEvidence, is_running: bool) -> 
         Some(_) if is_revised || old.comparison.is_none() => (new.comparison, new.volumes),
         _ => (old.comparison, old.volumes),
     };
+
     WaveEvidence {
         comparison,
         volumes,

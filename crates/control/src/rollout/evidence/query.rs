@@ -21,7 +21,7 @@ use super::balance;
 
 /// Up to `limit` connected members of these waves, with their baselines. It walks the member list once.
 #[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct Choose {
+pub(super) struct ChooseSample {
     pub rollout: String,
     pub role: u32,
     pub waves: Range<u32>,
@@ -34,7 +34,7 @@ pub(super) struct Choose {
 
 /// The progress and recent usage of those of these agents that a partition has.
 #[derive(serde::Serialize, serde::Deserialize)]
-pub(super) struct Read {
+pub(super) struct ReadSample {
     pub rollout: store::Rollout,
     pub agents: Vec<store::SampledAgent>,
     /// The wave that they are members of. None for a control group.
@@ -74,16 +74,22 @@ fn applied_ms(row: &Row) -> u64 {
     delivery.map_or(0, |it| it.converged_ms.max(it.offered_ms))
 }
 
-impl Choose {
-    fn sampled(
-        &self,
-        partition: &Partition,
-        (uid, offered_ms, converged_ms, has_regressed): (Uid, u64, u64, bool),
-    ) -> store::SampledAgent {
+/// What a sample needs of a member's row, so that the rows can be unlocked before its usage is read.
+#[derive(Clone, Copy)]
+struct ChosenMember {
+    uid: Uid,
+    offered_ms: u64,
+    converged_ms: u64,
+    has_regressed: bool,
+}
+
+impl ChooseSample {
+    fn sampled(&self, partition: &Partition, member: ChosenMember) -> store::SampledAgent {
+        let uid = member.uid;
         let usage = partition.usage(uid);
-        let since_ms = running_since(&usage, offered_ms, converged_ms);
+        let since_ms = running_since(&usage, member.offered_ms, member.converged_ms);
         let baseline = Baseline::of(&usage, since_ms, self.now_ms);
-        let baseline = baseline.filter(|_| !has_regressed);
+        let baseline = baseline.filter(|_| !member.has_regressed);
         let known = baseline.map(|_| known_losses(&episodes(partition, uid).current));
         let balance = baseline.and_then(|_| partition.balance(uid));
         store::SampledAgent {
@@ -103,9 +109,9 @@ impl Choose {
     }
 }
 
-partition::client::register!(Choose, "choose_sample");
+partition::client::register!(ChooseSample, "choose_sample");
 
-impl Query for Choose {
+impl Query for ChooseSample {
     type Reply = Vec<store::SampledAgent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -113,7 +119,7 @@ impl Query for Choose {
             let last = row.delivery.as_deref();
             last.is_some_and(|last| self.regressed.iter().any(|id| **id == *last.rollout))
         };
-        let chosen: Vec<(Uid, u64, u64, bool)> = {
+        let chosen: Vec<ChosenMember> = {
             let columns = partition.index().read();
             let members = columns
                 .lists
@@ -139,16 +145,15 @@ impl Query for Choose {
             let connected = rows.filter(|row| row.link == Link::Connected);
             connected
                 .take(self.limit)
-                .map(|row| {
-                    (
-                        row.uid,
-                        offered_ms(row),
-                        converged_ms(row),
-                        has_regressed(row),
-                    )
+                .map(|row| ChosenMember {
+                    uid: row.uid,
+                    offered_ms: offered_ms(row),
+                    converged_ms: converged_ms(row),
+                    has_regressed: has_regressed(row),
                 })
                 .collect()
         };
+
         chosen
             .into_iter()
             .map(|it| self.sampled(partition, it))
@@ -156,9 +161,9 @@ impl Query for Choose {
     }
 }
 
-partition::client::register!(Read, "read_sample");
+partition::client::register!(ReadSample, "read_sample");
 
-impl Query for Read {
+impl Query for ReadSample {
     type Reply = Vec<Agent>;
 
     fn run(&self, partition: &Partition) -> Self::Reply {
@@ -169,12 +174,14 @@ impl Query for Read {
             now_ms(),
             partition.silent_after_ms(),
         );
+
         let found: Vec<_> = {
             let columns = partition.index().read();
             let list = columns.lists.get(&self.rollout.id);
             let find = |agent: &store::SampledAgent| {
                 let uid = Uid::from_wire(&agent.uid).ok()?;
-                let (member, row) = (list?.get(&uid)?, columns.rows.get(&uid));
+                let member = list?.get(&uid)?;
+                let row = columns.rows.get(&uid);
                 let progress = row.map_or(Progress::Gone, |row| {
                     let running_from = |applied_ms| Progress::Running {
                         offered_ms: running_since(
@@ -184,6 +191,7 @@ impl Query for Read {
                         ),
                         applied_ms,
                     };
+
                     let running = || running_from(applied_ms(row));
                     match (self.wave, scan.bucket(row, member, true)) {
                         (None, _) => running(),
@@ -204,6 +212,7 @@ impl Query for Read {
             };
             self.agents.iter().filter_map(find).collect()
         };
+
         let agent = |(uid, sampled, progress): (Uid, store::SampledAgent, _)| Agent {
             uid: *uid.as_bytes(),
             baseline: sampled.baseline.as_ref().map(baseline),
@@ -233,6 +242,7 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         steady,
         stalled: _,
     } = *stored;
+
     let mean = Mean {
         cpu_cores,
         rss_bytes,
@@ -241,6 +251,7 @@ fn baseline(stored: &store::Baseline) -> Baseline {
         failed,
         queue_fill,
     };
+
     Baseline {
         started_ms,
         mean,
@@ -258,6 +269,7 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         lag,
         steady,
     } = baseline;
+
     let Mean {
         cpu_cores,
         rss_bytes,
@@ -266,6 +278,7 @@ fn baseline_to_store(baseline: Baseline) -> store::Baseline {
         failed,
         queue_fill,
     } = mean;
+
     store::Baseline {
         started_ms,
         cpu_cores,
@@ -287,6 +300,7 @@ fn described(partition: &Partition, uid: Uid) -> store::SampledAgent {
         .configs(uid)
         .map(|it| it.running)
         .unwrap_or_default();
+
     let mut exporters = Vec::from_iter(
         running
             .ends
@@ -295,6 +309,7 @@ fn described(partition: &Partition, uid: Uid) -> store::SampledAgent {
             .take(COMPONENTS_MAX)
             .map(|it| it.0.id.clone()),
     );
+
     exporters.dedup();
     let columns = partition.index().read();
     let fact = |key: &str| columns.rows.get(&uid)?.get(key);

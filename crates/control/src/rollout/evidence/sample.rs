@@ -12,23 +12,23 @@ use partition::ledger::now_ms;
 use proto::store::{self, SampledAgent};
 use state::control::{metrics_interval_ms, role_metrics_interval_ms};
 
-use super::leaks::{self, Gated};
-use super::query::Choose;
+use super::leaks::{self, GatedCounter};
+use super::query::ChooseSample;
 use super::{accepted_or_stopping, balance, find, has_failed_for_drops, passed, regressed_roles};
 use crate::context::Context;
 use crate::revisions::drops::newly_declared;
 
 /// The revisions' settings that matter here.
-pub(super) struct Setup {
+pub(super) struct SampleSettings {
     from: Option<Arc<store::Revision>>,
     to: Arc<store::Revision>,
     /// The rollouts that this one has superseded, oldest first.
     replaced: Vec<Arc<store::Rollout>>,
 }
 
-impl Setup {
+impl SampleSettings {
     /// `None` if its target is missing.
-    pub fn of(cx: &Context, stored: &store::Rollout) -> Option<Setup> {
+    pub fn of(cx: &Context, stored: &store::Rollout) -> Option<SampleSettings> {
         let documents = cx.control.read();
         let revision = |number| {
             documents
@@ -38,7 +38,7 @@ impl Setup {
         };
 
         let to = revision(stored.to)?;
-        Some(Setup {
+        Some(SampleSettings {
             from: revision(stored.from),
             to,
             replaced: stored
@@ -91,7 +91,7 @@ impl Setup {
             .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
     }
 
-    pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<Gated> {
+    pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<GatedCounter> {
         let documents = cx.control.read();
         leaks::gated(
             &documents,
@@ -109,8 +109,8 @@ impl Setup {
         role: &str,
         waves: std::ops::Range<u32>,
         limit: usize,
-    ) -> Choose {
-        Choose {
+    ) -> ChooseSample {
+        ChooseSample {
             rollout: stored.id.clone(),
             role: self.index(role),
             waves,
@@ -147,9 +147,11 @@ impl Setup {
 pub(crate) fn resample(cx: &Context, stored: &mut store::Rollout) {
     let rollout = cx.control.read().domain(stored);
     passed::reduce_samples(stored, &rollout);
-    let Some(setup) = Setup::of(cx, stored).filter(|_| rollout.state == State::Running) else {
+    let Some(setup) = SampleSettings::of(cx, stored).filter(|_| rollout.state == State::Running)
+    else {
         return;
     };
+
     for role in &rollout.roles {
         for wave in role.judged() {
             if find(stored, &role.name, wave).is_some() {
@@ -164,8 +166,9 @@ pub(crate) fn resample(cx: &Context, stored: &mut store::Rollout) {
             let [members, later, earlier] = groups.map(|(waves, limit)| {
                 let replies =
                     batch.of_members(cx, stored, setup.choose(stored, &role.name, waves, limit));
-                move || Choose::merge(replies(), limit)
+                move || ChooseSample::merge(replies(), limit)
             });
+
             let members = members();
             // A reader in the author's config or on the host counts like Muster's own.
             let has_own_reader =
@@ -173,6 +176,7 @@ pub(crate) fn resample(cx: &Context, stored: &mut store::Rollout) {
             if !has_own_reader && !setup.is_needed(&rollout) {
                 continue;
             }
+
             let later = later();
             let mut sample = store::WaveSample {
                 role: role.name.clone(),
@@ -186,6 +190,7 @@ pub(crate) fn resample(cx: &Context, stored: &mut store::Rollout) {
                 },
                 ..store::WaveSample::default()
             };
+
             inherit_acceptance(cx, stored, &mut sample);
             setup.inherit_baselines(&mut sample.members);
             balance::limit_size(&mut sample);

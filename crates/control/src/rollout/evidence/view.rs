@@ -20,6 +20,7 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
         asks,
         ..
     } = report;
+
     let outcome = match answer {
         CheckResult::Fail(_) if !accepted => api::Outcome::Fail,
         CheckResult::Inconclusive(_) if !accepted => api::Outcome::Inconclusive,
@@ -49,8 +50,10 @@ pub(super) fn check(report: Report, accepted: bool) -> api::CheckEvidence {
 
 /// The verdict that a check's evidence amounts to. Recorded evidence exists only in this form.
 pub(super) fn verdict(check: &Check, evidence: &api::CheckEvidence) -> Verdict {
-    let (agents, total) = (evidence.failed.into(), evidence.sampled.into());
-    let (peers, detail) = (evidence.control_affected.into(), evidence.summary.clone());
+    let agents = evidence.failed.into();
+    let total = evidence.sampled.into();
+    let peers = evidence.control_affected.into();
+    let detail = evidence.summary.clone();
     match (evidence.outcome(), check) {
         (api::Outcome::Pass, _) => Verdict::Pass,
         (api::Outcome::Fail, Check::Flow) => Verdict::Fail(Cause::FlowRegression {
@@ -121,6 +124,7 @@ fn example(example: Example) -> api::AgentEvidence {
         Symptom::Leaking => api::Symptom::Leaking,
         Symptom::Repeating => api::Symptom::Repeating,
     };
+
     api::AgentEvidence {
         uid: Uid::from_wire(&example.uid)
             .map(|uid| uid.to_string())
@@ -160,6 +164,7 @@ fn mean(usage: api::MeanUsage) -> Mean {
         failed,
         queue_fill,
     } = usage;
+
     Mean {
         cpu_cores,
         rss_bytes,
@@ -179,6 +184,7 @@ fn mean_to_api(mean: Mean) -> api::MeanUsage {
         failed,
         queue_fill,
     } = mean;
+
     api::MeanUsage {
         cpu_cores,
         rss_bytes,

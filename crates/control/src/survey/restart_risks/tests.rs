@@ -45,9 +45,17 @@ fn measured(change: &str) -> Value {
 
 /// The texts in the preview and in the certificate of a rollout that is not rolled back.
 fn stated(old: &Value, new: &Value, effective: Option<&Value>) -> [Vec<String>; 2] {
-    let mut risks = Risks::default();
+    let mut risks = RestartRisks::default();
     let configs = on_host(old, new, effective);
-    risks.add(("", "agent"), [old, new], &configs, &Mask::default());
+    risks.add(
+        RoleName {
+            family: "",
+            role: "agent",
+        },
+        [old, new],
+        &configs,
+        &Mask::default(),
+    );
 
     let stored = risks.to_store().into_iter().filter(|it| !it.rollback);
     let previewed = risks.into_api().into_iter().filter(|it| !it.rollback);

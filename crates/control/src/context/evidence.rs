@@ -1,0 +1,74 @@
+//! The latest evidence of open rollouts' gates. `rollout::evidence` measures it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use partition::ledger::now_ms;
+use proto::api;
+use proto::store::SampledAgent;
+
+/// Role name and wave index.
+pub type WaveKey = (String, u32);
+
+pub(crate) type WaveMeasurements = BTreeMap<WaveKey, WaveMeasurement>;
+
+/// What the controller remembers about one wave between its passes.
+#[derive(Clone, Default)]
+pub(crate) struct WaveMeasurement {
+    /// Since when the wave has been measured without interruption.
+    pub watched_ms: u64,
+    pub at_ms: u64,
+    pub shown: api::WaveEvidence,
+    pub was_running: bool,
+    /// Members that stand in for departed ones. They are compared with the control group.
+    pub extra: Vec<SampledAgent>,
+    /// How many of those it needs.
+    pub vacancies: usize,
+    pub topped_up_ms: u64,
+}
+
+/// By rollout ID.
+#[derive(Clone, Default)]
+pub struct EvidenceCache(Arc<Mutex<BTreeMap<String, WaveMeasurements>>>);
+
+impl EvidenceCache {
+    pub(crate) fn measurements(&self, rollout: &str) -> WaveMeasurements {
+        self.lock().get(rollout).cloned().unwrap_or_default()
+    }
+
+    /// The results of [`EvidenceCache::measurements`] alone.
+    pub(crate) fn latest(&self, rollout: &str) -> BTreeMap<WaveKey, api::WaveEvidence> {
+        let all = self.lock();
+        let waves = all.get(rollout).into_iter().flatten();
+        waves
+            .map(|(key, it)| (key.clone(), it.shown.clone()))
+            .collect()
+    }
+
+    pub(crate) fn insert(&self, rollout: &str, waves: WaveMeasurements) {
+        self.lock().insert(rollout.to_owned(), waves);
+    }
+
+    /// Makes the next pass measure this rollout again, and wait for samples as if it had just begun.
+    pub(crate) fn measure_again(&self, rollout: &str) {
+        let mut all = self.lock();
+        for wave in all.entry(rollout.to_owned()).or_default().values_mut() {
+            wave.at_ms = 0;
+            wave.watched_ms = now_ms();
+        }
+    }
+
+    /// Drops what the last pass found.
+    pub(crate) fn forget(&self, rollout: &str) {
+        self.lock().remove(rollout);
+    }
+
+    /// Forgets all other rollouts. `open` is sorted.
+    pub(crate) fn keep(&self, open: &[String]) {
+        self.lock().retain(|id, _| open.binary_search(id).is_ok());
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, WaveMeasurements>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
