@@ -1,4 +1,4 @@
-// The checker of histories: tests/tests/linearizable.rs builds and runs it.
+// The checker of histories: tests/tests/cluster/linearizable.rs builds and runs it.
 // Raise the version with `go get github.com/anishathalye/porcupine@<version>`.
 module linearizable
 

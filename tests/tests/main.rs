@@ -1,58 +1,16 @@
-//! Tests of the `muster` binary as a whole, in one binary so that they are linked once.
+//! Tests of the `muster` binary as a whole, in one binary so that they are linked once. They are grouped by the
+//! subjects of the manual.
 #![allow(clippy::unwrap_used, reason = "test helpers may fail the test")]
 
-mod addons;
+mod agents;
 mod api;
-mod backup;
-mod boundaries;
-mod bridge;
-mod budgets;
-mod clock;
+mod approvals;
+mod cli;
 mod cluster;
-mod compliance;
-mod connect;
-mod coverage;
-mod delivery_status;
-mod diagnosis;
-mod disks;
-mod faults;
-mod fuzz_corpus;
-mod governance;
-mod guards;
-mod habits;
-mod identity;
-mod input;
-mod limits;
-mod linearizable;
-mod links;
-mod lost_regions;
-mod manual;
-mod membership;
-mod metrics;
-mod monitoring;
-mod notifications;
-mod outages;
+mod families;
+mod gitops;
+mod operations;
 mod overlays;
-mod overload;
-mod ownership;
-mod packages;
-mod placement;
-mod pods;
-mod pull_requests;
-mod quorum;
-mod recipes;
-mod refusals;
 mod regions;
-mod remote_partitions;
-mod reports;
-mod retention;
-mod review;
 mod rollouts;
-mod server;
-mod sources;
-mod supervision;
-mod surroundings;
-mod truth;
-mod upgrade;
-mod usage;
-mod variables;
+mod security;

@@ -1,5 +1,6 @@
 //! Overlays and policies: one change in every family, through the command line.
 
+pub mod compliance;
 mod control;
 mod drops;
 mod exceptions;

@@ -1,7 +1,9 @@
 //! The typed API, called with curl as protobuf JSON.
 
 mod authoring;
+mod fuzz_corpus;
 mod json;
+mod limits;
 mod listeners;
 mod lists;
 mod manifests;

@@ -3,7 +3,7 @@
 use system_tests::raw::Script;
 
 use super::*;
-use crate::compliance::connect;
+use crate::overlays::compliance::connect;
 
 fn preview(scene: &Scene, options: &str) -> (Vec<String>, String) {
     let preview = json(scene, &format!("preview {OVERLAY} {options}"));

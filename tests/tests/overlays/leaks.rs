@@ -10,7 +10,7 @@ use muster_loadtest::{Behaviour, Script};
 use system_tests::metrics::Exposed;
 
 use super::*;
-use crate::notifications::Receiver;
+use crate::operations::notifications::Receiver;
 
 const SENSITIVE: &str = "overlay/pii";
 

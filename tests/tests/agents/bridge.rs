@@ -69,7 +69,7 @@ async fn a_bridge_lists_its_collectors_without_their_secrets() {
 
 /// The manifest in the guide.
 fn documented_family() -> String {
-    let guide = include_str!("../../docs/reference/collectors.md");
+    let guide = include_str!("../../../docs/reference/collectors.md");
     let mut blocks = guide.split("```yaml\n");
     let block = blocks.find(|block| block.contains("kind: Family")).unwrap();
     block.split("```").next().unwrap().to_owned()

@@ -9,7 +9,7 @@ use system_tests::raw::{Http, STARTED_NANOS, Script, effective};
 use system_tests::server::{Server, get};
 use system_tests::wait::{SOON, eventually, holds};
 
-use crate::notifications::Receiver;
+use crate::operations::notifications::Receiver;
 
 const MINUTES: u64 = 8;
 /// On the server's clock. An export stays current for two and a half intervals, which must cover all the views.

@@ -4,7 +4,7 @@ use serde_json::json;
 use system_tests::cli::Cli;
 use system_tests::server::Server;
 
-use crate::server::admin_token;
+use crate::operations::server::admin_token;
 
 fn resource(endpoint: &str) -> String {
     let config = json!({

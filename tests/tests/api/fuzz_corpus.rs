@@ -1,10 +1,10 @@
 //! The committed fuzz corpus, replayed without a fuzzer. Add the input of each finding to it.
 
-#[path = "../fuzz/checks/manifest.rs"]
+#[path = "../../fuzz/checks/manifest.rs"]
 mod manifest_target;
-#[path = "../fuzz/checks/redact.rs"]
+#[path = "../../fuzz/checks/redact.rs"]
 mod redact_target;
-#[path = "../fuzz/checks/selector.rs"]
+#[path = "../../fuzz/checks/selector.rs"]
 mod selector_target;
 
 use gateway::fuzzing;

@@ -7,7 +7,7 @@ use system_tests::manifest::{config, family, role};
 use system_tests::raw::{Http, Script, effective, offer};
 use system_tests::scene::Scene;
 
-use crate::notifications::Receiver;
+use crate::operations::notifications::Receiver;
 
 const NO_OLD_EXPORTER: &str = "rules: [{forbid: {kind: exporter, component: debug/old}}]";
 

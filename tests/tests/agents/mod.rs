@@ -1,0 +1,11 @@
+//! The inventory: what agents report and run, who owns them, and what they deliver.
+
+mod bridge;
+mod collector_upgrades;
+mod coverage;
+mod delivery_status;
+mod drift;
+mod ownership;
+mod pods;
+mod reports;
+mod usage;

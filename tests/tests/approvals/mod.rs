@@ -1,0 +1,4 @@
+//! Approvals, freezes and pins.
+
+mod boundaries;
+mod governance;

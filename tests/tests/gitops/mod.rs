@@ -1,0 +1,4 @@
+//! Git sources and pull requests.
+
+mod pull_requests;
+mod sources;

@@ -1,0 +1,10 @@
+//! Running the server: its process, monitoring, retention, backups and upgrades.
+
+mod backup;
+mod metrics;
+mod monitoring;
+pub mod notifications;
+mod retention;
+pub mod server;
+mod supervision;
+mod upgrade;

@@ -1,0 +1,4 @@
+//! Clusters that span regions.
+
+mod lost;
+mod wan;

@@ -1,0 +1,5 @@
+//! Tokens, teams, secrets and identity providers.
+
+mod credentials;
+mod identity;
+mod integrations;
