@@ -12,6 +12,7 @@ use std::fmt;
 
 pub use path::{Path, Segment};
 
+mod canonical;
 mod path;
 mod text;
 
@@ -185,8 +186,13 @@ impl Value {
     /// Made for hashing; the form is frozen by a test.
     pub fn canonical_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        encode(self, &mut out);
+        canonical::encode(self, &mut out);
         out
+    }
+
+    /// Only for bytes that [`Value::canonical_bytes`] made, since it does not limit their depth.
+    pub fn from_canonical_bytes(mut bytes: &[u8]) -> Option<Value> {
+        canonical::decode(&mut bytes)
     }
 }
 
@@ -223,43 +229,6 @@ fn collect<'a>(node: &'a Value, path: Path, found: &mut Vec<(Path, &'a Value)>) 
         }
         leaf => found.push((path, leaf)),
     }
-}
-
-fn encode(node: &Value, out: &mut Vec<u8>) {
-    match node {
-        Value::Null => out.push(0),
-        Value::Bool(value) => out.extend([1, u8::from(*value)]),
-        Value::Int(value) => {
-            out.push(2);
-            out.extend(value.to_le_bytes());
-        }
-        Value::Float(value) => {
-            out.push(3);
-            out.extend(value.get().to_bits().to_le_bytes());
-        }
-        Value::String(value) => {
-            out.push(4);
-            encode_text(value, out);
-        }
-        Value::List(list) => {
-            out.push(5);
-            out.extend((list.len() as u64).to_le_bytes());
-            list.iter().for_each(|item| encode(item, out));
-        }
-        Value::Map(map) => {
-            out.push(6);
-            out.extend((map.len() as u64).to_le_bytes());
-            for (key, item) in map {
-                encode_text(key, out);
-                encode(item, out);
-            }
-        }
-    }
-}
-
-fn encode_text(text: &str, out: &mut Vec<u8>) {
-    out.extend((text.len() as u64).to_le_bytes());
-    out.extend(text.as_bytes());
 }
 
 #[cfg(test)]

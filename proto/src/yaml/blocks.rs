@@ -85,17 +85,22 @@ pub(super) fn parse_short(text: &str) -> Option<Value> {
 /// A short one is cached too: one report or preview reads a config several times, and families have the same generated pipelines.
 fn parse_rest(rest: &str, limits: Limits) -> Option<Value> {
     const BYTES_MAX: usize = 16 << 10;
-    /// Weighted by the size of their text. A typical tree is 16 times as large.
-    static RESTS: Memo<Option<Arc<Value>>> = Memo::new(256 << 10);
+    /// So that the number of entries is limited too.
+    const ENTRY_BYTES_MIN: usize = 256;
+    /// Canonical bytes, weighted by the size of their text. A tree would be 16 times as large, and an overlay's rollout
+    /// reads every family's files.
+    static RESTS: Memo<Option<Arc<[u8]>>> = Memo::new(16 << 20);
     let parse = || parse_whole(rest, limits).and_then(single).ok();
     // Without anchors, a short text cannot reach a limit, so its result is the same for every caller.
     if rest.len() > BYTES_MAX.min(limits.nodes / 3) {
         return parse();
     }
     let hash = Digest::of("muster.yaml.rest.v1", &[rest.as_bytes()]);
-    RESTS
-        .get_or(hash, rest.len(), || parse().map(Arc::new))
-        .map(Arc::unwrap_or_clone)
+    let weight = rest.len().max(ENTRY_BYTES_MIN);
+    let bytes = RESTS.get_or(hash, weight, || {
+        parse().map(|it| it.canonical_bytes().into())
+    })?;
+    Value::from_canonical_bytes(&bytes)
 }
 
 /// Whether the text may have an anchor or a directive.
