@@ -219,7 +219,11 @@ impl Query for ReadSample {
             known_losses: sampled.known_losses,
             balance_before: sampled.balance.map(balance::from_store),
             exporters: sampled.exporters,
-            balance: partition.balance(uid),
+            // No check reads it yet, and its wiring would be worked out for a pair of configs that lasts seconds.
+            balance: match progress {
+                Progress::Pending => None,
+                _ => partition.balance(uid),
+            },
             episodes: Some(episodes(partition, uid)),
             progress,
             usage: partition.usage(uid),
