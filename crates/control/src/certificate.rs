@@ -1,7 +1,10 @@
 //! Convergence certificates.
 //!
 //! Member lists and agent records move on after a rollout, so the controller records the evidence as the rollout
-//! completes. The record is signed when it is exported.
+//! completes. `controller::advance` calls [`record()`] for a family's rollout, which includes each child of an overlay's
+//! rollout. `controller::overlay` calls it for the parent.
+//!
+//! The record is stored unsigned. `crates/api/src/proof.rs` signs it with the current key whenever it is read.
 
 mod audit;
 mod caveats;

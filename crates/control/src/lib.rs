@@ -11,9 +11,9 @@
 //! |---|---|---|
 //! | Operations | [`ops`] | One file for each operator action. It stages writes and audit events on one snapshot, and commits them as one entry |
 //! | Controller | [`controller`] | Steps the rollouts of families and overlays: member lists, waves, quotas and operators' verbs |
-//! | Certificates | [`certificate`] | What a change did: signed proof of convergence, and the statement about a period. It does not use `preview` |
-//! | Previews | [`preview`] | What a change would do, for a family or an overlay |
-//! | Observing | [`rollout`] | One rollout's members, gate evidence, losses and failures |
+//! | Certificates | [`certificate`] | What a change did, and the statement about a period. `api` signs them. It may not use `preview` |
+//! | Previews | [`preview`] | What a change would do, for a family or an overlay. The controller selects members and waves with the same code |
+//! | Observing | [`rollout`] | One rollout's members, gate evidence, losses and failures, and their form in its document |
 //! | | [`compliance`] | The agents that violate a policy or lack an overlay |
 //! | | [`leaks`] | Records the collectors' counts of sensitive data on each partition's leader, and reads them |
 //! | | [`survey`] | What the fleet runs: effective configs, drift, versions and restart risks |

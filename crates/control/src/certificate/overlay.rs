@@ -33,7 +33,7 @@ const CAVEATS_MAX: usize = 2_000;
 const NAMED_MAX: usize = 10;
 
 /// Adds the overlay's part to the statement of its rollout.
-pub(super) fn complete(
+pub(super) fn add_to_statement(
     cx: &Context,
     documents: &Documents,
     rollout: &store::Rollout,

@@ -73,15 +73,20 @@ pub async fn record(
     };
     writes.push(unchanged(table::ROLLOUT, id, version));
     writes.push(put_any(table::CERTIFICATE, id, &draft));
-    let draft = ledger.propose(entry(writes, vec![])).await?;
+    let draft_version = ledger.propose(entry(writes, vec![])).await?;
     for (number, chunk) in (0..).zip(&chunks) {
         let writes = vec![
-            unchanged(table::CERTIFICATE, id, draft),
+            unchanged(table::CERTIFICATE, id, draft_version),
             put_any(table::CERTIFICATE_LINES, lines_key(id, number), chunk),
         ];
         ledger.propose(entry(writes, vec![])).await?;
     }
-    Ok(vec![put(table::CERTIFICATE, id, draft, &certificate)])
+    Ok(vec![put(
+        table::CERTIFICATE,
+        id,
+        draft_version,
+        &certificate,
+    )])
 }
 
 fn observe(
@@ -121,7 +126,7 @@ fn observe(
     };
     statement.caveats.extend(withheld_caveats(&lines));
     if let Some(documents) = &documents {
-        super::overlay::complete(
+        super::overlay::add_to_statement(
             cx,
             documents,
             rollout,

@@ -6,6 +6,7 @@ use partition::client::track;
 use partition::ledger::{ProposeError, entry, put, table};
 use partition::runtime::Instant;
 use proto::store;
+use tokio::sync::SemaphorePermit;
 
 use super::churn::Next;
 use super::memory::Memory;
@@ -17,56 +18,56 @@ use crate::regions;
 use crate::revisions::authority;
 use crate::rollout::evidence;
 
+/// Plans from what the pass has seen, plans again if agents have come or gone, and commits the steps if it may.
 pub(super) async fn advance(
     open: &mut Open,
     mut stored: store::Rollout,
     rollout: &Rollout,
-    seen: Seen,
+    mut seen: Seen,
 ) -> Result<(), ProposeError> {
-    let (cx, version, mut observed) = (&open.cx, open.doc.version, seen.observed);
+    let cx = &open.cx;
+    let version = open.doc.version;
+    let mut observed = std::mem::take(&mut seen.observed);
     // Put back only if there is a plan: a refill, even one that failed, invalidates the soak time in memory.
     let Some(mut memory) = open.memory.take() else {
         return Ok(());
     };
+
     let elapsed_ms = memory.elapsed_ms;
     let mut next = memory
         .churn
         .draft(rollout, &mut observed, elapsed_ms, seen.has_churn);
     if let Some(reason) = authority::awaited_without_waves(&stored, rollout, &observed) {
-        (next.steps, next.waiting) = (vec![], vec![reason.into()]);
+        next.steps.clear();
+        next.waiting = vec![reason.into()];
     }
     memory.has_step = !next.steps.is_empty();
     memory.completes = next.steps.contains(&Step::Complete);
+
     let is_current = seen.is_sampled && partition::millis(seen.at.elapsed()) <= EVIDENCE_AGE_MS_MAX;
-    let turn = match (
-        next.steps.iter().any(is_stop),
-        seen.is_sampled,
-        memory.has_step,
-    ) {
-        (true, ..) => cx.turns.stops.acquire().await.ok(),
-        (_, true, true) => cx.turns.steps.try_acquire().ok(),
-        (_, true, false) if seen.has_churn == Some(true) => cx.turns.churn.try_acquire().ok(),
-        _ => None,
-    };
-    if turn.is_some() && seen.has_churn != Some(false) {
+    let permit = acquire_permit(cx, &next, &seen).await;
+    let may_have_churn = seen.has_churn != Some(false);
+    if permit.is_some() && may_have_churn {
         let complete = regions::without(cx, |region| seen.incomplete.contains(&region.name));
-        match Box::pin(memory.churn.revise(
+        let revised = Box::pin(memory.churn.revise(
             &complete,
             (version, &stored),
             rollout,
             &mut observed,
             (next, elapsed_ms),
-        ))
-        .await?
-        {
+        ));
+        match revised.await? {
             Next::Plan(revised) => next = revised,
             Next::Reload => return Ok(()),
         }
     }
-    // A stop limits harm. Any other step needs its turn, and evidence that was current when the job began.
-    if !(turn.is_some() && is_current || next.steps.iter().any(is_stop)) {
+
+    // A stop limits harm. Any other step needs its permit, and evidence that was current when the job began.
+    let may_commit = next.steps.iter().any(is_stop) || permit.is_some() && is_current;
+    if !may_commit {
         next.steps.clear();
     }
+
     seen.account.record(&mut stored, &mut next);
     publish(open, rollout, &next, &observed);
     let memory = open.memory.insert(memory);
@@ -74,11 +75,31 @@ pub(super) async fn advance(
     if next.steps.is_empty() {
         return save_progress(cx, memory, (version, &stored), Instant::now()).await;
     }
+
     memory.write_to(&mut stored);
     if Box::pin(commit(cx, version, stored, next.steps, observed)).await? {
         open.memory = None;
     }
     Ok(())
+}
+
+/// Limits the jobs that wait for other nodes at once. A stop waits for its permit, and other work tries again in the next pass.
+async fn acquire_permit<'a>(
+    cx: &'a Context,
+    next: &Plan,
+    seen: &Seen,
+) -> Option<SemaphorePermit<'a>> {
+    if next.steps.iter().any(is_stop) {
+        cx.turns.stops.acquire().await.ok()
+    } else if !seen.is_sampled {
+        None
+    } else if !next.steps.is_empty() {
+        cx.turns.steps.try_acquire().ok()
+    } else if seen.has_churn == Some(true) {
+        cx.turns.churn.try_acquire().ok()
+    } else {
+        None
+    }
 }
 
 /// Tells readers what the rollout waits for.

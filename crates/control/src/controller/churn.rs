@@ -1,5 +1,8 @@
 //! Keeps a running rollout's member lists in step with pods that come and go. [`fleet::churn`] decides; this stores.
 //!
+//! Departures decide gates too, so this module also makes the call to [`plan()`]: `draft` with what the last pairing found,
+//! and `revise` after a new one.
+//!
 //! A successor usually lands in another partition than its predecessor, so the controller pairs them. It calls
 //! `fleet::churn::reconcile` before each step of a running rollout, and otherwise spends at most 4% of its time on it.
 //! Changed entries are appended to a list as further chunks; the last entry of a UID counts, in older versions too.

@@ -3,6 +3,15 @@
 //! A pass observes all open rollouts in one round trip, and starts a job for each family, which plans and commits. Most jobs have
 //! nothing to do and end at once. The others run beside later passes, so opening or completing one rollout delays no other's gate.
 //!
+//! | Step | Module |
+//! |---|---|
+//! | Read every open rollout's members and evidence | `pass`, with [`crate::rollout`] |
+//! | Choose what to do for one family | `job` |
+//! | Build a planned rollout's member lists, and open it | `prepare` |
+//! | Start the children of an overlay's rollout | `overlay` |
+//! | Plan the steps of any other rollout | `advance`, which calls [`fleet::rollout::plan()`] through `churn` |
+//! | Turn those steps into one entry | `steps` |
+//!
 //! Member verdicts are cached until their inputs change. When a wave opens, the controller recomputes 125,000 per pass
 //! and makes no decision until it has finished. Tests compare the caches with full scans.
 //!

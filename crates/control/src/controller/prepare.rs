@@ -1,12 +1,13 @@
 //! Opens a planned rollout: builds its member lists, stores them in every partition, and only then adds the rollout to
 //! the desired state. Each step is idempotent, so the next pass repeats one that was interrupted.
 //!
-//! One entry binds the preview and records the outcome of the reach, role-conflict and approval checks. Once the
+//! `ops::start` has stored the rollout with its preview, after the reach, role-conflict and approval checks. Once the
 //! rollout is approved, each partition selects its members. `fleet::waves` orders them by a hash of family, revision
 //! and uid, so the preview can name the real canaries. Partitions store the lists in chunks.
 //!
-//! A final fenced entry activates the lists and supersedes the old rollout, so a failed preparation leaves the old one
-//! running. `Rollout.failures_since` carries failures across consecutive replacements.
+//! A final entry activates the lists and supersedes the old rollout, so a failed preparation leaves the old one
+//! running. `Rollout.failures_since` carries failures across consecutive replacements. No wave is open yet: a later
+//! pass opens the first, and only that leads to offers.
 //!
 //! An ownership override is decided on the record version it replaces and stamped with the current epoch. A member list
 //! is dated from the rollout's start, because operators cannot see when it is built. Removing an override during
@@ -121,7 +122,7 @@ async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<
         return Err(NotOpened::Later);
     }
     lists.write_to(&mut stored, &target.revision);
-    let fences = previous_owners(&lists.members, &stored.family, &families);
+    let guards = previous_owners(&lists.members, &stored.family, &families);
     store_lists(cx, &stored.id, lists.members).await?;
     sync_partitions(cx).await?;
     if has_lost_override(cx, &overridden) {
@@ -140,7 +141,7 @@ async fn open(cx: &Context, version: u64, mut stored: store::Rollout) -> Result<
         change.writes.extend(validated.ok_or(NotOpened::Later)?);
         change
     };
-    change.writes.extend(fences);
+    change.writes.extend(guards);
     cx.propose_in_turn(change).await?;
     if replaced.is_some() {
         cx.fence().await?;

@@ -1,5 +1,5 @@
 //! Starts a rollout: bound to a preview, within the reach limit, subject to approvals, and replacing an open one only on
-//! request. The controller then builds its member lists.
+//! request. `controller::prepare` then builds its member lists.
 
 use fleet::governance::supersede::{self, SupersedeMode};
 use fleet::governance::urgent::{self, Allowed};

@@ -188,10 +188,13 @@ impl WaveMeasurement {
             self.topped_up_ms = self.at_ms;
         }
 
-        if !has_searched || replies.extra.is_empty() && !self.extra.is_empty() {
+        let awaits_stand_ins = !has_searched || replies.extra.is_empty() && !self.extra.is_empty();
+        if awaits_stand_ins {
+            // The next pass reads the wave again. Until then, one pending placeholder keeps its checks undecided.
             self.at_ms = 0;
             return vec![Agent::default()];
         }
+
         members.append(&mut replies.extra);
         members
     }
