@@ -83,12 +83,12 @@ impl Api {
         match (fleet_role, refusal) {
             (Some(role), _) => Ok(run(role, None, None)),
             (None, Some(refusal)) => Err(refusal),
-            (None, None) => Err(no_role(caller, method, act)),
+            (None, None) => Err(no_role(caller, act)),
         }
     }
 }
 
-fn no_role(caller: &Actor, method: &str, act: Act) -> Status {
+fn no_role(caller: &Actor, act: Act) -> Status {
     let Some(highest) = caller.grants.iter().map(|grant| grant.role).max() else {
         return Status::permission_denied(format!(
             "{} has no operator role: an enrolment token works only with `muster enroll`",
@@ -99,7 +99,7 @@ fn no_role(caller: &Actor, method: &str, act: Act) -> Status {
     match actor::check(&caller.name, highest, act) {
         Err(refused) if !caller.grants.iter().any(|grant| allows(grant.role)) => denied(&refused),
         _ => outside(format!(
-            "this call ({method}) concerns the whole fleet, and {} has the roles {}: ask an operator whose role is not limited to a team",
+            "this call concerns the whole fleet, and {} has the roles {}: ask an operator whose role is not limited to a team",
             caller.name, caller.grants
         )),
     }
