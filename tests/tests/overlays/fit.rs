@@ -123,7 +123,7 @@ async fn an_overlay_for_one_pipeline_counts_only_there_and_survives_a_rename() {
 async fn the_expected_duration_covers_every_stage() {
     let scene = three_families().await;
     scene.apply(&overlay(PATTERN, ""));
-    // Two stages of two waves, each with a restart and 10 s to soak. A stage ends with 30 s to apply.
+    // The second stage opens after the first canary. Each canary takes a restart and 10 s to soak, and the last wave 30 s to apply.
     let text = scene.cli.ok(&["preview", OVERLAY, "--plan", "urgent"]);
-    assert!(text.contains("Expected duration: about 2m\n"), "{text}");
+    assert!(text.contains("Expected duration: about 1m\n"), "{text}");
 }
