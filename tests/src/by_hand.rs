@@ -21,7 +21,7 @@ pub struct ByHand {
     /// What `--cluster` says.
     name: String,
     /// Where everybody finds the founders, in the order of their numbers.
-    founders: Vec<SocketAddr>,
+    pub founders: Vec<SocketAddr>,
     /// Where gateways listen for agents and for operators.
     gateways: Vec<(SocketAddr, SocketAddr)>,
     processes: BTreeMap<String, Process>,

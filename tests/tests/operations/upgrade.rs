@@ -51,12 +51,26 @@ fn slowly() -> String {
     plan("slowly", &waves, "")
 }
 
+/// A restart sends twelve messages, and a gateway of 0.5.0 refuses those beyond eight waiting ones.
+/// It therefore gets the limit that the changelog recommends for an upgrade.
+fn start_gateways(cluster: &mut ByHand, program: &Path) {
+    let mut options = Vec::new();
+    if program != binary() {
+        options.push("--limit=waiting_per_agent=64".to_owned());
+    }
+
+    let nodes = cluster.founders.clone();
+    for number in 1..=GATEWAYS {
+        cluster.start_gateway(&format!("gateway-{number}"), program, &nodes, &options);
+    }
+}
+
 /// A cluster of this program becomes one of the program under test, process by process, while agents poll and a rollout
 /// runs; the first goes back once, as if somebody had thought better of it. Answers how many messages were lost so that a
 /// client would not have said them again by itself, with the cluster, whose logs are kept if that fails a test.
 async fn walk(mut cluster: ByHand, program: &Path) -> (u64, ByHand) {
     cluster.found(program, NODES);
-    cluster.start_gateways(program, GATEWAYS);
+    start_gateways(&mut cluster, program);
     cluster.is_ready_as_a_whole();
     let crowd = Crowd::of_pods(Pods::Varied, 24, cluster.urls(), cluster.api()).await;
     let file = cluster.path("slowly.yaml");
