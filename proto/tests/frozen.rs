@@ -5,6 +5,7 @@
 //! that is added is left empty here; it gets a value, and a file, of its own beside the old one. Where a form has to
 //! change otherwise, it gets a new number in `Entry.format`, or the state machine a new `FORMAT`, and a new file; the old
 //! file stays for the code that reads it.
+#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

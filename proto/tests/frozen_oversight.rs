@@ -1,4 +1,5 @@
 //! The bytes of the forms in `oversight.proto`, with every field set. As in `frozen.rs`, a line is never edited.
+#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::fmt::Debug;
 

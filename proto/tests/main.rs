@@ -1,5 +1,4 @@
 //! Frozen bytes and wording, in one binary so that they are linked once.
-#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 mod frozen;
 mod frozen_account;

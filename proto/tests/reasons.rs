@@ -1,4 +1,5 @@
 //! Renders every reason into `reasons.txt`, so that all wording can be read on one page. `MUSTER_BLESS=1` rewrites it.
+#![allow(clippy::unwrap_used, reason = "the helpers of a test may fail it, too")]
 
 use std::collections::BTreeSet;
 use std::fmt::Display;

@@ -137,7 +137,7 @@ impl<L: Link> Exchange<L> {
         }
     }
 
-    /// Tells the leader what was not written, so that it is offered again and nobody waits for its answer.
+    /// Reports an offer that was not sent, so that the leader offers it again instead of waiting for the agent's response.
     pub async fn give_back(&self, source: &Source, unwritten: Unwritten) {
         let Unwritten { uid, unsent } = unwritten;
         self.sessions.shard(&uid).table.set_pending(&uid);
