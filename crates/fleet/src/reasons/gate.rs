@@ -22,7 +22,7 @@ pub fn describe_gate(wave: &WaveSpec, first: bool) -> String {
         .gate
         .checks
         .iter()
-        .filter(|spec| spec.check.is_external())
+        .filter(|spec| spec.check.uses_findings())
     {
         let rule = if spec.observe {
             "is not enforced"

@@ -86,7 +86,7 @@ pub(super) fn advance(rollout: &Rollout, observed: &Observed, elapsed_ms: u64) -
         pass.remainder();
     }
     pass.hold_for_passed_waves();
-    pass.ask();
+    pass.pause_for_difference();
     pass.finish()
 }
 
@@ -274,7 +274,7 @@ impl<'a> Pass<'a> {
     }
 
     /// Pauses for a difference that the edit does not explain, in an open wave or in one that has passed.
-    fn ask(&mut self) {
+    fn pause_for_difference(&mut self) {
         for role in &self.rollout.roles {
             for wave in 0..role.open_waves {
                 for verdict in self.rollout.lasting_verdicts(role, wave, self.observed) {

@@ -130,7 +130,7 @@ impl Check {
     }
 
     /// Whether its result comes from somewhere other than the members' status.
-    pub fn is_external(&self) -> bool {
+    pub fn uses_findings(&self) -> bool {
         !matches!(
             self,
             Check::Converged | Check::Healthy | Check::NoRestartLoop
@@ -289,7 +289,7 @@ mod tests {
     fn a_check_displays_its_name_and_argument() {
         assert_eq!(Check::PromQl("up".into()).to_string(), "promql `up`");
         assert_eq!(Check::NoRestartLoop.to_string(), "no restart loop");
-        assert!(Check::Webhook(String::new()).is_external() && !Check::Healthy.is_external());
+        assert!(Check::Webhook(String::new()).uses_findings() && !Check::Healthy.uses_findings());
         assert_eq!(CheckResult::Pass.to_string(), "pass");
         assert_eq!(CheckResult::Fail("x".into()).to_string(), "fail: x");
         assert!(CheckSpec::observe(Check::Flow).observe);

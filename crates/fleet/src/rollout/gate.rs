@@ -174,7 +174,7 @@ impl Gate {
     }
 
     fn check(&self, check: &Check, wave: &WaveView<'_>) -> Verdict {
-        if check.is_external() {
+        if check.uses_findings() {
             return check.verdict(wave.findings);
         }
         let needed = needed(wave.expected(), self.success);
@@ -242,7 +242,7 @@ impl WaveSpec {
                 Verdict::Inconclusive(reason @ Waiting::Promotion) => {
                     manual = manual.or(Some(reason))
                 }
-                Verdict::Inconclusive(reason) if spec.check.is_external() => {
+                Verdict::Inconclusive(reason) if spec.check.uses_findings() => {
                     external = external.or(Some(reason))
                 }
                 Verdict::Inconclusive(reason) => built_in = built_in.or(Some(reason)),

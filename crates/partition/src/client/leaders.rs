@@ -37,7 +37,7 @@ impl Partitions {
         layout.live_partitions().map(|at| self.client(at)).collect()
     }
 
-    /// Publishes the control group's newest program to every partition and answers when nothing older can be sent.
+    /// Publishes the newest desired state to every partition, and returns once nothing older can be offered.
     pub async fn fence(&self) -> Result<(), crate::ledger::ProposeError> {
         let epoch = self.control.read().epoch().0;
         let since = Instant::now();
@@ -48,9 +48,9 @@ impl Partitions {
         futures::future::try_join_all(raised).await.map(|_| ())
     }
 
-    /// In bounded time, also when the partition cannot be reached: no leader of it has a lease of an older program for
-    /// longer than [`LEASE_OVER`], nor a grant for longer than its life after that. A process alone has nobody
-    /// whose leases run out: it raises the floor or says why not.
+    /// Ends in bounded time even if the partition is unreachable: its lease on an older desired state expires after
+    /// [`LEASE_OVER`], and its last grant after [`GRANT_LIFE`] more. A single process has no leases to wait for, so it
+    /// raises the epoch or fails.
     async fn raise_fencing_epoch(
         &self,
         client: PartitionClient<'_>,

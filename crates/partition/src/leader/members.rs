@@ -25,7 +25,7 @@ pub(super) const CHUNK: usize = 10_000;
 
 /// A partition's part of a rollout's counts.
 #[derive(Default, serde::Serialize, serde::Deserialize)]
-pub struct Counted {
+pub struct MemberCounts {
     /// By role index and wave.
     pub waves: BTreeMap<(u32, u32), (Counts, HealthCounts)>,
     /// By role index and wave.
@@ -187,9 +187,9 @@ impl Partition {
     }
 
     /// The counts, and whether all of them are current. They are not while `pace` postpones some of the work.
-    pub fn count(&self, rollout: &store::Rollout, pace: &mut Pace) -> (Counted, bool) {
+    pub fn count(&self, rollout: &store::Rollout, pace: &mut Pace) -> (MemberCounts, bool) {
         self.with_cache(rollout, pace, |cache| {
-            let counted = Counted {
+            let counted = MemberCounts {
                 waves: cache.count(),
                 turnover: cache.turnover(),
                 listed: cache.listed(),

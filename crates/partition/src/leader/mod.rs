@@ -70,7 +70,7 @@ pub use changes::Decided;
 pub use churn::{ChurnAgent, Target};
 pub use exporters::Configs;
 pub use liveness::LinkChange;
-pub use members::{Counted as MemberCounts, MemberView};
+pub use members::{MemberCounts, MemberView};
 pub use occupancy::{Count, Counted, Occupancy, QuotaUsage, StaleCount};
 pub use state::inventory::state_name;
 pub use state::partition::timing::{GRANT_LIFE, LEASE, LEASE_OVER};
