@@ -109,7 +109,7 @@ impl Output {
     }
 
     /// Prints `data` as one item of a stream: a line of JSON, or a YAML document.
-    pub fn item<T: Serialize>(self, data: &T) -> Result<(), Failure> {
+    pub fn item(self, data: &dyn erased_serde::Serialize) -> Result<(), Failure> {
         match self.format {
             Format::Yaml => self.text(&format!("---\n{}", yaml(data)?)),
             _ => self.text(&escape_controls(
@@ -138,13 +138,14 @@ impl Output {
     }
 }
 
-fn json(data: &impl Serialize) -> Result<String, Failure> {
+// These take any type, so that each serializer is compiled once and not for each response.
+fn json(data: &dyn erased_serde::Serialize) -> Result<String, Failure> {
     let text = serde_json::to_string_pretty(data).map_err(|e| unprintable(&e))?;
     Ok(escape_controls(&text))
 }
 
-fn yaml(data: &impl Serialize) -> Result<String, Failure> {
-    let text = serde_saphyr::to_string(data).map_err(|e| unprintable(&e))?;
+fn yaml(data: &dyn erased_serde::Serialize) -> Result<String, Failure> {
+    let text = serde_saphyr::to_string(&data).map_err(|e| unprintable(&e))?;
     if escape_controls(&text) == text {
         return Ok(text);
     }

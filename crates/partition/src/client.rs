@@ -33,12 +33,12 @@ mod leaders;
 mod missed;
 mod relevance;
 pub mod rollouts;
+mod routing;
 mod summaries;
 mod transport;
 pub mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ptr::from_ref;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arc_swap::ArcSwap;
@@ -55,6 +55,7 @@ pub use command::{Failure, run_command};
 pub use leaders::Uncounted;
 pub use missed::{Missed, Unreadable, track};
 pub use relevance::{Outline, Subject};
+use routing::{Addressed, receive};
 pub use summaries::SUMMARY_INTERVAL;
 use transport::wait_for;
 pub use transport::{Pending, Reply, Request, Transport, until_waiting};
@@ -262,53 +263,33 @@ impl Partitions {
     }
 
     fn ask<Q: Query>(&self, queries: &[(usize, &Q)]) -> Vec<Option<Q::Reply>> {
-        let (mut local, mut remote) = (Vec::new(), Vec::new());
-        let (mut request, mut encoded) = (None, Vec::<&Q>::new());
-        let layout = self.layout();
-        for (partition, positions) in by_partition(&mut queries.iter().map(|(at, _)| *at)) {
-            if layout.is_abandoned(partition) || self.client(partition).is_left_out() {
-                continue;
-            }
-            if let Some(replica) = self.client(partition).local() {
-                local.push((replica, positions));
-                continue;
-            }
-            let batch: Vec<&Q> = positions.iter().map(|at| queries[*at].1).collect();
-            // Most reads send every partition the same.
-            if !batch
-                .iter()
-                .copied()
-                .map(from_ref)
-                .eq(encoded.iter().copied().map(from_ref))
-            {
-                (request, encoded) = (Request::new(partition, &batch), batch);
-            }
-            let pending = request
-                .clone()
-                .map(|it| self.transport.start(Request { partition, ..it }));
-            remote.push((partition, positions, pending));
+        let mut untyped: Vec<Addressed> = Vec::with_capacity(queries.len());
+        let mut replies = Vec::with_capacity(queries.len());
+        for (partition, query) in queries {
+            untyped.push((*partition, *query));
+            replies.push(None);
         }
-        let mut replies: Vec<Option<Q::Reply>> = queries.iter().map(|_| None).collect();
-        for (replica, positions) in local {
+
+        let sent = self.send(Q::NAME, &untyped);
+
+        for (replica, positions) in sent.local {
             for at in positions {
                 replies[at] = Some(queries[at].1.run(&replica));
             }
         }
-        for (partition, positions, pending) in remote {
-            let reply = pending.and_then(wait_for);
-            let batch = reply
-                .as_ref()
-                .and_then(|reply| reply.decode::<Vec<Q::Reply>>(Q::NAME));
-            let batch = batch.filter(|batch| batch.len() == positions.len());
-            missed::note(
-                partition,
-                batch.is_none(),
-                reply.is_some_and(|reply| reply.stale),
-            );
-            for (at, reply) in positions.into_iter().zip(batch.unwrap_or_default()) {
-                replies[at] = Some(reply);
+
+        receive(sent.remote, &mut |reply, positions| {
+            let Some(batch) = reply.decode::<Vec<Q::Reply>>(Q::NAME) else {
+                return false;
+            };
+            if batch.len() != positions.len() {
+                return false;
             }
-        }
+            for (at, reply) in positions.iter().zip(batch) {
+                replies[*at] = Some(reply);
+            }
+            true
+        });
         replies
     }
 
@@ -322,15 +303,6 @@ impl Partitions {
         }
         snapshot
     }
-}
-
-/// The positions at which each partition occurs.
-fn by_partition(partitions: &mut dyn Iterator<Item = usize>) -> BTreeMap<usize, Vec<usize>> {
-    let mut positions: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
-    for (position, partition) in partitions.enumerate() {
-        positions.entry(partition).or_default().push(position);
-    }
-    positions
 }
 
 /// Asks for a [`PartitionInfo`].

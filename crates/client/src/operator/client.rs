@@ -4,10 +4,12 @@
 
 mod token;
 
+use std::cell::Cell;
 use std::pin::pin;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use proto::api::admin_service_client::AdminServiceClient;
 use proto::api::agent_service_client::AgentServiceClient;
 use proto::api::authoring_service_client::AuthoringServiceClient;
@@ -176,28 +178,49 @@ impl Client {
         rpc: impl AsyncFn(&mut S, R) -> Result<Response<T>, Status>,
         request: &R,
     ) -> Result<T, Failure> {
-        let mut call = async || rpc(&mut self.service(), request.clone()).await;
-        let mut renewed = false;
-        loop {
-            let token = self.token();
-            let status = match self.attempt(action, &mut call).await {
-                Ok(response) => return Ok(response.into_inner()),
-                Err(status) => status,
-            };
-            let may_renew = status.code() == tonic::Code::Unauthenticated && !renewed;
-            if !(may_renew && self.renew(&token).await?) {
-                return Err(self.failure(action, &status));
-            }
-            renewed = true;
-        }
+        let response = Cell::new(None);
+        let call = || -> Attempt {
+            Box::pin(async {
+                response.set(Some(rpc(&mut self.service(), request.clone()).await?));
+                Ok(())
+            })
+        };
+
+        self.until_answered(action, &call).await?;
+        let response = response.take().expect("a successful attempt stores it");
+        Ok(response.into_inner())
     }
 
-    async fn attempt<T>(
+    /// The part of [`Client::call`] that is the same for every RPC, and so is compiled once.
+    fn until_answered<'a>(
+        &'a self,
+        action: &'a str,
+        call: &'a dyn Fn() -> Attempt<'a>,
+    ) -> LocalBoxFuture<'a, Result<(), Failure>> {
+        Box::pin(async move {
+            let mut renewed = false;
+            loop {
+                let token = self.token();
+                let Err(status) = self.attempt(action, call).await else {
+                    return Ok(());
+                };
+
+                let may_renew = status.code() == tonic::Code::Unauthenticated && !renewed;
+                if !(may_renew && self.renew(&token).await?) {
+                    return Err(self.failure(action, &status));
+                }
+                renewed = true;
+            }
+        })
+    }
+
+    async fn attempt<'a>(
         &self,
         action: &str,
-        call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
-    ) -> Result<Response<T>, Status> {
-        let mut call = pin!(with_retries(call));
+        call: &dyn Fn() -> Attempt<'a>,
+    ) -> Result<(), Status> {
+        let mut call = async || call().await;
+        let mut call = pin!(with_retries(&mut call));
         match tokio::time::timeout(SLOW_CALL, &mut call).await {
             Ok(result) => result,
             Err(_) => {
@@ -308,9 +331,10 @@ impl Interceptor for Credentials {
     }
 }
 
-async fn with_retries<T>(
-    call: &mut impl AsyncFnMut() -> Result<Response<T>, Status>,
-) -> Result<Response<T>, Status> {
+/// One try of an RPC, whose response is stored elsewhere.
+type Attempt<'a> = LocalBoxFuture<'a, Result<(), Status>>;
+
+async fn with_retries<T>(call: &mut impl AsyncFnMut() -> Result<T, Status>) -> Result<T, Status> {
     for pause in BACKOFF {
         match call().await {
             Err(status) if status.code() == tonic::Code::Unavailable => {

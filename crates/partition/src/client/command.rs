@@ -8,7 +8,8 @@ use tonic::Status;
 
 use super::Partitions;
 use super::agents::GetRecord;
-use super::{Located, PartitionClient, by_partition, wire};
+use super::routing::by_partition;
+use super::{Located, PartitionClient, wire};
 use crate::ledger::{LogError, ProposeError};
 use crate::{Decided, Error, Partition, chain};
 

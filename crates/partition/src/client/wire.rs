@@ -81,12 +81,19 @@ fn parse<Q: Query + 'static>(body: &[u8]) -> Result<Parsed, Status> {
 }
 
 pub fn encode<T: Serialize>(items: &[T]) -> Result<Vec<u8>, Status> {
-    compress(rmp_serde::to_vec_named(items))
+    compress(to_message_pack(&items))
 }
 
 /// One of the queries for [`join`].
-pub(super) fn encode_one<T: Serialize>(query: &T) -> Option<Vec<u8>> {
-    rmp_serde::to_vec_named(query).ok()
+pub(super) fn encode_one(query: &dyn erased_serde::Serialize) -> Option<Vec<u8>> {
+    to_message_pack(query).ok()
+}
+
+/// Hides the value's type, so that the encoder is compiled once.
+fn to_message_pack(
+    value: &dyn erased_serde::Serialize,
+) -> Result<Vec<u8>, rmp_serde::encode::Error> {
+    rmp_serde::to_vec_named(value)
 }
 
 /// As [`encode`], for queries that go to several partitions and were encoded once.
