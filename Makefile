@@ -161,6 +161,6 @@ fuzz: ## fuzz the parsers of untrusted input, SECONDS=20 each
 	@scripts/setup interop
 	@CGO_ENABLED=0 GOWORK=off go test -C processor -buildvcs=false ./internal/scan -run '^$$' -fuzz Mask -fuzzminimizetime 1s -fuzztime "$(or $(SECONDS),20)s"
 
-bench: setup ## run the headline benchmarks, or STEPS=names, with the profile of `make install`
+bench: setup ## run the headline benchmarks, or STEPS=names, with the profile of `make dist`
 	@scripts/setup bench
 	@scripts/bench $(STEPS)

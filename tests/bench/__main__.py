@@ -59,7 +59,7 @@ environment:
   BENCH_LOGS             a directory of *.log files that `masking` and `recall` also use
   BENCH_COLLECTOR        a collector for those and `printed`, instead of building one
   BENCH_EXPORT_S         seconds between exports in `evidence-flood` (60); polls take half of it
-  MUSTER_BENCH_PROFILE   Cargo profile (release-lite)
+  MUSTER_BENCH_PROFILE   Cargo profile (release)
   MUSTER_BIN             a server to measure instead of building one, with the other programs beside it
   TMPDIR                 where data is stored; use a real disk
 """

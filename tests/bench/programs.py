@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release-lite")
+PROFILE = os.environ.get("MUSTER_BENCH_PROFILE", "release")
 PACKAGES = ["-p", "muster", "-p", "muster-loadtest"]
 STOP_S = 120
 PREVIOUS_RELEASE = "a340e228"
