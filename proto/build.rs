@@ -5,7 +5,7 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, FileDescriptorSet};
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 27] = [
+const FILES: [&str; 28] = [
     "opamp/v1/opamp.proto",
     "muster/edge/v1/edge.proto",
     "muster/cluster/v1/cluster.proto",
@@ -19,6 +19,7 @@ const FILES: [&str; 27] = [
     "muster/v1/types.proto",
     "muster/v1/overlay_types.proto",
     "muster/v1/change_types.proto",
+    "muster/v1/status.proto",
     "muster/v1/agents.proto",
     "muster/v1/families.proto",
     "muster/v1/rollouts.proto",

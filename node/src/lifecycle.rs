@@ -152,6 +152,7 @@ impl Node {
             gateways: Gateways::default(),
             compared: Compared::default(),
             leak_scan: Default::default(),
+            throughput_history: Default::default(),
             routes: peers.routes.clone(),
             peers,
             backing_up: Arc::new(tokio::sync::Semaphore::new(1)),

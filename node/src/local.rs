@@ -46,6 +46,8 @@ pub struct Node {
     pub(crate) compared: Compared,
     /// On the control leader, while an overlay counts sensitive data.
     pub(crate) leak_scan: Mutex<Option<Arc<LeakScan>>>,
+    /// Filled while this node is the control leader.
+    pub(crate) throughput_history: Mutex<fleet::flows::history::History>,
     /// Which node leads each partition.
     pub(crate) routes: Arc<Routes>,
     /// Allows one backup at a time, because each keeps old data from being compacted while it reads.

@@ -1,12 +1,13 @@
 //! What a node measures, under the names that docs/reference/metrics.md lists.
 //!
 //! Apart from the latency histograms, values are read from memory when somebody asks. Only what takes
-//! a look at every agent is read beforehand, by [`Metrics::refresh`]. Labels are groups, nodes and words of our own,
-//! never what an agent or an operator has named.
+//! a look at every agent is read beforehand, by [`Metrics::refresh`]. Labels are groups, nodes and words of our own.
+//! Only `throughput` has names that agents or operators choose.
 
 mod governance;
 mod latencies;
 mod leaks;
+mod throughput;
 mod upkeep;
 
 use std::collections::BTreeMap;
@@ -77,6 +78,7 @@ struct Seen {
     answers: BTreeMap<&'static str, u64>,
     validations: usize,
     leaks: Vec<leaks::Overlay>,
+    throughput: throughput::Throughput,
 }
 
 struct OneGroup {
@@ -214,6 +216,7 @@ impl Metrics {
             answers: node.check_runner.answers(),
             validations: node.otelcol.under_way(),
             leaks: leaks::totals(&node),
+            throughput: throughput::Throughput::of(&node),
         }
     }
 }
@@ -238,6 +241,7 @@ impl Collector for Metrics {
         seen.partitions(&mut print)?;
         seen.usage(&mut print)?;
         leaks::print(&seen.leaks, &mut print)?;
+        seen.throughput.print(&mut print)?;
         seen.streams(&mut print)?;
         seen.controller(&mut print)
     }

@@ -10,7 +10,9 @@ pub mod queries;
 pub mod throughput;
 
 use std::collections::HashMap;
+use std::sync::MutexGuard;
 
+use fleet::flows::history::History;
 use proto::edge::{Report, Samples};
 use proto::uid::Uid;
 
@@ -21,6 +23,11 @@ pub use outliers::{compare, outliers_of};
 use crate::local::Node;
 
 impl Node {
+    /// Take no other lock while holding it.
+    pub fn throughput_history(&self) -> MutexGuard<'_, History> {
+        crate::replicas::lock(&self.throughput_history)
+    }
+
     /// Records a gateway's samples. It touches only memory, and needs no leader.
     pub fn record_samples(&self, region: &str, batch: Samples) {
         let mut valid_tokens: HashMap<String, bool> = HashMap::new();

@@ -98,7 +98,11 @@ async fn slow_every_dashboard_query_has_data_from_a_cluster() {
 
     // A rollout that stays open, under a budget, gives every panel something to show.
     let crowd = Crowd::of(10, cluster.http_urls(), described.gateways[0].api).await;
-    crowd.store(&home.path().join("edge.yaml"), "one").await;
+    let file = home.path().join("edge.yaml");
+    crowd.store(&file, "one").await;
+    let stored = std::fs::read_to_string(&file).unwrap();
+    let measured = stored.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1);
+    crowd.cli.apply(&cluster.write("measured.yaml", &measured));
     let budget = "apiVersion: muster/v1\nkind: Budget\nmetadata: {name: fleet}\nspec: {label: role, size: 50%}\n";
     crowd.cli.apply(&cluster.write("budget.yaml", budget));
     let start = ["rollout", "start", "edge", "--plan=canary", "--yes"];

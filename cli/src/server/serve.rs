@@ -83,10 +83,16 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     ended
 }
 
-/// Keeps what is counted of the fleet true.
+/// Keeps the fleet's metrics and its throughput history current.
 pub async fn gauge(node: Arc<Node>, gauges: node::metrics::Metrics, stop: CancellationToken) {
+    let sampling = api::Api::new(node.clone()).sample_throughput();
+    // A task of its own, because a sample can wait for other nodes.
+    let sampling = stop.clone().run_until_cancelled_owned(Box::pin(sampling));
+    let sampling = tokio::spawn(supervise::until("throughput", stop.clone(), sampling));
+
     let mut ticks = tokio::time::interval(GAUGES);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
         gauges.refresh(&node);
     }
+    let _ended = sampling.await;
 }

@@ -1,5 +1,7 @@
 //! Handlers that help to write and review a change. None of them stores anything.
 
+mod upstream;
+
 use std::collections::BTreeMap;
 use std::time::Instant;
 
@@ -125,7 +127,7 @@ impl AuthoringService for Api {
 }
 
 impl Api {
-    /// Types of the `matching` agents, with the settings of all `readable` ones.
+    /// Types of the `matching` agents, with upstream's settings and those that all `readable` agents use.
     fn completions(
         &self,
         matching: &Selector,
@@ -139,7 +141,10 @@ impl Api {
             _ => builds.types,
         };
         let completion = |((kind, name), agents): (Component, u64)| {
-            let mut paths = Vec::from_iter(settings.paths(kind, &name));
+            let mut known = settings.paths(kind, &name);
+            known.extend(upstream::settings(kind, &name));
+
+            let mut paths = Vec::from_iter(known);
             paths.sort_by_key(|path| path.matches('.').count());
             paths.truncate(SETTINGS_MAX);
             paths.sort_unstable();

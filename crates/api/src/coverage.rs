@@ -107,7 +107,10 @@ impl Api {
         found.ok_or_else(|| not_found("expectation", name, "coverage list"))
     }
 
-    fn coverage(&self, request: &api::GetCoverageRequest) -> Result<api::CoverageReport, Status> {
+    pub(crate) fn coverage(
+        &self,
+        request: &api::GetCoverageRequest,
+    ) -> Result<api::CoverageReport, Status> {
         if !request.expectation.is_empty() {
             self.expectation(&request.expectation)?;
         }

@@ -38,7 +38,9 @@ mod recipes;
 mod rollouts;
 mod secrets;
 mod shared_reads;
+mod status;
 pub mod teams;
+mod throughput;
 mod upgrades;
 mod usage;
 mod view_cache;
@@ -234,6 +236,7 @@ partial!(
     GetRolloutResultResponse,
     ListPiecesResponse,
     FlowMap,
+    LivePipeline,
     BatchGetAgentUsageResponse,
     ServerInfoResponse
 );

@@ -218,7 +218,7 @@ impl Api {
     }
 
     /// One page, newest first.
-    async fn rollouts(
+    pub(crate) async fn rollouts(
         &self,
         request: &api::ListRolloutsRequest,
         own: Option<&Teams>,
@@ -242,19 +242,9 @@ impl Api {
             return Err(status(NotFound::Family(family.clone())));
         }
         let stored = Vec::from_iter(documents.rollouts.summaries().rev().filter(|rollout| {
-            let is_own = || {
-                teams::owns_family(&documents, own, &rollout.family)
-                    && documents
-                        .rollouts
-                        .get(&rollout.id)
-                        .is_some_and(|it| teams::owns_rollout(&documents, own, &it.value))
-            };
-            // A team's role cannot see the rollout of an overlay, so it gets the children instead.
-            (family.is_empty() && (own.is_some() || !rollout.is_child)
-                || *rollout.family == **family)
-                && (!request.open_only || rollout.is_open())
+            (!request.open_only || rollout.is_open())
                 && (!request.unreviewed || rollout.awaits_review)
-                && (own.is_none() || is_own())
+                && teams::lists_rollout(&documents, rollout, family, own)
         }));
         let filters = format!("{} {}", request.open_only, request.unreviewed);
         let (stored, next_page_token) = Cursor::new(&["rollouts", &request.family, &filters])

@@ -68,6 +68,22 @@ impl UsageService for Api {
         self.sum_fleet(&request, Api::flows).await
     }
 
+    async fn get_throughput(
+        &self,
+        request: Request<api::GetThroughputRequest>,
+    ) -> Result<Response<api::ThroughputHistory>, Status> {
+        let caller = self.operator(&request, Act::Read)?.0;
+        let history = heavy::scan(|| self.throughput(request.get_ref(), &caller));
+        history.await.map(Response::new)
+    }
+
+    async fn get_pipeline(
+        &self,
+        request: Request<api::GetPipelineRequest>,
+    ) -> Result<Response<api::LivePipeline>, Status> {
+        self.sum_fleet(&request, Api::pipeline).await
+    }
+
     async fn list_outliers(
         &self,
         request: Request<api::ListOutliersRequest>,

@@ -1,12 +1,15 @@
 //! Where a fleet's data comes from and goes, and how much there is.
 //!
 //! A config reduces to its [`Routes`]. The agents of a role that have the same routes are a [`Cohort`], whose rates are added
-//! up. [`draw`] joins the cohorts into a map.
+//! up. [`draw`] joins the cohorts into a map. [`totals`] sums the map by family and destination, and
+//! [`history`] keeps those sums for a day.
 
 pub mod address;
+pub mod history;
 mod map;
 #[cfg(test)]
 mod tests;
+mod totals;
 
 use std::sync::Arc;
 
@@ -18,6 +21,17 @@ use otelconfig::model::SIGNALS;
 use otelconfig::search::{Peer, Route, Routes};
 
 pub use map::{Edge, Gateways, Map, Node, Place, Traffic, draw};
+pub use totals::{Subject, Totals, totals};
+
+/// A source or a destination, as users see it.
+pub fn peer_name(peer: &Peer) -> String {
+    match peer {
+        Peer::Source(name) => name.clone(),
+        Peer::Hosts(hosts) => hosts.join(", "),
+        Peer::Local(name) => format!("{name} (on the host)"),
+        Peer::Unknown(name) => format!("{name} (address unknown)"),
+    }
+}
 
 /// What a cohort's agents did on one route. Rates are records per second.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]

@@ -14,8 +14,9 @@ pub mod write;
 
 pub use component::Component;
 pub use graph::Graph;
+pub use id::canonical_type;
+pub(crate) use id::is_renamed;
 pub use id::{Kind, is_same_type, type_of};
-pub(crate) use id::{canonical_type, is_renamed};
 pub use pipeline::{Ids, Pipeline};
 pub use types::{NOP, Output, Trait, traits};
 

@@ -228,14 +228,17 @@ fn interval(usage: Usage) -> api::UsageInterval {
     }
 }
 
-fn component(rates: Rates) -> api::ComponentUsage {
-    let kind = match rates.key.kind {
+pub fn component_kind(kind: Kind) -> api::UsageComponentKind {
+    match kind {
         Kind::Receiver => api::UsageComponentKind::Receiver,
         Kind::Processor => api::UsageComponentKind::Processor,
         Kind::Exporter => api::UsageComponentKind::Exporter,
-    };
+    }
+}
+
+pub fn component(rates: Rates) -> api::ComponentUsage {
     api::ComponentUsage {
-        kind: kind.into(),
+        kind: component_kind(rates.key.kind).into(),
         id: rates.key.id,
         signal: rates.key.signal.name().to_owned(),
         incoming: rates.incoming,

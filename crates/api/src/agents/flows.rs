@@ -2,7 +2,11 @@
 
 mod queries;
 
-use fleet::flows::{self, Cohort, Edge, Gateways, Node, Place, Traffic};
+use std::collections::BTreeMap;
+
+use fleet::flows::{
+    self, Cohort, Edge, Gateways, Node, Place, Subject, Totals, Traffic, peer_name,
+};
 use foldhash::HashMap;
 use otelconfig::model::SIGNALS;
 use otelconfig::search::Peer;
@@ -20,37 +24,28 @@ const NODES_MAX: usize = 1000;
 const EDGES_MAX: usize = 10_000;
 const VIA_MAX: usize = 8;
 
+/// The connected agents of all partitions, and the roles that receive from them.
+pub(crate) struct Survey {
+    cohorts: Vec<Cohort>,
+    gateways: Gateways,
+}
+
 impl Api {
     pub(crate) fn flows(&self, request: &api::GetFlowsRequest) -> Result<api::FlowMap, Status> {
         let filter = Filter::new(&request.selector, "", "connected")?.with_family(&request.family);
-        let cohorts = merged(
-            self.node
-                .gather(&queries::Cohorts(filter.clone()))
-                .flatten(),
-        );
+        Ok(self.survey_flows(filter).map(request.limit))
+    }
+
+    /// Blocks while it reads the partitions.
+    pub(crate) fn survey_connected(&self, selector: &str) -> Result<Survey, Status> {
+        Ok(self.survey_flows(Filter::new(selector, "", "connected")?))
+    }
+
+    fn survey_flows(&self, filter: Filter) -> Survey {
+        let parts = self.node.gather(&queries::Cohorts(filter.clone()));
+        let cohorts = merged(parts.flatten());
         let gateways = self.gateways(filter, &cohorts);
-        let mut limit = match request.limit as usize {
-            0 => NODES_DEFAULT,
-            limit => limit.min(NODES_MAX),
-        };
-        let mut map = flows::draw(&cohorts, &gateways, limit);
-        while map.edges.len() > EDGES_MAX {
-            limit /= 2;
-            map = flows::draw(&cohorts, &gateways, limit);
-        }
-        let unknown = cohorts.iter().filter(|it| !it.routes.is_known());
-        Ok(api::FlowMap {
-            nodes: map.nodes.iter().map(node).collect(),
-            edges: map
-                .edges
-                .iter()
-                .map(|(ends, it)| edge(&map.nodes, *ends, it))
-                .collect(),
-            agents: cohorts.iter().map(|it| it.agents).sum(),
-            measured: cohorts.iter().map(|it| it.measured).sum(),
-            unknown_config: unknown.map(|it| it.agents).sum(),
-            unreadable: vec![],
-        })
+        Survey { cohorts, gateways }
     }
 
     fn gateways(&self, filter: Filter, cohorts: &[Cohort]) -> Gateways {
@@ -75,6 +70,40 @@ impl Api {
     }
 }
 
+impl Survey {
+    pub fn totals(&self) -> BTreeMap<Subject, Totals> {
+        flows::totals(&self.cohorts, &self.gateways)
+    }
+
+    /// `limit` is as in the request.
+    pub fn map(&self, limit: u32) -> api::FlowMap {
+        let Survey { cohorts, gateways } = self;
+        let mut limit = match limit as usize {
+            0 => NODES_DEFAULT,
+            limit => limit.min(NODES_MAX),
+        };
+        let mut map = flows::draw(cohorts, gateways, limit);
+        while map.edges.len() > EDGES_MAX {
+            limit /= 2;
+            map = flows::draw(cohorts, gateways, limit);
+        }
+        let unknown = cohorts.iter().filter(|it| !it.routes.is_known());
+
+        api::FlowMap {
+            nodes: map.nodes.iter().map(node).collect(),
+            edges: map
+                .edges
+                .iter()
+                .map(|(ends, it)| edge(&map.nodes, *ends, it))
+                .collect(),
+            agents: cohorts.iter().map(|it| it.agents).sum(),
+            measured: cohorts.iter().map(|it| it.measured).sum(),
+            unknown_config: unknown.map(|it| it.agents).sum(),
+            unreadable: vec![],
+        }
+    }
+}
+
 fn merged(parts: impl Iterator<Item = Cohort>) -> Vec<Cohort> {
     let mut merged: HashMap<(String, u64), Cohort> = HashMap::default();
     for part in parts {
@@ -90,8 +119,8 @@ fn node(node: &Node<'_>) -> api::FlowNode {
     let (kind, plural, name) = match node.places[0] {
         Place::Role("") => (FlowNodeKind::Role, "roles", "no family".to_owned()),
         Place::Role(role) => (FlowNodeKind::Role, "roles", role.to_owned()),
-        Place::Peer(peer @ Peer::Source(_)) => (FlowNodeKind::Source, "sources", name(peer)),
-        Place::Peer(peer) => (FlowNodeKind::Destination, "destinations", name(peer)),
+        Place::Peer(peer @ Peer::Source(_)) => (FlowNodeKind::Source, "sources", peer_name(peer)),
+        Place::Peer(peer) => (FlowNodeKind::Destination, "destinations", peer_name(peer)),
     };
     let mut shown = api::FlowNode {
         kind: kind.into(),
@@ -120,7 +149,7 @@ fn edge(nodes: &[Node<'_>], (source, target): (usize, usize), edge: &Edge<'_>) -
             .iter()
             .filter(|_| joins_roles)
             .take(VIA_MAX)
-            .map(|it| name(it))
+            .map(|it| peer_name(it))
             .collect(),
         source: source as u32,
         target: target as u32,
@@ -130,15 +159,6 @@ fn edge(nodes: &[Node<'_>], (source, target): (usize, usize), edge: &Edge<'_>) -
             .first()
             .filter(|_| edge.peers.len() == 1)
             .map(|it| search(it)),
-    }
-}
-
-fn name(peer: &Peer) -> String {
-    match peer {
-        Peer::Source(name) => name.clone(),
-        Peer::Hosts(hosts) => hosts.join(", "),
-        Peer::Local(name) => format!("{name} (on the host)"),
-        Peer::Unknown(name) => format!("{name} (address unknown)"),
     }
 }
 

@@ -224,7 +224,7 @@ fn merge(values: &[Texts], counts: &mut [Vec<Counts>]) {
 }
 
 impl Api {
-    pub(super) fn groups(
+    pub(crate) fn groups(
         &self,
         request: &api::GroupAgentsRequest,
     ) -> Result<api::GroupAgentsResponse, Status> {

@@ -10,6 +10,7 @@ mod find;
 mod flows;
 mod groups;
 mod page;
+mod pipeline;
 mod replay;
 mod search;
 mod show;
@@ -50,6 +51,15 @@ impl AgentService for Api {
         request: Request<api::ListAttributeKeysRequest>,
     ) -> Result<Response<api::ListAttributeKeysResponse>, Status> {
         self.scan_fleet(&request, Api::attribute_keys).await
+    }
+
+    async fn get_status(
+        &self,
+        request: Request<api::GetStatusRequest>,
+    ) -> Result<Response<api::FleetStatus>, Status> {
+        let teams = self.operator(&request, Act::Read)?.0.teams;
+        let status = self.status(request.get_ref(), teams.as_ref());
+        Ok(Response::new(status.await))
     }
 
     async fn get_fleet_summary(

@@ -55,7 +55,7 @@ impl Query for MatchingTallies {
 }
 
 impl Api {
-    pub(super) fn fleet_summary(
+    pub(crate) fn fleet_summary(
         &self,
         request: &api::GetFleetSummaryRequest,
     ) -> Result<api::FleetSummary, Status> {

@@ -3,6 +3,7 @@
 mod collectors;
 mod diff;
 mod lint;
+mod list;
 mod manifests;
 mod show;
 
@@ -19,9 +20,8 @@ use proto::api::agent_service_server::AgentService;
 use proto::api::family_service_server::FamilyService;
 use tonic::{Code, Request, Response, Status};
 
-use crate::cursor::Cursor;
 use crate::operations::{Operator, status};
-use crate::{Api, heavy, long_errors, secrets, teams};
+use crate::{Api, heavy, long_errors, secrets};
 pub(super) use diff::{DIFF_TIME, revision_diff};
 pub(super) use manifests::problems;
 pub(super) use show::{approval, on_stop_name, summaries, summary, with_caveats};
@@ -117,24 +117,8 @@ impl FamilyService for Api {
         request: Request<api::ListFamiliesRequest>,
     ) -> Reply<api::ListFamiliesResponse> {
         let own = self.operator(&request, Act::Read)?.0.teams;
-        let stored: Vec<_> = {
-            let documents = self.node.control.read();
-            let all = documents.families.iter();
-            let own = all.filter(|(name, _)| teams::owns_family(&documents, own.as_ref(), name));
-            own.map(|(_, family)| family.value.clone()).collect()
-        };
-        let request = request.into_inner();
-        let (stored, next_page_token) = Cursor::new(&["families"]).page(
-            stored,
-            |family| family.name.clone(),
-            false,
-            (request.page_size, &request.page_token),
-        )?;
-        let families = heavy::scan(|| self.family_views(&stored)).await;
-        Ok(Response::new(api::ListFamiliesResponse {
-            families,
-            next_page_token,
-        }))
+        let page = heavy::scan(|| self.family_page(request.get_ref(), own.as_ref()));
+        page.await.map(Response::new)
     }
 
     async fn get_manifest(

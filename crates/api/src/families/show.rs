@@ -31,19 +31,30 @@ use proto::api;
 use proto::store::{self, RevisionState};
 use state::partition::allocation::Load;
 
+use super::list::LiveFamily;
 use crate::Api;
 
 impl Api {
-    /// Counts the agents of all these families in one round trip.
-    pub(super) fn family_views(&self, families: &[Arc<store::Family>]) -> Vec<api::Family> {
-        let (mut tallies, unreadable) = self.node.partial(|| drift::tallies_by_family(&self.node));
-        let view = |stored: &Arc<store::Family>| {
-            let mut view = family_view(&self.node.control.read(), stored);
-            self.add_counts(&mut view, &tallies.remove(&stored.name).unwrap_or_default());
-            view.unreadable.clone_from(&unreadable);
-            view
+    pub(super) fn family_view(
+        &self,
+        family: LiveFamily,
+        unreadable: &[api::UnreadablePartition],
+    ) -> api::Family {
+        let mut view = api::Family {
+            health: Some(family.health),
+            throughput: family.throughput,
+            unreadable: unreadable.to_vec(),
+            ..stored_view(&self.node.control.read(), &family.stored)
         };
-        families.iter().map(view).collect()
+        self.add_counts(&mut view, &family.tallies);
+        view
+    }
+
+    fn view_of_one(&self, stored: Arc<store::Family>) -> api::Family {
+        let (tallies, unreadable) = self
+            .node
+            .partial(|| drift::tallies(&self.node, &stored.name));
+        self.family_view(self.live_family(stored, tallies, &unreadable), &unreadable)
     }
 
     fn add_counts(&self, view: &mut api::Family, tallies: &[Tally]) {
@@ -76,7 +87,7 @@ impl Api {
         let rollouts = history::rollouts(documents, &revision.family);
         api::FamilyDetail {
             edit_base: family.as_ref().map_or(0, |it| edits::base(documents, it)),
-            family: self.family_views(family.as_slice()).pop(),
+            family: family.map(|it| self.view_of_one(it)),
             revision: Some(api::Revision {
                 failure: history::failure(documents, &rollouts, revision),
                 ..self.revision_view(&current(documents, revision))
@@ -144,7 +155,7 @@ impl Api {
     }
 }
 
-fn family_view(documents: &Documents, stored: &store::Family) -> api::Family {
+fn stored_view(documents: &Documents, stored: &store::Family) -> api::Family {
     let (settings, required) = (settings_in_force(stored), documents.asked_for(&stored.name));
     let latest = lookup::revision(documents, &stored.name, 0).ok();
     let roles = latest.iter().flat_map(|revision| &revision.roles);

@@ -86,7 +86,8 @@ pub(super) fn of(method: &str) -> Option<(Act, Rule)> {
     Some(match method {
         "Enroll" => (Read, Enrolment),
         "GetCaller" | "ListPlans" | "GetSigningKey" => (Read, Shared),
-        "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" | "DiffManifests" => (Read, InHandler),
+        "ListFamilies" | "ListRollouts" | "WatchRollouts" | "ListFreezes" | "ListPins" | "DiffManifests"
+        | "GetStatus" | "GetThroughput" => (Read, InHandler),
 
         "GetFamily" => (Read, rule!(Object, GetFamilyRequest, |s, r| s.revision(&r.name, r.revision))),
         "GetManifest" => (Read, rule!(Object, GetManifestRequest, |s, r| match &r.object {
@@ -187,6 +188,9 @@ fn of_agent_method(method: &str) -> Option<(Act, Rule)> {
         "GetUpgradeReadiness" => (Read, selects!(GetUpgradeReadinessRequest)),
         "ListStableConfigs" => (ReadSecrets, Rule::FleetOnly),
         "GetFlows" => (Read, selects!(GetFlowsRequest)),
+        "GetPipeline" => (Read, rule!(Selection, GetPipelineRequest, |s, r| {
+            s.family(&r.family).and_then(|()| s.narrow(&mut r.selector))
+        })),
         "ListOutliers" => (Read, selects!(ListOutliersRequest)),
         "ListBacklogs" => (Read, rule!(Selection, ListBacklogsRequest, |s, r| {
             s.agents(&mut r.uids).and_then(|()| s.narrow(&mut r.selector))

@@ -14,6 +14,7 @@ use partition::client::agents::GetRow;
 use partition::control::{Documents, rollout_state};
 use primitives::selector::{Facts, Selector};
 use proto::{api, store};
+use state::control::history::RolloutSummary;
 use tonic::{Code, Status};
 
 use super::outside;
@@ -77,6 +78,16 @@ fn owned<'d>(documents: &'d Documents, teams: &Teams, name: &str) -> Option<&'d 
 /// Whether the family belongs to one of these teams. `None` stands for a fleet-wide role, which covers every family.
 pub(crate) fn owns_family(documents: &Documents, teams: Option<&Teams>, name: &str) -> bool {
     teams.is_none_or(|teams| owned(documents, teams, name).is_some())
+}
+
+/// Refuses a family that does not belong to the caller's teams.
+pub(crate) fn check_family(documents: &Documents, caller: &Actor, name: &str) -> Checked {
+    match &caller.teams {
+        Some(teams) if owned(documents, teams, name).is_none() => {
+            Err(refusal(caller, teams, &format!("family `{name}`")))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The team that a family belongs to, or `None` if it is fleet-wide.
@@ -145,6 +156,26 @@ pub(crate) fn owns_rollout(
                 && revisions.all(|number| is_confined_revision(documents, family, number))
         })
     })
+}
+
+/// Whether a caller's list of rollouts has this one. `family` is empty for a list of all.
+pub(crate) fn lists_rollout(
+    documents: &Documents,
+    rollout: &RolloutSummary,
+    family: &str,
+    own: Option<&Teams>,
+) -> bool {
+    let is_wanted = match family {
+        // A team's role cannot see the rollout of an overlay, so it gets the children instead.
+        "" => own.is_some() || !rollout.is_child,
+        family => *rollout.family == *family,
+    };
+    let is_own = || {
+        let stored = || documents.rollouts.get(&rollout.id);
+        owns_family(documents, own, &rollout.family)
+            && stored().is_some_and(|it| owns_rollout(documents, own, &it.value))
+    };
+    is_wanted && (own.is_none() || is_own())
 }
 
 /// Whether the freeze applies to any family of these teams.

@@ -269,7 +269,8 @@ impl Traffic {
         (self.bytes > 0.0 && self.weighed >= self.total() * 0.999).then_some(self.bytes)
     }
 
-    fn total(&self) -> f64 {
+    /// Of all signals.
+    pub fn total(&self) -> f64 {
         self.rates.iter().flatten().sum()
     }
 

@@ -166,3 +166,35 @@ fn an_exporter_beyond_the_limit_of_components_is_unknown_and_not_zero() {
         ["f/a > h10: 5 from 1/1", "f/a > h49: unknown from 0/1"]
     );
 }
+
+#[test]
+fn totals_count_a_record_once_unless_it_changes_families() {
+    let gateways = Gateways::from([("gw:4317".to_owned(), ["f/gateway".to_owned()].into())]);
+    let to_gateway = "otlp: {endpoint: \"gw:4317\"}";
+    let cohorts = [
+        agent("f/agent", to_gateway, Some(10)),
+        agent("g/agent", to_gateway, Some(5)),
+        agent("f/gateway", "otlp: {endpoint: \"backend:4317\"}", Some(16)),
+        agent("", "otlp: {endpoint: \"backend:4317\"}", Some(100)),
+    ];
+
+    let line = |(subject, it): (Subject, super::Totals)| {
+        let [family, destination] =
+            [subject.family, subject.destination].map(|it| it.unwrap_or("*".into()));
+        format!(
+            "{family} {destination}: {:.0} in, {:.0} out, {} agents",
+            it.received, it.sent, it.agents
+        )
+    };
+    assert_eq!(
+        Vec::from_iter(totals(&cohorts, &gateways).into_iter().map(line)),
+        [
+            "* *: 116 in, 116 out, 4 agents",
+            "* backend:4317: 0 in, 116 out, 2 agents",
+            "f *: 16 in, 16 out, 2 agents",
+            "f backend:4317: 0 in, 16 out, 1 agents",
+            "g *: 5 in, 5 out, 1 agents",
+            "g gw:4317: 0 in, 5 out, 1 agents",
+        ]
+    );
+}

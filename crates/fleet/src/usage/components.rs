@@ -153,6 +153,24 @@ pub struct Rates {
     pub bytes: Option<f64>,
 }
 
+impl Rates {
+    /// From the rates of [`Counters::passed`] and [`Counters::other`].
+    pub fn of(key: Key, passed: f64, other: f64) -> Rates {
+        let (incoming, failed) = match key.kind {
+            Kind::Processor => (other, 0.0),
+            Kind::Receiver | Kind::Exporter => (passed + other, other),
+        };
+        Rates {
+            key,
+            incoming,
+            outgoing: passed,
+            failed,
+            queue_fill: 0.0,
+            bytes: None,
+        }
+    }
+}
+
 /// Component lists and the names of leak sources, each stored once: agents with the same config share them.
 #[derive(Default)]
 pub struct Layouts {
@@ -513,20 +531,13 @@ impl Components {
     pub(super) fn rates(&self) -> Vec<Rates> {
         let rates = |(at, (key, slot)): (usize, (&Key, &Slot))| {
             let [passed, other] = slot.rates.map(f64::from);
-            let (incoming, failed) = match key.kind {
-                Kind::Processor => (other, 0.0),
-                Kind::Receiver | Kind::Exporter => (passed + other, other),
-            };
             Rates {
-                key: key.clone(),
-                incoming,
-                outgoing: passed,
-                failed,
                 queue_fill: f64::from(slot.queue_fill),
                 bytes: self
                     .bytes_at(at)
                     .filter(|_| !self.carries_other_signals(key))
                     .map(f64::from),
+                ..Rates::of(key.clone(), passed, other)
             }
         };
         let present = self

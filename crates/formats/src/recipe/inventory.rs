@@ -51,6 +51,7 @@ impl Listed {
             follows: self.follows.clone(),
             records_per_second: None,
             key: self.key(),
+            components: self.ids.iter().cloned().collect(),
         }
     }
 }

@@ -64,7 +64,7 @@ pub fn is_same_type(kind: Kind, one: &str, other: &str) -> bool {
 }
 
 /// The same text for every name of one type.
-pub(crate) fn canonical_type(kind: Kind, name: &str) -> String {
+pub fn canonical_type(kind: Kind, name: &str) -> String {
     match (kind, name) {
         (Kind::Exporter, "otlp") => "otlpgrpc".to_owned(),
         _ => name.replace('_', ""),

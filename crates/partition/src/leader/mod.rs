@@ -81,7 +81,7 @@ pub use state::partition::{
 };
 pub use state::retention::Retention;
 pub use troubled::{Sender, TroubledRoute};
-pub use usage::{Recorded, Usages};
+pub use usage::{Measured, Recorded, Usages};
 
 use crate::control::Control;
 use crate::ledger::{Log, ProposeError, now_ms};

@@ -2,7 +2,6 @@
 //!
 //! Reading them from the agents' series takes several cache misses for each agent, which doubles the cost of the map.
 
-use fleet::flows::Cohort;
 use fleet::usage::components::{Layout, Sum};
 use fleet::usage::series::Series;
 use fleet::usage::status::State;
@@ -78,9 +77,15 @@ impl RateTable {
         self.rates = rates;
     }
 
-    /// Adds the agents' current rates to their cohorts. Each agent comes with an index into `cohorts`.
-    pub fn measure(&self, agents: &HashMap<Uid, u32>, cohorts: &mut [Cohort], now_ms: u64) {
-        let mut sums: Vec<Option<Sum<'_>>> = cohorts.iter().map(|_| None).collect();
+    /// Adds up the agents' current rates. Each agent comes with the index of its group, which can get several sums.
+    pub fn measure(
+        &self,
+        agents: &HashMap<Uid, u32>,
+        groups: usize,
+        now_ms: u64,
+        add: &mut dyn FnMut(usize, &Sum<'_>),
+    ) {
+        let mut sums: Vec<Option<Sum<'_>>> = (0..groups).map(|_| None).collect();
         // `agents` was just built and is in the CPU's cache. The rows are not, so they are read in order.
         for row in &self.rows {
             let current = row
@@ -92,20 +97,20 @@ impl RateTable {
             };
             let at = *at as usize;
             if let Some(finished) = sums[at].take_if(|it| !it.has_layout(layout)) {
-                cohorts[at].measure(&finished);
+                add(at, &finished);
             }
             let sum = sums[at].get_or_insert_with(|| Sum::new(layout));
             sum.add(&self.rates[row.start as usize..]);
         }
-        for (cohort, sum) in cohorts.iter_mut().zip(&sums) {
-            sum.iter().for_each(|it| cohort.measure(it));
+        for (at, sum) in sums.iter().enumerate() {
+            sum.iter().for_each(|it| add(at, it));
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use fleet::flows::{Gateways, draw};
+    use fleet::flows::{Cohort, Gateways, draw};
     use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
     use fleet::usage::series::{Export, Totals};
     use otelconfig::search::Topology;
@@ -152,8 +157,9 @@ mod tests {
         let mut cohorts = [Cohort::new("f/a".into(), topology.routes().clone())];
         table.measure(
             &(1..=3).map(|it| (uid(it), 0)).collect(),
-            &mut cohorts,
+            cohorts.len(),
             now_ms,
+            &mut |at, sum| cohorts[at].measure(sum),
         );
         let traffic = draw(&cohorts, &Gateways::new(), 9)
             .nodes

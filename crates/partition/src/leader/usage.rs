@@ -11,7 +11,7 @@ use std::sync::{Arc, PoisonError, RwLockReadGuard, RwLockWriteGuard};
 use fleet::flows::Cohort;
 use fleet::reasons::DeliveryFilter;
 use fleet::usage::Usage;
-use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal};
+use fleet::usage::components::{Counters, Key, Kind, Layouts, Signal, Sum};
 use fleet::usage::counts::{Interval, Reading, Source, Subject};
 use fleet::usage::errors::{Log, Messages};
 use fleet::usage::series::{Export, Series, Totals};
@@ -52,6 +52,27 @@ pub struct Usages {
     pub(super) messages: Messages,
 }
 
+/// A group of agents whose rates and troubles are added up.
+pub trait Measured {
+    fn add_rates(&mut self, sum: &Sum<'_>);
+
+    /// Those of one agent, the worst first.
+    fn add_troubles(&mut self, uid: Uid, troubles: &[Trouble]);
+}
+
+impl Measured for Cohort {
+    fn add_rates(&mut self, sum: &Sum<'_>) {
+        self.measure(sum);
+    }
+
+    fn add_troubles(&mut self, _: Uid, troubles: &[Trouble]) {
+        let kinds = troubles
+            .iter()
+            .filter_map(|it| Some((DeliveryFilter::of(it)?, it.key.as_ref())));
+        self.add_troubled(&Vec::from_iter(kinds));
+    }
+}
+
 /// Samples by outcome.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Recorded {
@@ -66,18 +87,19 @@ impl Usages {
         self.series.get(&uid).map(Box::as_ref)
     }
 
-    /// Adds the agents' rates and troubles to their cohorts. Each agent comes with an index into `cohort_of`.
-    pub fn measure(&self, agents: &[(Uid, u32)], cohort_of: &[usize], cohorts: &mut [Cohort]) {
+    /// Adds the agents' rates and troubles to their groups. Each agent comes with an index into `group_of`.
+    pub fn measure(&self, agents: &[(Uid, u32)], group_of: &[usize], groups: &mut [impl Measured]) {
         let now_ms = now_ms();
-        let with_cohort = |(uid, group): &(Uid, u32)| (*uid, cohort_of[*group as usize] as u32);
-        let agents = agents.iter().map(with_cohort).collect();
-        self.rates.measure(&agents, cohorts, now_ms);
+        let with_group = |(uid, at): &(Uid, u32)| (*uid, group_of[*at as usize] as u32);
+        let agents = agents.iter().map(with_group).collect();
+
+        let count = groups.len();
+        let add = &mut |at: usize, sum: &Sum<'_>| groups[at].add_rates(sum);
+        self.rates.measure(&agents, count, now_ms, add);
+
         for (uid, troubles) in self.troubled(now_ms) {
             if let Some(at) = agents.get(&uid) {
-                let kinds = troubles
-                    .iter()
-                    .filter_map(|it| Some((DeliveryFilter::of(it)?, it.key.as_ref())));
-                cohorts[*at as usize].add_troubled(&Vec::from_iter(kinds));
+                groups[*at as usize].add_troubles(uid, troubles);
             }
         }
     }
