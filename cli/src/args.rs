@@ -7,6 +7,7 @@ use client::operator::Operator;
 
 const EXAMPLES: &str = "\
 Look at the fleet:
+  muster status                                the next four answers, in short
   muster agents list                           what runs?
   muster flows                                 is data flowing?
   muster leaks                                 is it protected?

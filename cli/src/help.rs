@@ -7,7 +7,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
     ("Start", &["demo", "serve", "connect", "supervisor-config", "enroll", "context", "login", "logout", "whoami"]),
     ("Write", &["add", "remove", "lint", "diff", "test", "apply", "edit", "export", "families", "overlays"]),
     ("Roll out", &["preview", "rollout", "plans", "budget", "upgrade"]),
-    ("Inspect", &["agents", "flows", "leaks", "compliance", "coverage", "audit"]),
+    ("Inspect", &["status", "agents", "flows", "leaks", "compliance", "coverage", "audit"]),
     ("Control", &["approve", "reject", "freeze", "pin", "policies", "sources", "adopt"]),
     ("Operate", &["node", "gateway", "cluster", "local-cluster", "backup", "restore"]),
     ("Access", &["tokens", "certs", "notifications"]),
@@ -16,7 +16,7 @@ const GROUPS: [(&str, &[&str]); 8] = [
 
 const OPTIONS: &str = "\
 `muster COMMAND --help` describes a command, and the options that all share:
-  --server, --context, --token, --token-file, --token-command, --ca-file, -o";
+  --server, --context, --token, --token-file, --token-command, --ca-file, -o, --no-configs";
 
 /// A build without the server lacks some of the commands.
 pub fn grouped(root: Command) -> Command {

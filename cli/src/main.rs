@@ -9,12 +9,15 @@ mod manual;
 mod observe;
 #[cfg(feature = "server")]
 mod server;
+mod spellings;
 
+use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, CommandFactory, FromArgMatches};
 use client::exit::{Code, Failure};
 use client::operator::backup::ReadDataDir;
+use client::operator::families;
 use tokio::runtime::Builder;
 
 use args::{Cli, Command};
@@ -32,18 +35,39 @@ const READ_DATA_DIR: Option<ReadDataDir> = cfg_select! {
 const VERSION: &str = env!("MUSTER_BUILD_VERSION");
 
 fn main() -> ExitCode {
-    let root = help::grouped(Cli::command().version(VERSION));
-    let matches = ignore_empty_env(root).get_matches();
-    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     // reqwest needs a process-wide TLS crypto provider. An error only means that one is already installed.
     let _installed = rustls::crypto::ring::default_provider().install_default();
-    match run(cli, &matches) {
+
+    match run() {
         Ok(()) => Code::Ok.into(),
         Err(failure) => failure.report().into(),
     }
 }
 
-fn run(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
+/// Exits for `--help`, and for a command line that is not valid.
+fn parse(root: clap::Command, words: &[OsString]) -> (Cli, ArgMatches) {
+    let matches = root.get_matches_from(words);
+    let cli = Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    (cli, matches)
+}
+
+fn run() -> Result<(), Failure> {
+    let root = ignore_empty_env(help::grouped(Cli::command().version(VERSION)));
+    let words = spellings::translate(&root, std::env::args_os().collect())?;
+    let (mut cli, mut matches) = parse(spellings::with_family_prefix(root.clone()), &words);
+
+    // For a family that is named `family`, `--family family/ROLE` keeps its meaning.
+    if spellings::may_name_a_role(&matches) {
+        let connection = cli.connection.clone().with_sources(&matches);
+        let exists = async { Ok(families::exists("family", &connection).await) };
+        if block_on(Builder::new_current_thread(), exists)? {
+            (cli, matches) = parse(root, &words);
+        }
+    }
+    dispatch(cli, &matches)
+}
+
+fn dispatch(cli: Cli, matches: &ArgMatches) -> Result<(), Failure> {
     let connection = cli.connection.with_sources(matches);
     let subcommands = std::iter::successors(matches.subcommand(), |(_, it)| it.subcommand());
     let names: Vec<&str> = subcommands.map(|(name, _)| name).collect();
@@ -87,10 +111,10 @@ async fn run_server(command: args::ServerCommand) -> Result<(), Failure> {
     Ok(())
 }
 
-fn block_on(
+fn block_on<T>(
     mut runtime: Builder,
-    run: impl Future<Output = Result<(), Failure>>,
-) -> Result<(), Failure> {
+    run: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
     let runtime = runtime.enable_all().build();
     runtime
         .map_err(|e| Failure::new(Code::Failed, format!("cannot start the async runtime: {e}")))?

@@ -46,6 +46,9 @@ pub struct Connection {
     /// Output format: table, wide (more columns), json, yaml, name (lists), markdown (diff) or github (lint)
     #[arg(short, long, global = true, value_enum, default_value_t = Format::Table, value_name = "FORMAT", hide_possible_values = true)]
     pub output: Format,
+    /// Leave config bodies, manifests and diffs out of JSON and YAML
+    #[arg(long, global = true, env = "MUSTER_NO_CONFIGS", value_parser = clap::builder::BoolishValueParser::new())]
+    pub no_configs: bool,
     /// The IDs of the options whose values come from environment variables.
     #[arg(skip)]
     pub(crate) from_environment: Vec<String>,

@@ -22,9 +22,10 @@ Exit codes:
   7    rollout did not complete (rollout watch, rollout start --wait, apply --wait)
   8    audit log or certificate verification failed
   9    coverage has gaps, a test failed, an agent violates a policy or an overlay,
-       sensitive data leaks, a rendered file is out of date, or an upgrade is blocked
+       sensitive data leaks, a rendered file is out of date, an upgrade is blocked,
+       or `status --check` found an error
   10   partial result: unreadable partitions, agents that cannot be judged,
-       an inconclusive test, or an incomplete export
+       an inconclusive test, an incomplete export, or a warning in `status --check`
   130  interrupted";
 
 /// Scripts rely on these numbers, so a released one never changes its meaning. [`HELP`] describes them.

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use crate::exit::{Code, Failure};
 pub use crate::format::Format;
+use crate::render::brief::without_configs;
 use crate::render::listed::Listed;
 use crate::render::names::Names;
 use crate::render::text::{clean, escape_controls};
@@ -29,11 +30,23 @@ pub struct DeleteOptions {
 #[derive(Clone, Copy)]
 pub struct Output {
     format: Format,
+    omits_configs: bool,
 }
 
 impl Output {
     pub fn new(format: Format) -> Self {
-        Output { format }
+        Output {
+            format,
+            omits_configs: false,
+        }
+    }
+
+    /// See [`without_configs`].
+    pub fn omitting_configs(self, omits_configs: bool) -> Self {
+        Output {
+            omits_configs,
+            ..self
+        }
     }
 
     pub fn format(self) -> Format {
@@ -79,8 +92,8 @@ impl Output {
                 };
                 self.text(&text(data, &style))
             }
-            Format::Json => self.text(&json(data)?),
-            Format::Yaml => self.text(&yaml(data)?),
+            Format::Json => self.text(&self.serialize(data, json)?),
+            Format::Yaml => self.text(&self.serialize(data, yaml)?),
             Format::Name => Err(Failure::usage("this command does not support -o name")),
         }
     }
@@ -109,13 +122,23 @@ impl Output {
     }
 
     /// Prints `data` as one item of a stream: a line of JSON, or a YAML document.
-    pub fn item(self, data: &dyn erased_serde::Serialize) -> Result<(), Failure> {
+    pub fn item(self, data: Data) -> Result<(), Failure> {
         match self.format {
-            Format::Yaml => self.text(&format!("---\n{}", yaml(data)?)),
-            _ => self.text(&escape_controls(
-                &serde_json::to_string(data).map_err(|e| unprintable(&e))?,
-            )),
+            Format::Yaml => self.text(&format!("---\n{}", self.serialize(data, yaml)?)),
+            _ => self.text(&self.serialize(data, json_line)?),
         }
+    }
+
+    fn serialize(
+        self,
+        data: Data,
+        write: fn(Data) -> Result<String, Failure>,
+    ) -> Result<String, Failure> {
+        if !self.omits_configs {
+            return write(data);
+        }
+        let value = serde_json::to_value(data).map_err(|e| unprintable(&e))?;
+        write(&without_configs(value))
     }
 
     /// Adds a final newline if it is missing. Empty text prints nothing.
@@ -138,13 +161,20 @@ impl Output {
     }
 }
 
-// These take any type, so that each serializer is compiled once and not for each response.
-fn json(data: &dyn erased_serde::Serialize) -> Result<String, Failure> {
+/// Any response. Hiding its type lets each serializer be compiled once.
+type Data<'a> = &'a dyn erased_serde::Serialize;
+
+fn json_line(data: Data) -> Result<String, Failure> {
+    let text = serde_json::to_string(data).map_err(|e| unprintable(&e))?;
+    Ok(escape_controls(&text))
+}
+
+fn json(data: Data) -> Result<String, Failure> {
     let text = serde_json::to_string_pretty(data).map_err(|e| unprintable(&e))?;
     Ok(escape_controls(&text))
 }
 
-fn yaml(data: &dyn erased_serde::Serialize) -> Result<String, Failure> {
+fn yaml(data: Data) -> Result<String, Failure> {
     let text = serde_saphyr::to_string(&data).map_err(|e| unprintable(&e))?;
     if escape_controls(&text) == text {
         return Ok(text);

@@ -8,4 +8,5 @@ mod drift;
 mod ownership;
 mod pods;
 mod reports;
+mod throughput;
 mod usage;

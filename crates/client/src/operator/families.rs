@@ -3,6 +3,7 @@
 use clap::Subcommand;
 use proto::api;
 
+use crate::connection::Connection;
 use crate::exit::Failure;
 use crate::operator::client::{Client, Families, idempotency_key};
 use crate::operator::export;
@@ -46,12 +47,12 @@ Examples:
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// List families with their stable and target revisions
+    /// List families with their health, throughput and revisions
     #[command(
         alias = "ls",
-        after_help = "Examples:\n  muster families list\n  muster families list -o json | jq -r '.families[] | select(.failed > 0).name'"
+        after_help = "Examples:\n  muster families list --sort health\n  muster families list --troubled --text payments\n  muster families list -o json | jq -r '.families[] | select(.failed > 0).name'"
     )]
-    List(WatchOption),
+    List(ListArgs),
     /// Print a family manifest for the config that an agent runs
     Import(import::ImportArgs),
     /// Bring the changes of a chart or an Operator resource into the family that was imported from it
@@ -129,7 +130,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
         Command::Export { family, revision } => {
             export::one(Kind::Family.named(family), revision, client, out).await
         }
-        Command::List(watch) => list(watch, client, out).await,
+        Command::List(args) => list(args, client, out).await,
         Command::Get {
             family,
             revision,
@@ -154,8 +155,43 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     }
 }
 
-async fn list(watch: WatchOption, client: &Client, out: Output) -> Result<(), Failure> {
-    let request = api::ListFamiliesRequest::default();
+#[derive(clap::Args)]
+pub struct ListArgs {
+    /// Only families with this text in their name or owner
+    #[arg(long, default_value = "", hide_default_value = true)]
+    text: String,
+    /// Only families whose health is an error or a warning
+    #[arg(long)]
+    troubled: bool,
+    /// The worst or the largest comes first
+    #[arg(long, value_enum, default_value_t = Order::Name)]
+    sort: Order,
+    #[command(flatten)]
+    watch: WatchOption,
+}
+
+#[derive(Clone, Copy, clap::ValueEnum)]
+enum Order {
+    Name,
+    Health,
+    Throughput,
+    Agents,
+}
+
+async fn list(args: ListArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    let order = match args.sort {
+        Order::Name => api::FamilyOrder::Unspecified,
+        Order::Health => api::FamilyOrder::Health,
+        Order::Throughput => api::FamilyOrder::Throughput,
+        Order::Agents => api::FamilyOrder::Agents,
+    };
+    let request = api::ListFamiliesRequest {
+        text: args.text,
+        troubled: args.troubled,
+        order: order.into(),
+        ..Default::default()
+    };
+
     let read = async || {
         client
             .call("list families", Families::list_families, &request)
@@ -164,12 +200,28 @@ async fn list(watch: WatchOption, client: &Client, out: Output) -> Result<(), Fa
     let warnings = |list: &api::ListFamiliesResponse| {
         unreadable_warnings(list.families.iter().flat_map(|it| &it.unreadable))
     };
-    if watch.watch {
+
+    if args.watch.watch {
         return list_watch::run(read, warnings, out).await;
     }
     let response = read().await?;
     warnings(&response).into_iter().for_each(notice);
-    out.list(&response, render::list)
+
+    let is_filtered = request.troubled || !request.text.is_empty();
+    out.list(&response, |response, style| {
+        match is_filtered && response.families.is_empty() {
+            true => "no family matches".to_owned(),
+            false => render::list(response, style),
+        }
+    })
+}
+
+/// Whether a family has this name, as far as the caller may know.
+pub async fn exists(name: &str, connection: &Connection) -> bool {
+    match Client::connect(connection).await {
+        Ok(client) => read("read a family", name, 0, &client).await.is_ok(),
+        Err(_) => false,
+    }
 }
 
 async fn validate(

@@ -1,12 +1,14 @@
 //! `muster flows`: where the fleet's data comes from and goes.
 
+use std::time::Duration;
+
 use clap::Args;
 use proto::api;
 
 use crate::exit::Failure;
 use crate::operator::client::{Client, Usage};
 use crate::output::{Output, notice, warn_unreadable};
-use crate::render::flows as render;
+use crate::render::{flows as render, throughput};
 
 const EXAMPLES: &str = "\
 Rates are records per second, and need `telemetry: true` in the family. `?` is an unknown rate, and
@@ -15,6 +17,7 @@ Rates are records per second, and need `telemetry: true` in the family. `?` is a
 Examples:
   muster flows
   muster flows --family checkout -l 'env = prod'
+  muster flows --history 2h --family checkout    # when did it fall, and after which rollout?
   muster agents list --family checkout/gateway --sends-to otlp.example.com    # the agents of one row";
 
 #[derive(Args)]
@@ -29,9 +32,25 @@ pub struct FlowsArgs {
     /// Sources, roles and destinations to show, each; the last stands for the rest. 0 shows up to 1,000
     #[arg(long, default_value_t = 10)]
     limit: u32,
+    /// Show the throughput of this period instead, with the rollouts that started in it; at most 1d
+    #[arg(long, value_name = "PERIOD", value_parser = humantime::parse_duration, conflicts_with_all = ["selector", "limit"])]
+    history: Option<Duration>,
+    /// With --history: only what was sent to this destination, as `muster flows` names it
+    #[arg(long, requires = "history")]
+    destination: Option<String>,
 }
 
 pub async fn run(args: FlowsArgs, client: &Client, out: Output) -> Result<(), Failure> {
+    if let Some(period) = args.history {
+        let request = api::GetThroughputRequest {
+            family: args.family,
+            destination: args.destination.unwrap_or_default(),
+            period_ms: u64::try_from(period.as_millis()).unwrap_or(u64::MAX),
+        };
+        let call = client.call("read the throughput", Usage::get_throughput, &request);
+        return out.show(&call.await?, throughput::history);
+    }
+
     let request = api::GetFlowsRequest {
         selector: args.selector,
         family: args.family,

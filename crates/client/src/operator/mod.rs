@@ -52,6 +52,7 @@ pub mod rollouts;
 pub mod session;
 pub mod sources;
 pub mod start;
+pub mod status;
 pub mod supervisor;
 pub mod test;
 pub mod tokens;
@@ -68,6 +69,8 @@ use crate::output::{self, Output};
 
 #[derive(Subcommand)]
 pub enum Operator {
+    /// Show what runs, whether data flows, whether it is protected, and what is changing
+    Status(status::StatusArgs),
     /// Inspect, label and control agents
     #[command(
         subcommand,
@@ -245,7 +248,7 @@ async fn dispatch(
     read_data_dir: Option<backup::ReadDataDir>,
 ) -> Result<(), Failure> {
     use Operator::*;
-    let out = Output::new(connection.output);
+    let out = Output::new(connection.output).omitting_configs(connection.no_configs);
     let connect = || Client::connect(connection);
     match command {
         SupervisorConfig(args) => supervisor_config(&args, out),
@@ -279,6 +282,7 @@ async fn dispatch(
         Families(command) => families::run(command, &connect().await?, out).await,
         Overlays(command) => overlays::run(command, &connect().await?, out).await,
         Policies(command) => policies::run(command, &connect().await?, out).await,
+        Status(args) => status::run(args, &connect().await?, out).await,
         Flows(args) => flows::run(args, &connect().await?, out).await,
         Leaks(args) => leaks::run(args, &connect().await?, out).await,
         Compliance(args) => compliance::run(args, &connect().await?, out).await,

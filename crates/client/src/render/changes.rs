@@ -111,6 +111,26 @@ impl Watched for api::ListAgentsResponse {
     }
 }
 
+impl Watched for api::ListFamiliesResponse {
+    type Item = api::Family;
+
+    fn items(&self) -> &[api::Family] {
+        &self.families
+    }
+
+    fn table(&self, style: &Style) -> String {
+        families::list(self, style)
+    }
+
+    fn timeless_table(&self) -> String {
+        let mut list = self.clone();
+        for family in &mut list.families {
+            family.throughput = None;
+        }
+        list.table(&timeless())
+    }
+}
+
 macro_rules! watched {
     ($($response:ident: $items:ident of $item:ident by $table:path,)*) => {$(
         impl Watched for api::$response {
@@ -128,7 +148,6 @@ macro_rules! watched {
 }
 
 watched! {
-    ListFamiliesResponse: families of Family by families::list,
     ListOverlaysResponse: overlays of Overlay by overlays::list,
     ListRolloutsResponse: rollouts of Rollout by rollout::list,
 }

@@ -8,7 +8,7 @@ use crate::render::effects;
 use crate::render::family::{drift, outdated};
 use crate::render::table::table;
 use crate::render::text::{clean, clean_lines, cut, indent, lines, or_dash, revision, thousands};
-use crate::render::{Style, Tone, generated};
+use crate::render::{Style, Tone, generated, status, throughput};
 
 /// Summary lines of a diff are truncated to this many characters. The unified diff below them has whole lines.
 const CHANGE_WIDTH: usize = 160;
@@ -27,12 +27,12 @@ pub fn list(response: &api::ListFamiliesResponse, style: &Style) -> String {
     let [drifts, outside, sources] = optional;
     let mut headers = vec![
         "NAME",
+        "HEALTH",
+        ">SENT/S",
         "OWNER",
-        ">PRECEDENCE",
         "STABLE",
         "TARGET",
         "LATEST",
-        "ROLES",
         ">AGENTS",
         ">CONVERGED",
         ">FAILED",
@@ -43,6 +43,8 @@ pub fn list(response: &api::ListFamiliesResponse, style: &Style) -> String {
     headers.extend(sources.then_some("SOURCE"));
     if style.wide {
         headers.extend([
+            "ROLES",
+            ">PRECEDENCE",
             "VERSIONS",
             "VERSION POLICY",
             "OWNER CHANGE",
@@ -60,14 +62,19 @@ fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], style: &Styl
         0 => Tone::Quiet,
         _ => Tone::Bad,
     };
+    let health = match &family.health {
+        Some(claim) => style.cell(status::tone(claim), &clean(&claim.summary).to_lowercase()),
+        None => "-".into(),
+    };
+
     let mut row: Vec<Cell> = vec![
         clean(&family.name).into(),
+        health,
+        throughput::sent(family.throughput.as_ref()).into(),
         or_dash(&family.owner).into(),
-        family.precedence.to_string().into(),
         revision(family.stable).into(),
         revision(family.target).into(),
         revision(family.latest).into(),
-        or_dash(&family.roles.join(",")).into(),
         thousands(family.owned).into(),
         thousands(family.converged).into(),
         style.cell(tone, &thousands(family.failed)),
@@ -78,6 +85,8 @@ fn row(family: &api::Family, [drifts, outside, sources]: [bool; 3], style: &Styl
     row.extend(sources.then(|| Cell::new(or_dash(&family.source))));
     if style.wide {
         row.extend([
+            or_dash(&family.roles.join(",")).into(),
+            family.precedence.to_string().into(),
             or_dash(&family.versions).into(),
             or_dash(&family.version_policy).into(),
             or_dash(&family.owner_change).into(),
@@ -172,7 +181,7 @@ mod tests {
             text.lines()
                 .nth(1)
                 .unwrap()
-                .starts_with("pii    -              100   r3       r4       r5"),
+                .starts_with("pii    -             ?   -       r3       r4       r5"),
             "{text}"
         );
     }

@@ -11,6 +11,7 @@ pub mod backlogs;
 pub mod backup;
 pub mod beside;
 mod bridge;
+pub mod brief;
 pub mod budget;
 pub mod catalog;
 pub mod certificate;
@@ -48,8 +49,10 @@ mod revisions;
 pub mod rollout;
 pub mod samples;
 pub mod sources;
+pub mod status;
 pub mod table;
 pub mod text;
+pub mod throughput;
 pub mod unreadable;
 pub mod upgrade;
 
