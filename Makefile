@@ -17,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor relay upgrade console console-unit console-e2e examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -130,6 +130,11 @@ console-unit: ## lint, type-check and unit-test the web console
 console-e2e: test-server ## test the web console in Chromium
 	@scripts/setup console
 	@MUSTER_BIN="$(TEST_SERVER)" scripts/console e2e
+
+console-collectors: test-server ## test the console's pipeline and chart against real collectors and their backend
+	@scripts/setup console
+	@scripts/setup interop
+	@dir=$${MUSTER_INTEROP_DIR:-$$(tests/interop/build)}; MUSTER_INTEROP_DIR=$$dir MUSTER_BIN="$(TEST_SERVER)" scripts/console collectors
 
 examples: test-server ## run the API examples and check the manifest schema
 	@scripts/setup interop

@@ -19,6 +19,7 @@ export default defineConfig({
   },
   projects: [
     { name: 'e2e', testMatch: '*.spec.ts' },
+    { name: 'collectors', testMatch: 'collectors.ts' },
     { name: 'screenshots', testMatch: 'screenshots.ts' },
   ],
 })

@@ -47,6 +47,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
     [`${agent}?tab=timeline`]: 'UTC',
     '/families': halted.id,
     '/families/logs': 'Revision r2',
+    '/families/logs?tab=yaml': 'debug/broken',
     '/families/logs?tab=changes': 'debug/broken',
     '/families/logs?tab=settings': 'Deactivate or delete',
     '/families/logs/edit': 'violates the policy',
@@ -82,7 +83,7 @@ test('no page has a serious accessibility finding in either theme', async ({ pag
   await expect(page.getByRole('dialog')).toBeHidden()
 
   await page.keyboard.press('Control+k')
-  await page.getByRole('combobox', { name: 'Page, family, rollout, agent or command' }).fill('logs')
+  await page.getByRole('combobox', { name: 'Page, family, rollout, agent, command or manual' }).fill('logs')
   await expect(page.getByRole('option', { name: 'logs Family' })).toBeVisible()
   await expectAccessible(page, 'go to')
   await page.keyboard.press('Enter')

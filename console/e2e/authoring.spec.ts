@@ -119,11 +119,14 @@ test("a long pipeline's exporter is within its card", async ({ page, server }) =
   await page.goto('/agents')
   await page.getByRole('link', { name: 'agent-000000' }).click()
   const graph = page.getByRole('group', { name: 'Pipeline graph' })
-  await expect(graph.getByRole('img', { name: /^exporter debug/ })).toBeVisible()
+  await expect(graph.getByRole('group', { name: /^exporter debug/ })).toBeVisible()
   await expect.poll(() => graph.evaluate((it) => it.scrollWidth - it.clientWidth)).toBe(0)
 })
 
-test("a family's share counts connected agents, and its roles' equal warnings are one", async ({ page, server }) => {
+test("a pod that has gone does not fail its family, and its roles' equal warnings are one", async ({
+  page,
+  server,
+}) => {
   await server.simulate({ agent: 2 })
   await server.apply(`${plan('quick')}---\n${family()}`)
   await server.rollOut('logs', 'quick')
@@ -133,7 +136,7 @@ test("a family's share counts connected agents, and its roles' equal warnings ar
   await page.goto('/families')
   const row = page.getByRole('row', { name: /^logs/ })
   await expect(link(row, '3')).toBeVisible()
-  await expect(row).toContainText('100%')
+  await expect(row).toContainText(/Healthy|1 agent lost/)
   await link(row, 'logs').click()
   await expect(card(page, 'Agents')).toContainText(/Owned3Converged2Failed0(Shut down|Lost)1/)
 

@@ -93,6 +93,7 @@ test('a conflict in a family is resolved in place', async ({ page, server }) => 
   await expect(card(page, 'Compared with r2').locator('[data-kind=removed]')).toHaveText([/localhost:2222/])
   await button(page.getByRole('dialog'), 'Save').click()
   await expect(card(page, 'Revision r3')).toContainText('1 required')
+  await link(page, 'YAML').click()
   await expect(card(page, 'Role agent')).toContainText('localhost:1111')
 })
 
@@ -175,7 +176,7 @@ test('the editor completes, draws and checks a config', async ({ page, server })
     await expect(button(problem, `Line ${line}`)).toBeVisible()
   }
 
-  await expect(card(page, 'Pipelines').getByRole('img', { name: 'processor redaction' })).toBeVisible()
+  await expect(card(page, 'Pipelines of role agent').getByRole('group', { name: 'processor redaction' })).toBeVisible()
   await expect(validation).toContainText(/Not checked.*once you change something/)
   await expectProblem(family({ spec: 'approvals: many' }), 'many', 'approvals')
   await expect(button(page, 'Save')).toBeDisabled()
@@ -215,7 +216,7 @@ test('a preview leads with effects, and shows rows and groups', async ({ page, s
     family({ spec, exporter: 'otlphttp' }).replace('otlphttp: {}', 'otlphttp: {endpoint: "${var:url}"}'),
   )
 
-  await page.goto('/families/logs')
+  await page.goto('/families/logs?tab=yaml')
   await expect(card(page, 'Variables').getByRole('row', { name: 'agent https://eu.example.com' })).toBeVisible()
   await link(page, 'Changes').click()
   await expect(card(page, 'What this change can do')).toContainText('new destination')

@@ -134,7 +134,7 @@ test('usage, coverage, proof and notifications work, are accessible and keep mar
     await expect(card(page, 'Memory').getByRole('img')).toHaveAccessibleName(/Memory peaked at .*iB/)
     await check('agent usage')
     await link(page, 'Summary').click()
-    await expect(card(page, 'Pipelines').getByRole('img', { name: /receiver otlp.*\/s accepted/ })).toBeVisible()
+    await expect(card(page, 'Pipelines').getByRole('group', { name: 'receiver otlp' })).toContainText('/s accepted')
   })
 })
 

@@ -54,7 +54,7 @@ test('one page leads from where data leaks to a chart that falls to zero', async
   await goTo(page, 'Overview')
   await expect(card(page, 'Is it protected?')).toContainText('Protected: 2 collectors')
   await expect(page.locator('.answer[data-tone=ok]')).toHaveCount(4)
-  await page.route('**/GetLeaks', (route) => route.abort())
+  await page.route('**/GetStatus', (route) => route.abort())
   await expect(card(page, 'Is it protected?')).toHaveAttribute('data-tone', 'warn')
   await expect(card(page, 'Is it protected?')).not.toContainText('Protected:')
   await page.unrouteAll()

@@ -88,6 +88,8 @@ test('one overlay takes two families from a violation to a certificate', async (
 
   await test.step('see the overlay in a family, and no gap left', async () => {
     await link(card(page, 'Delivered to'), 'logs').click()
+    await expect(page.getByRole('group', { name: 'processor redaction/mask-emails' })).toContainText('overlay')
+    await link(page, 'YAML').click()
     await expect(card(page, 'Role agent')).toContainText('generated from the overlays mask-emails r1')
     await goTo(page, 'Protection', 'Compliance')
     await expect(card(page, 'Violations')).toContainText('No violations')

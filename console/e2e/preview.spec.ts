@@ -20,6 +20,7 @@ test('a preview shows a change once, on its first screen, with the warnings of a
   await server.rollOut('logs', 'quick')
   await page.goto('/families/logs')
   await expect(card(page, 'Role agent').getByRole('group', { name: 'Pipeline graph' })).toContainText('debug')
+  await page.getByRole('link', { name: 'YAML', exact: true }).click()
   await expect(card(page, 'Role agent').getByRole('textbox')).toHaveCount(1)
 
   await server.apply(twoRoles('\n            verbosity: detailed\n            tls:\n              insecure:\u00a0true'))

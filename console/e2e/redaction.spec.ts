@@ -67,7 +67,7 @@ test('an editor and an approver roll out redaction, from the catalog to the audi
       .getByRole('link', { name: /^agent-/ })
       .first()
       .click()
-    await expect(page.getByRole('img', { name: 'processor redaction: healthy' })).toBeVisible()
+    await expect(page.getByRole('group', { name: 'processor redaction' })).not.toHaveAttribute('data-tone')
   })
 
   await test.step('read and verify the audit log', async () => {

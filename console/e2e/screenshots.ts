@@ -72,6 +72,11 @@ test('screenshots', async ({ page }) => {
     await expect(page.locator('.notice[data-tone=warn]')).toHaveCount(0)
     await save(page, 'certificate')
 
+    await page.goto(`${origin}/families/checkout`)
+    await expect(card(page, 'Throughput')).toContainText('Sent')
+    await expect(card(page, 'Role host')).toContainText('/s accepted')
+    await save(page, 'pipeline')
+
     const id = await startRollout(origin)
 
     await page.emulateMedia({ colorScheme: 'dark' })

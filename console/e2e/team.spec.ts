@@ -19,7 +19,7 @@ test('Connect has commands for each platform, and a checklist', async ({ page, s
   await act(page, 'Create token', { Name: 'hosts' })
   await expect(page.getByRole('group', { name: 'secret' })).toHaveText(/export MUSTER_AGENT_TOKEN=\S{20}/)
   await expect(page.getByRole('group', { name: 'download commands' })).toContainText('V=0.158.0')
-  await expect(main).toContainText(/Port 8888 must be free.*supervisor\/agent.log has the cause/)
+  await expect(main).toContainText(/Port 8888 must be free.*output has the cause.*why a collector does not connect/)
   await expect(page.getByRole('group', { name: 'test log command' })).toContainText(/4318\/v1\/logs.*@example.com/s)
   await link(page, 'Kubernetes').click()
   await expect(main).toContainText('Pods cannot reach a loopback address')

@@ -43,7 +43,7 @@ test('the versions page names what blocks an upgrade, and a rollout shows its do
   const { id } = await server.api(RolloutService).startRollout({ family: 'logs', plan: 'quick' })
   await open(page, `/rollouts/${id}`)
   await expect(card(page, 'Progress')).toContainText('Packages: 1 downloading')
-  await open(page, '/families/logs')
+  await open(page, '/families/logs?tab=yaml')
   await expect(main).toContainText('windows/arm64')
   await expectAccessible(page, 'a role with packages')
 })

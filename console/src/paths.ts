@@ -39,6 +39,7 @@ export const paths = {
     const named = overlayName(name)
     return named ? overlay(named, params?.revision) : withParams(`/families/${segment(name)}`, params)
   },
+  leaks: (params?: { family?: string }) => withParams('/leaks', params),
   importFamily: () => '/families/_import',
   newFamily: (params?: { selector?: string; agent?: string; name?: string }) => withParams('/families/_new', params),
   editFamily(name: string, params?: { canary?: string; revision?: bigint }) {

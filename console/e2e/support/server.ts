@@ -39,15 +39,18 @@ export class Server {
     private readonly apiAddress: string,
     private readonly opampAddress: string,
     private readonly requireTokens: boolean,
+    private readonly agentInterval: string,
   ) {}
 
-  static async create(requireTokens: boolean) {
+  /** Simulated agents check in every second. */
+  static async create(requireTokens: boolean, agentInterval = '1s') {
     const directory = await mkdtemp(join(tmpdir(), 'muster-console-'))
     return new Server(
       directory,
       `127.0.0.1:${await freePort(12_000)}`,
       `127.0.0.1:${await freePort(22_000)}`,
       requireTokens,
+      agentInterval,
     )
   }
 
@@ -69,7 +72,12 @@ export class Server {
     const data = join(this.directory, 'data')
     const tokens = this.requireTokens ? ['--require-tokens'] : []
     // No agent counts as lost during a test, however slow the machine is.
-    const state = [`--data-dir=${data}`, '--agent-interval=1s', '--lost-after=100', '--webhook-hosts=127.0.0.1']
+    const state = [
+      `--data-dir=${data}`,
+      `--agent-interval=${this.agentInterval}`,
+      '--lost-after=100',
+      '--webhook-hosts=127.0.0.1',
+    ]
     const edge = [`--api-listen=${this.apiAddress}`, `--opamp-listen=${this.opampAddress}`, ...tokens]
     if (sso) {
       const file = join(this.directory, 'sso.json')
@@ -151,10 +159,12 @@ export class Server {
   }
 
   /** Rolls out a family's latest revision and waits until it is stable. */
-  async rollOut(family: string, plan: string) {
+  async rollOut(family: string, plan: string, limits: { timeout?: number } = {}) {
     const rollouts = this.api(RolloutService)
     const { id } = await rollouts.startRollout({ family, plan })
-    await expect.poll(async () => (await rollouts.getRollout({ id })).rolloutState, OFTEN).toBe(RolloutState.COMPLETED)
+    await expect
+      .poll(async () => (await rollouts.getRollout({ id })).rolloutState, { ...OFTEN, ...limits })
+      .toBe(RolloutState.COMPLETED)
     return id
   }
 }

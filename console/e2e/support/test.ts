@@ -2,12 +2,18 @@ import { test as base, expect } from '@playwright/test'
 import { Server } from './server'
 
 /** Each test gets its own server, and fails on a script error, a CSP violation or a request to another host. */
-export const test = base.extend<{ requireTokens: boolean; server: Server; otherOrigins: string[] }>({
+export const test = base.extend<{
+  requireTokens: boolean
+  agentInterval?: string
+  server: Server
+  otherOrigins: string[]
+}>({
   requireTokens: [false, { option: true }],
+  agentInterval: [undefined, { option: true }],
   otherOrigins: [[], { option: true }],
 
-  server: async ({ requireTokens }, use, testInfo) => {
-    const server = await Server.create(requireTokens)
+  server: async ({ requireTokens, agentInterval }, use, testInfo) => {
+    const server = await Server.create(requireTokens, agentInterval)
     try {
       await server.start()
       await use(server)

@@ -66,7 +66,8 @@ function Steps({ serverEndpoint }: { serverEndpoint: string }) {
           />
         ) : (
           <Notice tone="info" title="Waiting for the first agent">
-            This page updates when it connects.
+            This page updates when it connects. If it does not, see{' '}
+            <Link to="/manual/operate/connection-problems">why a collector does not connect</Link>.
           </Notice>
         )}
       </Step>
@@ -141,9 +142,13 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
   const platform = useTab('on', PLATFORMS)
   const [endpoint, setEndpoint] = useDraft(serverEndpoint)
   const [version, setVersion] = useState('0.158')
+  const [caFile, setCaFile] = useState('')
+  const usesTls = /^\s*(wss|https):/i.test(endpoint)
   const inPods = platform === 'kubernetes' || platform === 'operator'
   const unreachable = inPods && isLoopback(endpoint)
-  const steps = unreachable ? [] : connectSteps(platform, { endpoint, version, needsToken })
+  const steps = unreachable
+    ? []
+    : connectSteps(platform, { endpoint, version, needsToken, caFile: usesTls ? caFile : '' })
   return (
     <>
       <Tabs label="Where the collector runs" param="on" options={PLATFORMS} />
@@ -156,6 +161,14 @@ function Commands({ serverEndpoint, needsToken }: { serverEndpoint: string; need
         />
         {!inPods && (
           <TextField label="Collector version" value={version} onChange={(event) => setVersion(event.target.value)} />
+        )}
+        {!inPods && usesTls && (
+          <TextField
+            label="Private CA's certificate on the host"
+            placeholder="None: the host trusts the server"
+            value={caFile}
+            onChange={(event) => setCaFile(event.target.value)}
+          />
         )}
       </div>
       {unreachable ? (

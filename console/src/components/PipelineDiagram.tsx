@@ -1,139 +1,226 @@
-import { Graph, layout } from '@dagrejs/dagre'
-import { curveBumpX, curveBumpY, line } from 'd3-shape'
-import { useMemo } from 'react'
-import type { Health } from '../gen/muster/v1/agents_pb'
-import type { ComponentUsage } from '../gen/muster/v1/usage_pb'
+import { curveBumpX, line } from 'd3-shape'
+import { useLayoutEffect, useRef, useState, type ReactNode } from 'react'
+import { stringify } from 'yaml'
 import { printable } from '../model/format'
-import type { PipelineGraph } from '../model/pipeline'
-import type { Status } from '../model/status'
-import { componentFlow } from '../model/usage'
+import { sharedBy, STAGES, type Change, type Component, type Pipeline, type Stage } from '../model/pipeline'
+import type { Status, Tone } from '../model/status'
+import type { Flow } from '../model/usage'
+import { Badge } from '../ui/Badge'
+import { Button } from '../ui/Button'
 import { useWidth } from '../ui/hooks'
+import { Modal } from '../ui/Modal'
 import { Empty } from '../ui/Notice'
 
-/** The layout runs on the main thread, and an agent can report a config of any size. */
-export const NODES_MAX = 200
-const EDGES_MAX = 600
-const NAME_MAX = 28
-const NODE_HEIGHT = 44
-/** The room for a line of rates. It is fixed, so that the layout does not move as they change. */
-const RATES = { height: 16, width: 150 }
-const CHARACTER_WIDTH = 7.3
-/** Below this, the text is too small to read. */
-const SCALE_MIN = 0.8
-/** The editor's column is narrow, and the names can be read in the text beside it. */
-const DRAFT_SCALE_MIN = 0.55
-const PADDING = 28
+/** An agent can report a config of any size. */
+export const COMPONENTS_MAX = 600
+/** Beyond these, the lines to shared components are too many or too steep to follow, so each pipeline gets a row. */
+const JOINED_MAX = { pipelines: 4, processors: 16 }
+/** Below this many pixels, the stages of each pipeline are stacked. */
+const COLUMNS_WIDTH_MIN = 600
 
-function componentStatus(health: Health | undefined): Status {
-  if (!health) return { label: 'not reported', tone: 'muted' }
-  return health.healthy ? { label: 'healthy', tone: 'ok' } : { label: 'unhealthy', tone: 'bad' }
-}
+const HEADINGS = { receivers: 'Sources', processors: 'Processors', exporters: 'Destinations' }
+const CHANGE_TONES: Record<Change, Tone> = { added: 'ok', changed: 'info', removed: 'muted' }
 
-function arrange({ nodes, edges }: PipelineGraph, withRates: boolean, vertical: boolean) {
-  const graph = new Graph()
-  graph.setGraph({ rankdir: vertical ? 'TB' : 'LR', nodesep: 14, ranksep: vertical ? 18 : 34 })
-  const boxes = new Map(
-    nodes.map((node) => {
-      const text = node.name.length > NAME_MAX ? `${node.name.slice(0, NAME_MAX - 1)}…` : node.name
-      const rated = withRates && node.kind !== 'pipeline'
-      const width = Math.max(rated ? RATES.width : 96, text.length * CHARACTER_WIDTH + 40)
-      // The layout writes each centre into `x` and `y`.
-      return [node.id, { ...node, text, x: 0, y: 0, width, height: NODE_HEIGHT + (rated ? RATES.height : 0) }]
-    }),
-  )
-  boxes.forEach((box, id) => graph.setNode(id, box))
-  const routes = edges.map(([from, to]) => ({ from, to, points: [] as { x: number; y: number }[] }))
-  routes.forEach((route) => graph.setEdge(route.from, route.to, route))
-  layout(graph)
-
-  const curve = line().curve(vertical ? curveBumpY : curveBumpX)
-  const port = (
-    { x, y, width, height }: Record<'x' | 'y' | 'width' | 'height', number>,
-    side: 1 | -1,
-  ): [number, number] => (vertical ? [x, y + (side * height) / 2] : [x + (side * width) / 2, y])
-  const placed = [...boxes.values()]
-  return {
-    boxes: placed,
-    width: Math.max(...placed.map(({ x, width }) => x + width / 2)),
-    height: Math.max(...placed.map(({ y, height }) => y + height / 2)),
-    curves: routes.map(({ from, to, points }) => {
-      const [a, b] = [boxes.get(from), boxes.get(to)]
-      // An edge that skips a column passes through the gap that the layout left for it.
-      const gaps = points.slice(2, -2).map(({ x, y }): [number, number] => [x, y])
-      return (a && b && curve([port(a, 1), ...gaps, port(b, -1)])) ?? ''
-    }),
-  }
+/** What a page knows about a component, beyond its config. */
+export interface Annotation {
+  /** Set if it is in trouble. */
+  tone?: Tone
+  badges?: Status[]
+  flows?: Flow[]
+  /** A remark of the page's own, such as the add-on that it belongs to. */
+  note?: ReactNode
+  /** An agent's text. */
+  error?: string
+  action?: ReactNode
 }
 
 interface Props {
-  graph: PipelineGraph
-  components?: ComponentUsage[]
-  /** For a config without an agent: drawn without health, and from top to bottom unless it is `wide`. */
-  draft?: boolean
-  wide?: boolean
+  pipelines: Pipeline[]
+  annotate?: (component: Component) => Annotation
+  /** Shown beside the heading of a stage. */
+  actions?: Record<Stage, ReactNode>
 }
 
-export function PipelineDiagram(props: Props) {
-  const { nodes, edges } = props.graph
-  if (nodes.length > NODES_MAX || edges.length > EDGES_MAX) {
+/** Sources, the processors of each pipeline, and destinations. A click on a name shows that component's settings. */
+export function PipelineDiagram({ pipelines, annotate = () => ({}), actions }: Props) {
+  const [measure, width] = useWidth()
+  const [opened, setOpened] = useState<Component>()
+
+  const components = pipelines.flatMap((pipeline) => STAGES.flatMap((stage) => pipeline[stage]))
+  if (components.length + pipelines.length > COMPONENTS_MAX) {
     return <Empty title="Too many components to draw">Read the config instead.</Empty>
   }
-  return <Diagram {...props} />
+
+  const isStacked = width > 0 && width < COLUMNS_WIDTH_MIN
+  const processors = components.filter(({ kind }) => kind === 'processor')
+  const isLarge = pipelines.length > JOINED_MAX.pipelines || processors.length > JOINED_MAX.processors
+  const rows = isStacked || isLarge ? pipelines.map((pipeline) => [pipeline]) : [pipelines]
+  const draw = (component: Component) => (
+    <Box component={component} annotation={annotate(component)} onOpen={() => setOpened(component)} />
+  )
+
+  return (
+    <div
+      ref={measure}
+      className="pipelines"
+      data-stacked={isStacked || undefined}
+      role="group"
+      aria-label="Pipeline graph"
+    >
+      <div className="stage-headings">
+        {STAGES.map((stage) => (
+          <div key={stage}>
+            <span>{HEADINGS[stage]}</span>
+            {actions?.[stage]}
+          </div>
+        ))}
+      </div>
+      {rows.map((row) => (
+        <Row key={row[0]?.name} pipelines={row} draw={draw} />
+      ))}
+      {opened && <Settings component={opened} onClose={() => setOpened(undefined)} />}
+    </div>
+  )
 }
 
-function Diagram({ graph, components = [], draft = false, wide = false }: Props) {
-  const withRates = components.length > 0
-  const [measure, room] = useWidth()
-  const { boxes, curves, width, height } = useMemo(() => {
-    const preferred = arrange(graph, withRates, draft && !wide)
-    if (draft || room === 0 || preferred.width * SCALE_MIN <= room - PADDING) return preferred
-    // A long pipeline would hide its exporter beyond the edge.
-    const upright = arrange(graph, withRates, true)
-    return upright.width < preferred.width ? upright : preferred
-  }, [graph, withRates, draft, wide, room])
-  const textX = draft ? 20 : 28
+const portId = (stage: Stage, name: string) => `${stage} ${name}`
+
+/** Pipelines with the receivers and exporters that they share. */
+function Row({ pipelines, draw }: { pipelines: Pipeline[]; draw: (component: Component) => ReactNode }) {
+  const row = useRef<HTMLDivElement>(null)
+
+  // The boxes take the room that their text needs, so the lines can be drawn only once they are placed.
+  useLayoutEffect(() => {
+    const element = row.current
+    if (!element) return
+    const redraw = () => element.querySelector(':scope > svg > path')?.setAttribute('d', linesOf(element, pipelines))
+    const observer = new ResizeObserver(redraw)
+    observer.observe(element)
+    redraw()
+    return () => observer.disconnect()
+  })
+
+  const ends = (stage: Stage) => (
+    <ul className="ends">
+      {sharedBy(pipelines, stage).map((component) => (
+        <li key={component.name} data-port={portId(stage, component.name)}>
+          {draw(component)}
+        </li>
+      ))}
+    </ul>
+  )
+
   return (
-    <div ref={measure} className="pipelines" tabIndex={0} role="group" aria-label="Pipeline graph">
-      <svg
-        viewBox={`-2 -2 ${width + 4} ${height + 4}`}
-        style={{ maxWidth: width + 4, minWidth: width * (draft ? DRAFT_SCALE_MIN : SCALE_MIN) }}
-      >
-        {curves.map((path, index) => (
-          <path key={index} d={path} />
-        ))}
-        {boxes.map((box) => {
-          const { label, tone } = componentStatus(box.health)
-          const flow = componentFlow(components, box)
-          return (
-            <g
-              key={box.id}
-              role="img"
-              data-tone={tone}
-              data-kind={box.kind}
-              transform={`translate(${box.x - box.width / 2} ${box.y - box.height / 2})`}
-            >
-              <title>
-                {[`${box.kind} ${box.name}`, !draft && label, flow?.detail, printable(box.health?.lastError ?? '')]
-                  .filter(Boolean)
-                  .join(': ')}
-              </title>
-              <rect width={box.width} height={box.height} rx={box.kind === 'pipeline' ? NODE_HEIGHT / 2 : 7} />
-              {!draft && <circle cx={16} cy={NODE_HEIGHT / 2} r={4} />}
-              <text x={textX} y={18} className="kind">
-                {box.kind}
-              </text>
-              <text x={textX} y={33} className="mono">
-                {box.text}
-              </text>
-              {box.height > NODE_HEIGHT && (
-                <text x={textX} y={49} className="rates" data-tone={flow?.tone ?? 'muted'}>
-                  {flow?.label ?? 'no counts'}
-                </text>
-              )}
-            </g>
-          )
-        })}
+    <div ref={row} className="pipeline-row">
+      <svg aria-hidden>
+        <path />
       </svg>
+      {ends('receivers')}
+      <div className="chains">
+        {pipelines.map(({ name, change, processors }) => (
+          <div
+            key={name}
+            className="chain"
+            data-port={portId('processors', name)}
+            role="group"
+            aria-label={`pipeline ${name}`}
+          >
+            <p>
+              <b>{printable(name)}</b> {change && <Badge tone={CHANGE_TONES[change]} label={change} />}
+            </p>
+            <ol>
+              {processors.map((component) => (
+                <li key={`${component.name} ${component.change ?? ''}`}>{draw(component)}</li>
+              ))}
+            </ol>
+          </div>
+        ))}
+      </div>
+      {ends('exporters')}
     </div>
+  )
+}
+
+/** The SVG path of the lines from each receiver to its pipelines, and from those to their exporters. */
+function linesOf(row: HTMLElement, pipelines: Pipeline[]): string {
+  const origin = row.getBoundingClientRect()
+  const ports = [...row.querySelectorAll<HTMLElement>('[data-port]')]
+  const boxes = new Map(ports.map((port) => [port.dataset.port, port.getBoundingClientRect()]))
+
+  function join(from: string, to: string): string {
+    const [left, right] = [boxes.get(from), boxes.get(to)]
+    if (!left || !right) return ''
+    const point = (x: number, box: DOMRect): [number, number] => [
+      x - origin.left,
+      box.top + box.height / 2 - origin.top,
+    ]
+    return line().curve(curveBumpX)([point(left.right, left), point(right.left, right)]) ?? ''
+  }
+
+  const lines = pipelines.flatMap(({ name, receivers, exporters }) => [
+    ...receivers.map((receiver) => join(portId('receivers', receiver.name), portId('processors', name))),
+    ...exporters.map((exporter) => join(portId('processors', name), portId('exporters', exporter.name))),
+  ])
+  return lines.join('')
+}
+
+interface BoxProps {
+  component: Component
+  annotation: Annotation
+  onOpen: () => void
+}
+
+function Box({ component: { kind, name, change }, annotation, onOpen }: BoxProps) {
+  const { tone, badges = [], flows = [], note, error, action } = annotation
+  return (
+    <div
+      className="component"
+      role="group"
+      aria-label={`${kind} ${name}`}
+      data-kind={kind}
+      data-change={change}
+      data-tone={tone}
+    >
+      <div className="grow">
+        <button type="button" className="name" aria-label={printable(name)} title="Show its settings" onClick={onOpen}>
+          {printable(name)
+            .split(/(?<=\/)/)
+            .map((part, index) => (
+              <span key={index}>{part}</span>
+            ))}
+        </button>
+        {kind === 'connector' && <small>connector</small>}
+        {change && <Badge tone={CHANGE_TONES[change]} label={change} />}
+        {badges.map((badge) => (
+          <Badge key={badge.label} {...badge} />
+        ))}
+        {flows.length > 0 && (
+          <span className="rates">
+            {flows.map((flow) => (
+              <span key={flow.label} data-tone={flow.tone}>
+                {flow.label}
+              </span>
+            ))}
+          </span>
+        )}
+        {note && <small className="note">{note}</small>}
+        {error && <code className="error">{printable(error)}</code>}
+      </div>
+      {action}
+    </div>
+  )
+}
+
+function Settings({ component: { kind, name, settings }, onClose }: { component: Component; onClose: () => void }) {
+  const files = settings.map((value) => stringify({ [name]: value }, { lineWidth: 0 }))
+  return (
+    <Modal title={`The ${kind} ${printable(name)}`} wide dismissable onClose={onClose}>
+      <pre className="settings" tabIndex={0}>
+        {files.map((text) => text.split('\n').map(printable).join('\n')).join('---\n') || 'No file here defines it.'}
+      </pre>
+      <div className="row end">
+        <Button onClick={onClose}>Close</Button>
+      </div>
+    </Modal>
   )
 }

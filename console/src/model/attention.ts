@@ -58,7 +58,7 @@ function agentItems(fleet: FleetSummary, unhealthyFailing: bigint): AttentionIte
 }
 
 /** For a rollout that needs an operator. */
-export function rolloutItem(rollout: Rollout): AttentionItem {
+function rolloutItem(rollout: Rollout): AttentionItem {
   const running = rollout.rolloutState === RolloutState.RUNNING
   const waiting = rollout.waitingReasons
     .filter(({ kind }) => kind === WaitingKind.OPERATOR)
@@ -73,12 +73,12 @@ export function rolloutItem(rollout: Rollout): AttentionItem {
   }
 }
 
-export interface ConditionCount {
+interface ConditionCount {
   filter: string
   agents: bigint
 }
 
-export const conditionItems = (conditions: ConditionCount[]) =>
+const conditionItems = (conditions: ConditionCount[]) =>
   conditions.flatMap(({ filter, agents }): AttentionItem[] => {
     const detail = ADVICE.get(filter)
     if (!detail || agents === 0n) return []

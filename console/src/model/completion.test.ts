@@ -31,3 +31,12 @@ test('offers nothing in a value or outside a config', () => {
   expect(labels('exporters:\n  otlp:\n    endpoint: lo^')).toBeUndefined()
   expect(placeAt('spec:\n  pre', 11)).toBeUndefined()
 })
+
+test("a role's own tab completes the same, except inside a block of text", () => {
+  const text = 'exporters:\n  otlp:\n    tls:\n      '
+  const place = placeAt(text, text.length, true)
+  expect(place && suggestions(place, COMPONENTS).map(({ label }) => label)).toEqual(['insecure', 'ca_file'])
+
+  const script = 'exporters:\n  otlp:\n    ca_pem: |\n      '
+  expect(placeAt(script, script.length, true)).toBeUndefined()
+})

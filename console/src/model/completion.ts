@@ -32,13 +32,17 @@ const isContent = (line: string) => /^\s*[^\s#]/.test(line)
 const keyOf = (line: string) => /^\s*["']?([^\s"'#-][^"']*?)["']?:(?:\s|$)/.exec(line)?.[1]
 const opensBlock = (line: string) => /:\s+\|[\d+-]*\s*(?:#.*)?$/.test(line)
 
-/** Reads indentation instead of parsing, because a config is rarely valid YAML while it is being typed. */
-export function placeAt(text: string, offset: number): Place | undefined {
+/**
+ * Reads indentation instead of parsing, because a config is rarely valid YAML while it is being typed.
+ * `text` is a manifest, unless it `isConfig` itself.
+ */
+export function placeAt(text: string, offset: number, isConfig = false): Place | undefined {
   const above = text.slice(0, offset).split('\n')
   const typed = /^(\s*)(?:(- )|([\w/.-]+):\s*\[(?:[^\]]*,)?\s*)?([\w/.-]*)$/.exec(above.pop() ?? '')
   if (!typed) return undefined
   const [, margin = '', dash, listKey, word = ''] = typed
   const path = listKey ? [listKey] : []
+  const inList = Boolean(dash ?? listKey)
   // The items of a list may be at the indentation of its key.
   let limit = margin.length + (dash ? 1 : 0)
   for (let index = above.length - 1; index >= 0; index--) {
@@ -47,13 +51,15 @@ export function placeAt(text: string, offset: number): Place | undefined {
     if (key === undefined || indentOf(line) >= limit) continue
     limit = indentOf(line)
     if (opensBlock(line)) {
+      // In a config, a block is text such as a script.
+      if (isConfig) return undefined
       const below = text.split('\n').slice(index + 1)
       const end = below.findIndex((next) => isContent(next) && indentOf(next) <= limit)
-      return { path, inList: Boolean(dash ?? listKey), word, config: end < 0 ? below : below.slice(0, end) }
+      return { path, inList, word, config: end < 0 ? below : below.slice(0, end) }
     }
     path.unshift(key)
   }
-  return undefined
+  return isConfig ? { path, inList, word, config: text.split('\n') } : undefined
 }
 
 /** The names of the components that a config defines in one section. */

@@ -12,6 +12,8 @@ export interface Connection {
   endpoint: string
   version: string
   needsToken: boolean
+  /** The certificate of a private CA, or empty. */
+  caFile: string
 }
 
 export interface Step {
@@ -26,11 +28,15 @@ const RELEASES = 'https://github.com/open-telemetry/opentelemetry-collector-rele
 export const isLoopback = (endpoint: string) =>
   /^\s*(\w+:\/\/)?(127(\.\d+){3}|([\w-]+\.)*localhost|\[::1\])([:/]|\s*$)/i.test(endpoint)
 
-function generate({ endpoint, version, needsToken }: Connection, options: string[], file: string): string {
+const trust = ({ caFile }: Connection) => (caFile.trim() ? [`--ca-file ${shellQuote(caFile.trim())}`] : [])
+
+function generate(connection: Connection, options: string[], file: string): string {
+  const { endpoint, version, needsToken } = connection
   return [
     `muster supervisor-config --version ${shellQuote(version)}`,
     `--endpoint ${shellQuote(endpoint)}`,
     ...(needsToken ? ['--token-env MUSTER_AGENT_TOKEN'] : []),
+    ...trust(connection),
     ...options,
     `--attribute role=agent > ${file}`,
   ].join(' \\\n    ')
@@ -57,7 +63,7 @@ function onOneHost(connection: Connection): Step[] {
       command: generate(connection, options, 'supervisor.yaml'),
     },
     {
-      text: 'Start it. Port 8888 must be free; for a second collector on a host, see “Agent problems” in the manual’s runbooks. If the agent does not appear, supervisor/agent.log has the cause.',
+      text: 'Start it. Port 8888 must be free. If the agent does not appear, this command’s output has the cause.',
       label: 'start command',
       command: './opampsupervisor --config supervisor.yaml',
     },

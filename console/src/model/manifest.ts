@@ -58,13 +58,24 @@ function filesOf(node: unknown) {
   )
 }
 
+function itemsAt(root: unknown, path: Segment[]): unknown[] {
+  const { node } = descend(root, path)
+  return isSeq(node) ? node.items : []
+}
+
+const configsOf = (owner: unknown) => filesOf(descend(owner, ['config']).node).map(({ body }) => body)
+
 function rolesOf(contents: unknown) {
-  const roles = descend(contents, ['spec', 'roles']).node
-  return (isSeq(roles) ? roles.items : []).map((node) => ({
+  return itemsAt(contents, ['spec', 'roles']).map((node) => ({
     node,
     name: textAt(node, ['name']),
     selector: textAt(node, ['selector']),
-    configs: filesOf(descend(node, ['config']).node).map(({ body }) => body),
+    configs: configsOf(node),
+    addons: itemsAt(node, ['addons']).map((addon) => ({
+      name: textAt(addon, ['name']),
+      follows: descend(addon, ['follows']).node !== undefined,
+      configs: configsOf(addon),
+    })),
   }))
 }
 

@@ -3,12 +3,14 @@ import { Document, isMap, isNode, isScalar, isSeq, parseAllDocuments, Scalar, vi
 type Path = (string | number)[]
 
 /** A piece of a manifest that has an editor of its own. */
-export type Part = { label: string; path: Path } & (
-  | { kind: 'config'; text: string }
-  // `defaults` is empty without a default row, and unset if a table cannot show that row.
-  | { kind: 'variables'; by: string; rows: Map<string, Map<string, string>>; defaults?: Map<string, string> }
-  | { kind: 'sensitive'; settings: Record<string, unknown> }
-)
+export type Part = { label: string; path: Path } &
+  // `role` is the position of the role that has this config or add-on.
+  (
+    | { kind: 'config'; text: string; role: number; selector: string }
+    // `defaults` is empty without a default row, and unset if a table cannot show that row.
+    | { kind: 'variables'; by: string; rows: Map<string, Map<string, string>>; defaults?: Map<string, string> }
+    | { kind: 'sensitive'; settings: Record<string, unknown> }
+  )
 
 export const VARIABLES = ['spec', 'variables']
 export const DEFAULT_ROW = [...VARIABLES, 'default']
@@ -39,15 +41,30 @@ export function partsOf(text: string): Part[] {
   const document = subject(text)
   const at = (...path: Path): unknown => document?.getIn(path, true)
   const parts: Part[] = []
-  const roles = at('spec', 'roles')
-  for (const index of isSeq(roles) ? roles.items.keys() : []) {
-    const path = ['spec', 'roles', index, 'config']
-    const config = at(...path)
-    const label = `Role ${asWritten(at('spec', 'roles', index, 'name')) ?? index + 1}`
-    if (isScalar(config) && typeof config.value === 'string' && !config.anchor) {
-      parts.push({ kind: 'config', label, path, text: config.value })
+  const positions = (...path: Path) => {
+    const node = at(...path)
+    return isSeq(node) ? [...node.items.keys()] : []
+  }
+
+  for (const role of positions('spec', 'roles')) {
+    const ofRole = ['spec', 'roles', role]
+    const name = asWritten(at(...ofRole, 'name')) ?? role + 1
+    const selector = asWritten(at(...ofRole, 'selector')) ?? ''
+
+    const owners = [{ label: `Role ${name}`, owner: ofRole }]
+    for (const addon of positions(...ofRole, 'addons')) {
+      const owner = [...ofRole, 'addons', addon]
+      owners.push({ label: `Add-on ${name}/${asWritten(at(...owner, 'name')) ?? addon + 1}`, owner })
+    }
+
+    for (const { label, owner } of owners) {
+      const config = at(...owner, 'config')
+      if (isScalar(config) && typeof config.value === 'string' && !config.anchor) {
+        parts.push({ kind: 'config', label, path: [...owner, 'config'], text: config.value, role, selector })
+      }
     }
   }
+
   const path = ['spec', 'variables', 'values']
   const cellsOf = (row: unknown) => (isNode(row) && row.anchor ? undefined : mapOf(row, asWritten))
   const rows = mapOf(at(...path), cellsOf)

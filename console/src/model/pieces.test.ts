@@ -1,29 +1,15 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { PieceKind, PieceSchema } from '../gen/muster/v1/authoring_pb'
-import { addonOf, piecesOf, rateLabel } from './pieces'
+import { addonOf, pieceOf } from './pieces'
 
-const { SOURCE, FILTER, BACKEND, UNSPECIFIED } = PieceKind
-
-const piece = (name: string, kind: PieceKind, role = 'agent') => create(PieceSchema, { name, kind, role })
-
-test('a role lists its own pieces in the order in which records pass them', () => {
+test('a receiver belongs to its add-on, and not to an exporter of the same name', () => {
   const pieces = [
-    piece('log-level', UNSPECIFIED),
-    piece('otlp_http', BACKEND),
-    piece('otlp', SOURCE),
-    piece('kafka', SOURCE, 'gateway'),
-    piece('filter/noise', FILTER),
-    piece('nginx', SOURCE),
+    create(PieceSchema, { name: 'otlp', kind: PieceKind.BACKEND, components: ['otlp'] }),
+    create(PieceSchema, { name: 'edge', kind: PieceKind.SOURCE, components: ['file_log', 'otlp'] }),
   ]
-  const names = piecesOf(pieces, 'agent').map(({ name }) => name)
-  expect(names).toEqual(['otlp', 'nginx', 'filter/noise', 'otlp_http', 'log-level'])
-})
-
-test('a rate of zero differs from no measurement', () => {
-  const filter = piece('filter/noise', FILTER)
-  expect(rateLabel({ ...filter, recordsPerSecond: 0 })).toBe('0/s dropped')
-  expect(rateLabel(filter)).toBeUndefined()
+  expect(pieceOf(pieces, { kind: 'receiver', name: 'otlp' })?.name).toBe('edge')
+  expect(pieceOf(pieces, { kind: 'processor', name: 'batch' })).toBeUndefined()
 })
 
 test.each([

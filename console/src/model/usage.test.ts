@@ -1,6 +1,7 @@
 import { create } from '@bufbuild/protobuf'
 import { expect, test } from 'vitest'
 import { ComponentUsageSchema, UsageComponentKind, UsageIntervalSchema, UsageMetric } from '../gen/muster/v1/usage_pb'
+import type { Component } from './pipeline'
 import { BYTES, bytes, change, componentFlow, continuousRuns, cpu, fill, rate, usageOrder } from './usage'
 
 test('measurements have three digits, and a small one is not shown as zero', () => {
@@ -38,14 +39,15 @@ test('a shared component sums its signals, and a processor shows only that of it
     { kind: EXPORTER, id: 'otlp', signal: 'logs', incoming: 10, failed: 10, queueFill: 0.5 },
   ].map((fields) => create(ComponentUsageSchema, fields))
 
-  expect(componentFlow(components, { kind: 'receiver', name: 'otlp' })).toMatchObject({ label: '120/s', tone: 'info' })
-  expect(componentFlow(components, { kind: 'processor', name: 'filter', signal: 'logs' })?.label).toBe('100/s → 10/s')
-  expect(componentFlow(components, { kind: 'exporter', name: 'otlp' })).toEqual({
-    label: '0/s, 10/s failed',
-    detail: '0/s sent, 10/s failed, queue 50%',
-    tone: 'bad',
-  })
-  expect(componentFlow(components, { kind: 'processor', name: 'batch', signal: 'logs' })).toBeUndefined()
+  const flow = (kind: Component['kind'], name: string, signals = ['logs'], agents = 1) =>
+    componentFlow(components, { kind, name, signals }, agents)
+
+  expect(flow('receiver', 'otlp', ['logs', 'traces'])).toEqual({ label: '120/s accepted', tone: 'info' })
+  expect(flow('receiver', 'otlp', ['logs'], 4)?.label).toBe('25/s accepted')
+  expect(flow('processor', 'filter')?.label).toBe('removes 90/s of 100/s')
+  expect(flow('processor', 'filter', ['traces'])?.label).toBe('20/s')
+  expect(flow('exporter', 'otlp')).toEqual({ label: '0/s sent, 10/s failed, queue 50%', tone: 'bad' })
+  expect(flow('processor', 'batch')).toBeUndefined()
 })
 
 test('bytes that are not counted are not zero', () => {

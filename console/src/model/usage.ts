@@ -5,7 +5,7 @@ import {
   type ComponentUsage,
   type UsageInterval,
 } from '../gen/muster/v1/usage_pb'
-import type { PipelineNode } from './pipeline'
+import type { Component } from './pipeline'
 import { enumLabel, type Tone } from './status'
 
 const significant = new Intl.NumberFormat('en-US', { maximumSignificantDigits: 3 })
@@ -154,29 +154,45 @@ export function continuousRuns(history: UsageInterval[]): UsageInterval[][] {
   return runs
 }
 
-/** The rates of one node of the pipeline graph, or `undefined` if it reports no item counts. */
+/** A processor that buffers records passes on a little more or less than it gets in each interval. */
+const REMOVED_SHARE_MIN = 0.01
+
+export interface Flow {
+  label: string
+  tone: Tone
+  /** It is a processor that removes records. */
+  removes?: boolean
+}
+
+/** The rates of one component, divided among `agents`. `undefined` if it reports no item counts. */
 export function componentFlow(
   components: ComponentUsage[],
-  node: Pick<PipelineNode, 'kind' | 'name' | 'signal'>,
-): { label: string; detail: string; tone: Tone } | undefined {
+  component: Pick<Component, 'kind' | 'name' | 'signals'>,
+  agents = 1,
+): Flow | undefined {
   const own = components.filter(
     ({ kind, id, signal }) =>
-      enumLabel(UsageComponentKind, kind) === node.kind && id === node.name && signal === (node.signal ?? signal),
+      enumLabel(UsageComponentKind, kind) === component.kind &&
+      id === component.name &&
+      component.signals.includes(signal),
   )
   if (own.length === 0) return undefined
-  const total = (field: 'incoming' | 'outgoing' | 'failed') => own.reduce((sum, part) => sum + part[field], 0)
+
+  const total = (field: 'incoming' | 'outgoing' | 'failed') => own.reduce((sum, part) => sum + part[field], 0) / agents
   const [incoming, outgoing, failed] = [total('incoming'), total('outgoing'), total('failed')]
-  if (node.kind === 'processor') {
-    const label = rate(incoming) === rate(outgoing) ? rate(outgoing) : `${rate(incoming)} → ${rate(outgoing)}`
-    return { label, detail: `${rate(incoming)} in, ${rate(outgoing)} out`, tone: 'info' }
+
+  if (component.kind === 'processor') {
+    const removed = incoming - outgoing
+    const shareMin = /^filter(\/|$)/.test(component.name) ? 0 : REMOVED_SHARE_MIN
+    if (removed <= incoming * shareMin) return { label: rate(outgoing), tone: 'muted' }
+    return { label: `removes ${rate(removed)} of ${rate(incoming)}`, tone: 'info', removes: true }
   }
 
   const queue = Math.max(...own.map(({ queueFill }) => queueFill))
-  const [passed, lost] = node.kind === 'receiver' ? ['accepted', 'refused'] : ['sent', 'failed']
+  const [passed, lost] = component.kind === 'receiver' ? ['accepted', 'refused'] : ['sent', 'failed']
   const problems = [failed > 0 && `${rate(failed)} ${lost}`, queue >= 0.01 && `queue ${fill(queue)}`].filter(Boolean)
   return {
-    label: [rate(outgoing), ...problems.slice(0, 1)].join(', '),
-    detail: [`${rate(outgoing)} ${passed}`, ...problems].join(', '),
+    label: [`${rate(outgoing)} ${passed}`, ...problems].join(', '),
     tone: failed > 0 || isBad(QUEUE, queue) ? 'bad' : 'info',
   }
 }

@@ -6,20 +6,16 @@ import rehypeSlug from 'rehype-slug'
 import remarkGfm from 'remark-gfm'
 import { namedQuery } from '../api/query'
 import { MOVED } from '../model/manual'
+import { MANUAL_PAGES } from '../model/manualPages'
 import { NotFound } from '../shell/RouteError'
 import { Loaded } from '../ui/Loaded'
-
-// The manual is built in, so that it matches the server's release and needs no internet.
-const PAGES = import.meta.glob<string>('../../../docs/**/*.md', { query: '?raw', import: 'default' })
-
-const loaderOf = (page: string) => PAGES[`../../../docs/${page}.md`]
 
 export default function ManualPage() {
   const page = useParams()['*'] || 'README'
   const { hash } = useLocation()
   const moved = MOVED.get(page)
   if (moved) return <Navigate to={`/manual/${moved}${moved.includes('#') ? '' : hash}`} replace />
-  const load = loaderOf(page)
+  const load = MANUAL_PAGES.get(page)
   return load ? <Article key={page} page={page} load={load} /> : <NotFound />
 }
 

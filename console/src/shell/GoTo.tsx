@@ -1,3 +1,4 @@
+import { useQuery } from '@tanstack/react-query'
 import { useContext, useState } from 'react'
 import { useNavigate } from 'react-router'
 import { CallerContext, denial } from '../api/caller'
@@ -13,7 +14,8 @@ import { navigation } from './navigation'
 
 const RESULTS_MAX = 12
 const ONCE = { poll: POLL.never }
-const PROMPT = 'Page, family, rollout, agent or command'
+const SECTIONS_MAX = 4
+const PROMPT = 'Page, family, rollout, agent, command or manual'
 
 /** The open and the latest rollouts, and any other whose whole ID is typed. */
 function useRollouts(text: string) {
@@ -24,7 +26,25 @@ function useRollouts(text: string) {
   return [...new Map(all.map((rollout) => [rollout.id, rollout])).values()]
 }
 
-/** Jumps to a page or an object by name, or to the dialog of a command. */
+/** Sections of the manual. It is loaded and indexed only once something is typed. */
+function useManual(text: string): PaletteEntry[] {
+  const search = useQuery({
+    queryKey: ['manual search'],
+    queryFn: async () => (await import('../model/manualSearch')).loadManualSearch(),
+    enabled: text.length > 2,
+    staleTime: 'static',
+    gcTime: Infinity,
+  }).data
+
+  const sections = text.length > 2 ? (search?.(text) ?? []) : []
+  return sections.slice(0, SECTIONS_MAX).map(({ id, page, heading }) => ({
+    label: heading === page ? page : `${page}: ${heading}`,
+    to: id,
+    note: 'Manual',
+  }))
+}
+
+/** Jumps to a page or an object by name, to a section of the manual, or to the dialog of a command. */
 export function GoTo({ onClose }: { onClose: () => void }) {
   const navigate = useNavigate()
   const caller = useContext(CallerContext)
@@ -34,6 +54,7 @@ export function GoTo({ onClose }: { onClose: () => void }) {
   const families = useApi(rpc.listFamilies, { pageSize: 1000 }, ONCE).data?.families ?? []
   const overlays = useApi(rpc.listOverlays, {}, ONCE).data?.overlays ?? []
   const rollouts = useRollouts(settled)
+  const manual = useManual(text)
   const agents = useApi(rpc.listAgents, { text: settled, pageSize: 6 }, { ...ONCE, enabled: settled.length > 1 })
 
   const named: PaletteEntry[] = [
@@ -59,8 +80,9 @@ export function GoTo({ onClose }: { onClose: () => void }) {
   }))
   const search = { label: `Search agents for "${input.trim()}"`, to: paths.agents({ text: input.trim() }), note: '' }
   const entries: PaletteEntry[] = [
-    ...[...matching(allowed, text), ...found].slice(0, RESULTS_MAX),
+    ...[...matching(allowed, text), ...found].slice(0, RESULTS_MAX - manual.length),
     ...(text ? [search] : []),
+    ...manual,
   ]
   const suggestions = entries.map(({ label, note, to, command }) => ({
     label,

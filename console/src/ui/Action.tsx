@@ -30,6 +30,8 @@ export const valuesOf = (form: FormData) => (name: string) => {
 
 export interface ActionProps {
   label: string
+  /** Shown in place of `label`, which then names the button. */
+  icon?: ReactNode
   /** Of the dialog's button, if it is not `label`. */
   submitLabel?: string
   /** Of a second button that submits the dialog. Enter in a text field would choose it. */
@@ -63,8 +65,14 @@ export function Action(props: ActionProps) {
   }
   return (
     <>
-      <Button variant={props.variant} disabledReason={blocker} onClick={() => setClicked(true)}>
-        {props.label}
+      <Button
+        variant={props.variant}
+        disabledReason={blocker}
+        aria-label={props.icon ? props.label : undefined}
+        title={props.icon && !blocker ? props.label : undefined}
+        onClick={() => setClicked(true)}
+      >
+        {props.icon ?? props.label}
       </Button>
       {(clicked || (commanded && !blocker)) && <ActionDialog {...props} onClose={close} />}
     </>

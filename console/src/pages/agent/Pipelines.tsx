@@ -1,12 +1,13 @@
 import { useMemo, useState } from 'react'
 import { Link } from 'react-router'
-import { NODES_MAX, PipelineDiagram } from '../../components/PipelineDiagram'
+import { COMPONENTS_MAX, PipelineDiagram, type Annotation } from '../../components/PipelineDiagram'
 import type { AgentDetail } from '../../gen/muster/v1/agents_pb'
 import type { AgentUsageDetail } from '../../gen/muster/v1/usage_pb'
 import { inEffect } from '../../model/effective'
 import { printable } from '../../model/format'
-import { healthLeaves, pipelineGraph, withoutCounting } from '../../model/pipeline'
-import { noUsageLabel } from '../../model/usage'
+import { loggedBy } from '../../model/livePipeline'
+import { healthLeaves, pipelinesOf, withoutCounting, type Component } from '../../model/pipeline'
+import { componentFlow, noUsageLabel } from '../../model/usage'
 import { paths } from '../../paths'
 import { Dot } from '../../ui/Badge'
 import { DataTable } from '../../ui/DataTable'
@@ -17,19 +18,31 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
   const { effective, delivered, health } = detail
   const summary = usage?.usage
   const files = useMemo(() => (effective.length > 0 ? inEffect(effective) : delivered), [effective, delivered])
-  const graph = useMemo(
+  const all = useMemo(
     () =>
-      pipelineGraph(
+      pipelinesOf(
         files.map(({ body }) => body),
         health,
       ),
     [files, health],
   )
   const [showsCounting, setShowsCounting] = useState(false)
-  const own = useMemo(() => withoutCounting(graph), [graph])
+  const own = useMemo(() => withoutCounting(all), [all])
   const unhealthy = healthLeaves(health)
     .filter((leaf) => !leaf.health.healthy)
-    .slice(0, NODES_MAX)
+    .slice(0, COMPONENTS_MAX)
+
+  function annotate(component: Component): Annotation {
+    const flow = summary?.current && componentFlow(usage?.components ?? [], component)
+    const flows = flow ? [flow] : []
+    if (component.health?.healthy === false) {
+      return { flows, tone: 'bad', badges: [{ tone: 'bad', label: 'unhealthy' }], error: component.health.lastError }
+    }
+
+    const logged = loggedBy(detail.collectorErrors, component)
+    return logged ? { flows, tone: logged.badge.tone, badges: [logged.badge], error: logged.text } : { flows }
+  }
+
   return (
     <Card
       title="Pipelines"
@@ -47,15 +60,12 @@ export function Pipelines({ detail, usage }: { detail: AgentDetail; usage?: Agen
       }
       flush
     >
-      {graph.nodes.length === 0 ? (
+      {all.length === 0 ? (
         <Empty title="No pipelines">The agent has not reported a config with pipelines.</Empty>
       ) : (
-        <PipelineDiagram
-          graph={showsCounting ? graph : own}
-          components={summary?.current ? usage?.components : undefined}
-        />
+        <PipelineDiagram pipelines={showsCounting ? all : own} annotate={annotate} />
       )}
-      {own.nodes.length < graph.nodes.length && (
+      {own.length < all.length && (
         <p className="pager muted">
           Muster's branch that counts sensitive data is {showsCounting ? 'shown' : 'hidden'}.
           <button type="button" className="link" onClick={() => setShowsCounting(!showsCounting)}>

@@ -6,17 +6,38 @@ import { describeAdvice } from '../../model/advice'
 import { plural } from '../../model/format'
 import { takesLines } from '../../model/recipes'
 import type { AgentFilter } from '../../paths'
-import { Action, type Submission } from '../../ui/Action'
+import { Action, type ActionProps, type Submission } from '../../ui/Action'
+import { TextField } from '../../ui/fields'
 import { chosenRevision } from '../recipes/ChangeFields'
 import { answerField, RecipeFields } from '../recipes/RecipeFields'
 import { RecipeSample } from '../recipes/RecipeSample'
-import { useProposal } from '../recipes/useProposal'
+import { useProposal, type Propose } from '../recipes/useProposal'
 import { exactSelector } from './exactSelector'
 
 /** Previews a recipe for the agents with these uids, or else for those that the filter lists. */
 export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string[] }) {
-  const [recipe, setRecipe] = useState<Recipe>()
   const { propose, dialog } = useProposal()
+  const title = `Add a recipe to ${uids ? plural(uids.length, 'selected agent') : 'the listed agents'}`
+  return (
+    <>
+      <AddRecipeAction label="Add a recipe" title={title} filter={filter} uids={uids} propose={propose} />
+      {dialog}
+    </>
+  )
+}
+
+interface Props extends Pick<ActionProps, 'label' | 'title' | 'disabledReason'> {
+  filter: AgentFilter
+  uids?: string[]
+  /** Offers only recipes of these categories. */
+  categories?: string[]
+  /** The form can narrow the filter. */
+  asksForSelector?: boolean
+  propose: Propose
+}
+
+export function AddRecipeAction({ filter, uids, categories, asksForSelector, propose, ...action }: Props) {
+  const [recipe, setRecipe] = useState<Recipe>()
 
   async function render(value: Submission['value'], forSample = false) {
     if (!recipe) throw new Error('Choose a recipe.')
@@ -27,7 +48,7 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
     return call(rpc.renderRecipe, {
       recipe: recipe.id,
       answers: Object.fromEntries(recipe.questions.map(({ key }) => [key, value(answerField(key))])),
-      selector: await exactSelector(filter, uids),
+      selector: value('selector') || (await exactSelector(filter, uids)),
       family: owner,
       name: value('name'),
       backend: value('backend'),
@@ -47,21 +68,20 @@ export function AddRecipe({ filter, uids }: { filter: AgentFilter; uids?: string
   }
 
   return (
-    <>
-      <Action
-        wide
-        label="Add a recipe"
-        submitLabel="Preview"
-        title={`Add a recipe to ${uids ? plural(uids.length, 'selected agent') : 'the listed agents'}`}
-        description="Nothing is saved or delivered until you confirm the preview."
-        permission={Permission.EDIT}
-        run={preview}
-      >
-        <RecipeFields recipe={recipe} onChoose={setRecipe}>
-          {recipe && takesLines(recipe) && <RecipeSample render={(value) => render(value, true)} />}
-        </RecipeFields>
-      </Action>
-      {dialog}
-    </>
+    <Action
+      {...action}
+      wide
+      submitLabel="Preview"
+      description="Nothing is saved or delivered until you confirm the preview."
+      permission={Permission.EDIT}
+      run={preview}
+    >
+      <RecipeFields recipe={recipe} categories={categories} onChoose={setRecipe}>
+        {recipe && asksForSelector && (
+          <TextField label="Only on these agents" name="selector" hint="A selector, such as app = web. Empty: all." />
+        )}
+        {recipe && takesLines(recipe) && <RecipeSample render={(value) => render(value, true)} />}
+      </RecipeFields>
+    </Action>
   )
 }

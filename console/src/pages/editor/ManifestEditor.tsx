@@ -19,6 +19,7 @@ import { Loaded } from '../../ui/Loaded'
 import { Notice } from '../../ui/Notice'
 import { Card, Page } from '../../ui/Page'
 import type { EditorHandle } from '../../ui/YamlEditor'
+import { DraftChanges } from './DraftChanges'
 import { DraftPipelines } from './DraftPipelines'
 import { LeaveGuard } from './LeaveGuard'
 import { RoleMatches } from './RoleMatches'
@@ -61,6 +62,12 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
   )
   const families = useMemo(() => readManifest(settled).families, [settled])
   const roles = useMemo(() => families.flatMap((family) => family.roles), [families])
+  const drawnRoles = part?.kind === 'config' ? roles.slice(part.role, part.role + 1) : roles
+  const storedYaml = expected?.yaml
+  const storedRoles = useMemo(
+    () => (storedYaml ? readManifest(storedYaml).families[0]?.roles : undefined),
+    [storedYaml],
+  )
   const unknownKeys = useUnknownKeys([...new Set(roles.flatMap(({ selector }) => selectorKeys(selector)))])
   const warnings = [
     ...(failed && settled === initialText ? [FAILED_BEFORE] : []),
@@ -171,7 +178,10 @@ export function ManifestEditor({ title, parent, initialText, stored, failed, who
               <DiffView label="Patch" lines={parseUnified(validation.data.patch)} />
             </Card>
           )}
-          <DraftPipelines roles={roles} />
+          {expected && !validation.data?.patch && <DraftChanges stored={expected.yaml} text={settled} part={part} />}
+          {drawnRoles.map((role, index) => (
+            <DraftPipelines key={index} role={role} stored={storedRoles} />
+          ))}
           <RoleMatches roles={roles} />
         </div>
       </div>

@@ -9,7 +9,6 @@ import { conflictMarks } from './conflictMarks'
 import { SensitiveForm } from './SensitiveForm'
 import { AddVariables, VariablesTable } from './VariablesTable'
 
-const EXTENSIONS = [configCompletion, conflictMarks]
 const MANIFEST = 'Manifest'
 const DEBOUNCE_MS = 500
 
@@ -86,16 +85,17 @@ export function Views({ text, onChange, problems, part, setPart, shownLine, ref 
             initialText={text}
             onChange={onChange}
             problems={problems}
-            extensions={onChange && EXTENSIONS}
+            extensions={onChange && [configCompletion(), conflictMarks]}
           />
         )}
         {part?.kind === 'config' && (
           <Text
             ref={editor}
-            label={`Config of ${part.label.replace('R', 'r')}`}
+            label={`Config of ${part.label.replace(/^./, (first) => first.toLowerCase())}`}
             initialText={part.text}
             problems={shownProblems}
             onChange={set}
+            extensions={[configCompletion(part.selector), conflictMarks]}
           />
         )}
         {part?.kind === 'variables' && (
@@ -115,8 +115,8 @@ export function Views({ text, onChange, problems, part, setPart, shownLine, ref 
   )
 }
 
-/** Ignores later values of `initialText`, which are its own edits. */
+/** Ignores later values of `initialText`, which are its own edits, and of `extensions`. */
 function Text(props: ComponentProps<typeof YamlEditor>) {
-  const [initialText] = useState(props.initialText)
-  return <YamlEditor {...props} initialText={initialText} />
+  const [{ initialText, extensions }] = useState(props)
+  return <YamlEditor {...props} initialText={initialText} extensions={extensions} />
 }

@@ -13,16 +13,23 @@ const componentsOf = (selector: string) =>
     () => [],
   )
 
-async function complete({ state, pos, explicit }: CompletionContext): Promise<CompletionResult | null> {
+async function complete(
+  { state, pos, explicit }: CompletionContext,
+  selector?: string,
+): Promise<CompletionResult | null> {
   const text = state.doc.toString()
-  const place = placeAt(text, pos)
+  const place = placeAt(text, pos, selector !== undefined)
   if (!place || (place.word === '' && !explicit)) return null
-  const found = suggestions(place, await componentsOf(readManifest(text).roleAt(pos)?.selector ?? ''))
+  const found = suggestions(place, await componentsOf(selector ?? readManifest(text).roleAt(pos)?.selector ?? ''))
   // A key that is being corrected has its colon already.
   const hasColon = /^[\w/.-]*:/.test(state.sliceDoc(pos, state.doc.lineAt(pos).to))
   const options = hasColon ? found.map(({ label, detail }) => ({ label, detail })) : found
   return { from: pos - place.word.length, options, validFor: /^[\w/.-]*$/ }
 }
 
-/** Completes components from the builds of a role's agents, and settings from the configs that the fleet runs. */
-export const configCompletion = autocompletion({ override: [complete], icons: false })
+/**
+ * Completes the components of a role's agents, and their settings. With a `selector`, the editor holds only the config
+ * of that role, and otherwise a whole manifest.
+ */
+export const configCompletion = (selector?: string) =>
+  autocompletion({ override: [(context) => complete(context, selector)], icons: false })

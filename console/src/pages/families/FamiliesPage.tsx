@@ -1,31 +1,43 @@
 import { useNavigate } from 'react-router'
 import { useDenial } from '../../api/caller'
 import { call, rpc } from '../../api/client'
-import { POLL, useApi } from '../../api/query'
-import { Chips } from '../../components/Chips'
+import { useApi } from '../../api/query'
 import { AgentCount, FamilyLink, RevisionLink, RolloutLink } from '../../components/links'
 import { Unreadable } from '../../components/Unreadable'
-import type { Family } from '../../gen/muster/v1/families_pb'
+import { FamilyOrder, type Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
-import { percent } from '../../model/format'
+import { claimTone } from '../../model/claims'
+import { plural } from '../../model/format'
+import { sentLabel } from '../../model/throughput'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
-import { Badge } from '../../ui/Badge'
+import { Badge, Dot } from '../../ui/Badge'
 import { LinkButton } from '../../ui/Button'
 import { DataTable, type Column } from '../../ui/DataTable'
-import { TextField } from '../../ui/fields'
+import { FilterField, Select, TextField } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
-import { Meter } from '../../ui/Meter'
 import { Empty } from '../../ui/Notice'
 import { Page } from '../../ui/Page'
 import { PAGE_SIZE, Pager } from '../../ui/Pager'
 
-const GROUPS_MAX = 200
+/** By a column's sort key. `descends` tells whether the server's own order has the largest first. */
+const ORDERS = new Map([
+  ['health', { order: FamilyOrder.HEALTH, descends: true }],
+  ['sent', { order: FamilyOrder.THROUGHPUT, descends: true }],
+  ['agents', { order: FamilyOrder.AGENTS, descends: true }],
+  ['name', { order: FamilyOrder.UNSPECIFIED, descends: false }],
+])
+
+function orderOf(sort: string) {
+  const { order = FamilyOrder.UNSPECIFIED, descends = false } = ORDERS.get(sort.replace(/^-/, '')) ?? {}
+  return { order, reverse: sort.startsWith('-') !== descends }
+}
 
 const COLUMNS: Column<Family>[] = [
   {
     header: 'Family',
+    sortKey: 'name',
     cell: ({ name, source, outdated }) => (
       <>
         <FamilyLink name={name} /> {source && <Badge tone="muted" label="Git" />}{' '}
@@ -33,46 +45,55 @@ const COLUMNS: Column<Family>[] = [
       </>
     ),
   },
-  { header: 'Team', cell: ({ owner }) => owner },
-  { header: 'Roles', cell: ({ roles }) => <Chips items={roles} /> },
-  { header: 'Precedence', layout: 'number', cell: ({ precedence }) => String(precedence) },
-  { header: 'Stable', cell: ({ name, stable }) => <RevisionLink family={name} number={stable} /> },
-  { header: 'Target', cell: ({ name, target }) => <RevisionLink family={name} number={target} /> },
-  { header: 'Latest', cell: ({ name, latest }) => <RevisionLink family={name} number={latest} /> },
+  {
+    header: 'Health',
+    sortKey: 'health',
+    largestFirst: true,
+    cell: ({ health }) => health && <Dot tone={claimTone(health)} label={health.summary} />,
+  },
+  {
+    header: 'Sent',
+    sortKey: 'sent',
+    largestFirst: true,
+    layout: 'number',
+    cell: ({ throughput }) => (throughput ? sentLabel(throughput) : <span className="muted">unknown</span>),
+  },
   {
     header: 'Agents',
+    sortKey: 'agents',
+    largestFirst: true,
     layout: 'number',
     cell: ({ name, owned }) => <AgentCount value={owned} filter={{ family: name }} />,
   },
-  {
-    header: 'Converged',
-    cell: (family) => <Converged family={family} />,
-  },
+  { header: 'Team', cell: ({ owner }) => owner },
+  { header: 'Revision', cell: (family) => <Revisions family={family} /> },
   { header: 'Open rollout', cell: ({ name, rollout }) => rollout && <RolloutLink id={rollout} family={name} /> },
 ]
 
-/** Pods that have gone stay in the inventory for a while, so the share is of the connected agents. */
-function Converged({ family: { name, owned, converged, failed } }: { family: Family }) {
-  const groups = useApi(rpc.groupAgents, { by: 'family', limit: GROUPS_MAX }, { poll: POLL.slow }).data?.groups
-  const connected = groups?.find(({ value }) => value === name)?.connected ?? owned
-  const total = connected > converged + failed ? connected : converged + failed
+function Revisions({ family: { name, stable, target } }: { family: Family }) {
   return (
-    <div className="row nowrap">
-      <Meter
-        total={total}
-        segments={[
-          { label: 'converged', tone: 'ok', value: converged },
-          { label: 'failed', tone: 'bad', value: failed },
-        ]}
-      />
-      <span className="muted progress-count">{total > 0n && percent(converged, total)}</span>
-    </div>
+    <>
+      <RevisionLink family={name} number={stable} />
+      {target > 0n && target !== stable && (
+        <>
+          {' → '}
+          <RevisionLink family={name} number={target} />
+        </>
+      )}
+    </>
   )
 }
 
 export default function FamiliesPage() {
   const navigate = useNavigate()
-  const query = useApi(rpc.listFamilies, { pageSize: PAGE_SIZE, pageToken: useUrlState().get('page') })
+  const url = useUrlState()
+  const [text, troubled, sort] = [url.get('text'), url.get('health') === 'trouble', url.get('sort') || '-health']
+  const query = useApi(
+    rpc.listFamilies,
+    { text, troubled, ...orderOf(sort), pageSize: PAGE_SIZE, pageToken: url.get('page') },
+    { keepPrevious: true },
+  )
+
   return (
     <Page
       title="Families"
@@ -102,10 +123,22 @@ export default function FamiliesPage() {
         </>
       }
     >
+      <div className="filters" role="search">
+        <FilterField label="Name or team" type="search" value={text} onApply={(value) => url.set({ text: value })} />
+        <Select
+          label="Health"
+          options={[
+            ['', 'Any'],
+            ['trouble', 'Errors and warnings'],
+          ]}
+          value={troubled ? 'trouble' : ''}
+          onChange={(event) => url.set({ health: event.target.value })}
+        />
+      </div>
       <Unreadable partitions={query.data?.families[0]?.unreadable} />
       <div className="card">
         <Loaded query={query}>
-          {({ families, nextPageToken }) => (
+          {({ families, nextPageToken, total }) => (
             <>
               <DataTable
                 stack
@@ -113,11 +146,16 @@ export default function FamiliesPage() {
                 rows={families}
                 columns={COLUMNS}
                 rowId={({ name }) => name}
+                sort={{ value: sort, onChange: (value) => url.set({ sort: value }) }}
                 empty={
-                  <Empty title="No families yet">Create one, or import the config that an agent already runs.</Empty>
+                  text || troubled ? (
+                    <Empty title="No family matches" />
+                  ) : (
+                    <Empty title="No families yet">Create one, or import the config that an agent already runs.</Empty>
+                  )
                 }
               />
-              <Pager next={nextPageToken} />
+              <Pager next={nextPageToken}>{total > 0n && plural(total, 'family', 'families')}</Pager>
             </>
           )}
         </Loaded>

@@ -27,10 +27,11 @@ import { FamilySidebar } from './FamilySidebar'
 import { OutdatedNotice } from './OutdatedNotice'
 import { RevisionDiff } from './RevisionDiff'
 import { RevisionView } from './RevisionView'
+import { RoleConfigs } from './RoleConfigs'
 import { SourceBadge, SyncNotice } from './SourceSync'
 import { useFamily } from './useFamily'
 
-const TABS = { revision: 'Revision', changes: 'Changes', rollouts: 'Rollouts', settings: 'Settings' }
+const TABS = { revision: 'Pipeline', yaml: 'YAML', changes: 'Changes', rollouts: 'Rollouts', settings: 'Settings' }
 
 export default function FamilyPage() {
   const { name = '' } = useParams()
@@ -94,6 +95,7 @@ export default function FamilyPage() {
                 <div className="stack">
                   <Tabs label="Family details" param="tab" options={TABS} />
                   {tab === 'revision' && <RevisionView family={family} revision={shown} />}
+                  {tab === 'yaml' && <RoleConfigs revision={shown} />}
                   {tab === 'changes' && (
                     <RevisionDiff family={name} stable={family.stable} to={shown.number} revisions={revisions} />
                   )}

@@ -3,6 +3,7 @@ import { call, rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { Findings } from '../../components/Findings'
 import { OverlayLinks, RevisionLink } from '../../components/links'
+import { ThroughputChart } from '../../components/ThroughputChart'
 import type { Family, Revision } from '../../gen/muster/v1/families_pb'
 import { Permission, RevisionState } from '../../gen/muster/v1/types_pb'
 import { duration, revision as revisionLabel, shortHash, timestamp } from '../../model/format'
@@ -14,8 +15,7 @@ import { Badge } from '../../ui/Badge'
 import { Message } from '../../ui/Message'
 import { Notice } from '../../ui/Notice'
 import { Card, Facts } from '../../ui/Page'
-import { RoleCards } from './RoleCards'
-import { VariablesCard } from './VariablesCard'
+import { LivePipelines } from './LivePipelines'
 
 export function RevisionView({ family, revision }: { family: Family; revision: Revision }) {
   const name = revisionLabel(revision.number)
@@ -28,6 +28,8 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
         </Notice>
       )}
       <Findings findings={revision.findings} />
+      <LivePipelines family={family} shown={revision} />
+      {(family.stable > 0n || family.target > 0n) && <ThroughputChart family={family.name} />}
       <Card
         title={`Revision ${name}`}
         aside={
@@ -71,8 +73,6 @@ export function RevisionView({ family, revision }: { family: Family; revision: R
           }}
         />
       </Card>
-      {revision.variables && <VariablesCard variables={revision.variables} />}
-      <RoleCards family={family} revision={revision} />
     </>
   )
 }

@@ -4,8 +4,9 @@ import { fleetPoll, useApi } from '../../api/query'
 import { FamilyFilter } from '../../components/FamilyFilter'
 import { SelectorFilter } from '../../components/SelectorFilter'
 import { TelemetryHint } from '../../components/TelemetryHint'
+import { ThroughputChart } from '../../components/ThroughputChart'
 import { Unreadable } from '../../components/Unreadable'
-import type { FlowMap } from '../../gen/muster/v1/usage_pb'
+import { FlowNodeKind, type FlowMap } from '../../gen/muster/v1/usage_pb'
 import {
   agentsOfFlow,
   flowsOf,
@@ -22,6 +23,7 @@ import { BYTES_HINT, rate } from '../../model/usage'
 import { paths, type AgentFilter } from '../../paths'
 import { Badge, Dot } from '../../ui/Badge'
 import type { Column } from '../../ui/DataTable'
+import { Select } from '../../ui/fields'
 import { useUrlState } from '../../ui/hooks'
 import { Loaded } from '../../ui/Loaded'
 import { LongTable } from '../../ui/LongTable'
@@ -70,11 +72,35 @@ export default function FlowsPage() {
               </Card>
             )}
             <Omissions map={map} href={href} />
+            <History map={map} {...scope} />
             <FlowTable map={map} href={href} />
           </>
         )}
       </Loaded>
     </Page>
+  )
+}
+
+/** The server keeps a history for whole families, and not for a role or a selector. */
+function History({ map, selector, family }: { map: FlowMap; selector: string; family: string }) {
+  const url = useUrlState()
+  if (selector || /[/(]/.test(family)) return null
+
+  const destination = url.get('destination')
+  const destinations = map.nodes.filter(({ kind, folded }) => kind === FlowNodeKind.DESTINATION && folded === 0)
+  const names = new Set([...destinations.map(({ name }) => name), destination].filter(Boolean))
+  return (
+    <>
+      <div className="filters">
+        <Select
+          label="Destination"
+          options={[['', 'All'], ...[...names].map((name): [string, string] => [name, printable(name)])]}
+          value={destination}
+          onChange={(event) => url.set({ destination: event.target.value })}
+        />
+      </div>
+      <ThroughputChart family={family} destination={destination} />
+    </>
   )
 }
 

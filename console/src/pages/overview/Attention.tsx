@@ -23,8 +23,7 @@ export function Attention({ fleet }: { fleet: FleetSummary }) {
     { poll: fleetPoll(fleet.agents), enabled: hasUnhealthy },
   )
   const outliers = useApi(rpc.listOutliers, { pageSize: 1 }, { poll: POLL.slow })
-  // The answers above poll the same request.
-  const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.never })
+  const coverage = useApi(rpc.getCoverage, { pageSize: 1 }, { poll: POLL.slow })
   return (
     <Card title="Needs attention" flush>
       <Loaded query={open}>

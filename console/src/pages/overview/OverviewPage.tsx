@@ -4,6 +4,7 @@ import { useTeams } from '../../api/caller'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
 import { FleetMap } from '../../components/FleetMap'
+import { ThroughputChart } from '../../components/ThroughputChart'
 import { Unreadable } from '../../components/Unreadable'
 import type { FleetSummary } from '../../gen/muster/v1/agents_pb'
 import { locationKey } from '../../model/fleetMap'
@@ -38,6 +39,7 @@ function FleetOverview() {
   return (
     <Page title="Overview">
       <Answers />
+      <ThroughputChart />
       <Loaded query={summary}>
         {(fleet) => (
           <>

@@ -1,6 +1,7 @@
 import { Navigate } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, POLL, useApi } from '../../api/query'
+import { ThroughputChart } from '../../components/ThroughputChart'
 import { Unreadable } from '../../components/Unreadable'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
@@ -21,6 +22,7 @@ export function TeamOverview({ teams }: { teams: string[] }) {
   return (
     <Page title="Overview" description={`The agents and families of team ${teams.join(' and ')}.`}>
       <Answers />
+      <ThroughputChart />
       <Unreadable partitions={query.data?.unreadable} />
       <div className="grid-2">
         <Card title="Agents by family">

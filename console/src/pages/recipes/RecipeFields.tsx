@@ -12,18 +12,24 @@ export const answerField = (key: string) => `answer.${key}`
 
 interface Props {
   recipe?: Recipe
+  /** Unset for all. */
+  categories?: string[]
   onChoose: (recipe: Recipe) => void
   /** Shown below the chosen recipe's fields. */
   children: ReactNode
 }
 
-export function RecipeFields({ recipe, onChoose, children }: Props) {
+export function RecipeFields({ recipe, categories, onChoose, children }: Props) {
   const query = useApi(rpc.listRecipes, {}, { poll: POLL.never })
   return (
     <Loaded query={query}>
       {({ recipes }) => (
         <>
-          <Chooser recipes={recipes} chosen={recipe} onChoose={onChoose} />
+          <Chooser
+            recipes={recipes.filter(({ category }) => categories?.includes(category) ?? true)}
+            chosen={recipe}
+            onChoose={onChoose}
+          />
           {recipe && (
             <Fragment key={recipe.id}>
               <p>{recipe.description}</p>

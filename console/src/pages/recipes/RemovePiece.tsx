@@ -1,3 +1,4 @@
+import { X } from 'lucide-react'
 import { call, rpc } from '../../api/client'
 import type { Piece } from '../../gen/muster/v1/authoring_pb'
 import type { Family } from '../../gen/muster/v1/families_pb'
@@ -6,8 +7,9 @@ import { Action, type Submission } from '../../ui/Action'
 import { chosenRevision, PlanField, RevisionField } from './ChangeFields'
 import type { Propose } from './useProposal'
 
-function blocker({ source, rollout }: Family): string | undefined {
-  if (source) return `The Git source ${source} owns this family. Remove it in its repository.`
+/** Why a source, filter or backend cannot be added to the family or removed from it now. */
+export function changeBlocker({ source, rollout }: Family): string | undefined {
+  if (source) return `The Git source ${source} owns this family. Change it in its repository.`
   return rollout ? 'The family has an open rollout. Wait for it, or undo it.' : undefined
 }
 
@@ -25,12 +27,14 @@ export function RemovePiece({ family, piece, propose }: { family: Family; piece:
 
   return (
     <Action
-      label="Remove"
+      label={`Remove ${piece.name}`}
+      icon={<X aria-hidden />}
+      variant="quiet"
       submitLabel="Preview"
       title={`Remove ${piece.name}`}
       description={`Takes it out of ${role}. Nothing is saved or delivered until you confirm the preview.`}
       permission={Permission.EDIT}
-      disabledReason={blocker(family)}
+      disabledReason={changeBlocker(family)}
       run={preview}
     >
       <PlanField />
