@@ -17,6 +17,7 @@ from . import (
     balance,
     changes,
     connections,
+    consoles,
     delivery,
     deployed,
     durability,
@@ -45,7 +46,7 @@ HEADLINE = [
 ]
 OTHERS = [
     *(delivery.default_plan, connections.rebalance, fleet.fleet, wave.wave, addons.addons, changes.changes),
-    *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows),
+    *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, consoles.consoles),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
     *(balance.balance, durability.durability, updater.updater),
