@@ -126,6 +126,13 @@ fn rename_verb(root: &Command, words: &mut Vec<OsString>, first: usize) -> Resul
     let renamed = match verb.as_str() {
         "get" | "describe" if name.is_none() && needs_name && !wants_help => "list",
         "describe" => "get",
+        "status"
+            if words
+                .iter()
+                .any(|it| it.to_string_lossy().starts_with("--timeout")) =>
+        {
+            "watch"
+        }
         "history" if group.get_name() == "rollout" => {
             if let Some(name) = name {
                 words.insert(name, "--family".into());
@@ -207,6 +214,10 @@ mod tests {
             ("delete family logs --yes", "families delete logs --yes"),
             ("top agents", "agents top"),
             ("label agent web-1 env=prod", "agents label web-1 env=prod"),
+            (
+                "rollout status logs --timeout=1m",
+                "rollout watch logs --timeout=1m",
+            ),
             ("rollout history", "rollout list"),
             (
                 "rollout history family/logs",

@@ -37,6 +37,8 @@ interface Props<T> {
   period: [fromMs: number, toMs: number]
   /** Whether the values of a step lack some agents. It is shaded. */
   isPartial?: (step: T) => boolean
+  /** The last step no longer holds, so the header does not show it. */
+  hasEnded?: boolean
   /** Times that get a vertical line. */
   marks?: number[]
   /** Drawn above the plot, given the position of a time in pixels. */
@@ -50,13 +52,13 @@ const clock = (ms: number | bigint, seconds = true) => timestamp(ms).slice(11, s
 
 /** Values over time, as a step for each interval. The header shows the step under the pointer, or the last. */
 export function StepChart<T extends Step>(props: Props<T>) {
-  const { title, series, runs, period, isPartial, marks = [], above, aside, children } = props
+  const { title, series, runs, period, isPartial, hasEnded, marks = [], above, aside, children } = props
   const [measure, width] = useWidth()
   const [pointerMs, setPointerMs] = useState<number>()
 
   const steps = runs.flat()
   const pointed = steps.find(({ fromMs, toMs }) => pointerMs !== undefined && fromMs <= pointerMs && pointerMs <= toMs)
-  const shown = pointerMs === undefined ? steps.at(-1) : pointed
+  const shown = pointerMs === undefined && !hasEnded ? steps.at(-1) : pointed
 
   // Ticks are round numbers in the unit that they are shown in.
   const [{ format, max }] = series

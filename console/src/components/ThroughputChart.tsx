@@ -82,8 +82,6 @@ function Chart({ title, history, family, withReceived }: ChartProps) {
 
   const bestShare = Math.max(...steps.map(({ measuredShare }) => measuredShare))
   const isPartial = (step: ThroughputStep) => step.incomplete || step.measuredShare < bestShare - PARTIAL_SHARE
-  const lastMs = steps.at(-1)?.toMs ?? toMs
-  const hasEnded = toMs - lastMs > Number(history.stepMs) + 60_000
 
   return (
     <StepChart
@@ -92,12 +90,13 @@ function Chart({ title, history, family, withReceived }: ChartProps) {
       runs={runs}
       period={[fromMs, toMs]}
       isPartial={isPartial}
+      hasEnded={!history.current}
       marks={marks}
       above={(x) => <Markers rollouts={history.rollouts} family={family} x={x} right={x(toMs)} />}
       aside={(step) => (
         <>
           {step && step.measuredShare < 1 && <span>from {percent(step.measuredShare, 1)} of the agents</span>}
-          {hasEnded && <Badge tone="warn" label={`not measured since ${timestamp(lastMs)}`} />}
+          {!history.current && <Badge tone="warn" label="not measured now" />}
           <PeriodTabs />
         </>
       )}

@@ -93,6 +93,7 @@ export function ActionDialog({
 }: ActionProps & { onClose: () => void }) {
   // A request that got no response may have been stored. Submitting the same values again reuses its key.
   const unanswered = useRef<{ values: string; key: string }>(undefined)
+  const fields = useRef<HTMLFormElement>(null)
   const mutation = useMutation({
     async mutationFn(form: FormData) {
       const values = JSON.stringify([...form], (_, entry: unknown) =>
@@ -107,6 +108,8 @@ export function ActionDialog({
         throw error
       }
     },
+    // An error can name a field that is folded away.
+    onError: () => fields.current?.querySelectorAll('details:has(input)').forEach((it) => it.setAttribute('open', '')),
     onSuccess(message) {
       if (message) toast(message)
       onClose()
@@ -118,6 +121,7 @@ export function ActionDialog({
   return (
     <Modal title={title} wide={wide} onClose={onClose}>
       <form
+        ref={fields}
         className="stack"
         onSubmit={(event) => {
           event.preventDefault()

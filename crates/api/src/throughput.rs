@@ -6,62 +6,96 @@ use std::time::{Duration, Instant};
 
 use control::documents::lookup;
 use control::typed;
-use fleet::flows::Subject;
-use fleet::flows::history::{DAY, HOUR, Point, Sample};
+use fleet::flows::history::{DAY, HOUR, History, Point, Sample};
+use fleet::flows::{Mean, Subject};
 use otelconfig::overlay::PREFIX;
 use partition::control::{Documents, rollout_state};
 use partition::ledger::now_ms;
-use proto::api;
+use proto::{api, store};
 use state::control::history::RolloutSummary;
 use tonic::Status;
 
 use crate::operations::status;
 use crate::{Actor, Api, details, heavy, teams};
 
-/// A sample is followed by a pause this many times as long, which bounds its share of a core.
+/// A reading is followed by a pause this many times as long, which bounds its share of a core.
 const REST_FACTOR: u32 = 50;
 const REST_MAX: Duration = Duration::from_secs(50);
 
+/// Agents can export more often than once a step. A small fleet is read often enough to see each export, and in a large
+/// one the missed exports average out. These further readings rest for longer.
+const FURTHER_REST_FACTOR: u32 = 200;
+const FURTHER_REST_MIN: Duration = Duration::from_secs(1);
+
 const MARKERS_MAX: usize = 200;
+
+/// Those of one step.
+#[derive(Default)]
+struct Readings {
+    mean: Mean,
+    is_incomplete: bool,
+}
 
 impl Api {
     /// Runs until it is dropped. Only the control leader samples, since only it keeps the partitions' catalogs current.
     pub async fn sample_throughput(self) {
+        let mut last_took = Duration::ZERO;
         loop {
-            let until_next_step = HOUR.step_ms - now_ms() % HOUR.step_ms;
-            tokio::time::sleep(Duration::from_millis(until_next_step)).await;
-            if !self.node.leads() {
-                self.node.throughput_history().pause();
-                continue;
+            let began_ms = now_ms();
+            let at_ms = (began_ms / HOUR.step_ms + 1) * HOUR.step_ms;
+            let pause = (last_took * FURTHER_REST_FACTOR).max(FURTHER_REST_MIN);
+
+            let mut readings = Readings::default();
+            loop {
+                let left = Duration::from_millis(at_ms.saturating_sub(now_ms()).min(HOUR.step_ms));
+                tokio::time::sleep(pause.min(left)).await;
+                if self.node.leads() {
+                    last_took = heavy::sum(|| self.read_into(&mut readings)).await;
+                }
+                if left <= pause {
+                    break;
+                }
             }
 
-            let took = heavy::sum(|| {
-                let began = Instant::now();
-                self.take_sample();
-                began.elapsed()
-            });
-            // At least a second, so that a timer that fires early does not sample the same step again.
-            let rest = (took.await * REST_FACTOR).clamp(Duration::from_secs(1), REST_MAX);
+            if self.node.leads() {
+                self.record(readings, began_ms, at_ms);
+            } else {
+                self.node.throughput_history().pause();
+            }
+            // At least a moment, so that a timer that fires early does not sample the same step again.
+            let rest = (last_took * REST_FACTOR).clamp(Duration::from_millis(100), REST_MAX);
             tokio::time::sleep(rest).await;
         }
     }
 
-    fn take_sample(&self) {
-        let at_ms = (now_ms() + HOUR.step_ms / 10) / HOUR.step_ms * HOUR.step_ms;
-        let (survey, unreadable) = self.node.partial(|| self.survey_connected(""));
-        let Ok(survey) = survey else {
-            return;
-        };
-        let sample = Sample {
-            at_ms,
-            totals: survey.totals(),
-            is_incomplete: unreadable.iter().any(|it| it.missing),
-        };
+    /// Blocks while it reads the partitions. Returns how long that took.
+    fn read_into(&self, readings: &mut Readings) -> Duration {
+        let began = Instant::now();
+        if let (Ok(survey), unreadable) = self.node.partial(|| self.survey_connected("")) {
+            readings.mean.add(survey.totals());
+            readings.is_incomplete |= unreadable.iter().any(|it| it.missing);
+        }
+        began.elapsed()
+    }
 
+    fn record(&self, readings: Readings, began_ms: u64, at_ms: u64) {
         let documents = self.node.control.read().clone();
+        let created_ms = |name: &str| Some(documents.families.get(name)?.value.created_ms);
+
+        // Readings from before a family was created are those of a deleted one.
+        let mut totals = readings.mean.finish();
+        totals.retain(|subject, _| {
+            let family = subject.family.as_deref();
+            family.is_none_or(|name| created_ms(name).is_some_and(|ms| ms <= began_ms))
+        });
+
         let mut history = self.node.throughput_history();
-        history.record(sample);
-        history.retain_families(|name| documents.families.contains_key(name));
+        history.retain_families(created_ms);
+        history.record(Sample {
+            at_ms,
+            totals,
+            is_incomplete: readings.is_incomplete,
+        });
     }
 
     pub(crate) fn throughput(
@@ -91,8 +125,26 @@ impl Api {
         let period = to_ms.saturating_sub(period_ms)..to_ms;
 
         let documents = self.node.control.read().clone();
-        let subjects = subjects(&documents, request, caller)?;
-        let points = (self.node.throughput_history()).read(&subjects, resolution, period.clone());
+        let mut subjects = subjects(&documents, request, caller)?;
+
+        let history = self.node.throughput_history();
+        subjects.retain(|subject| {
+            let family = subject
+                .family
+                .as_deref()
+                .and_then(|name| documents.families.get(name));
+            family.is_none_or(|it| latest_sample_of(&history, &it.value).is_some())
+        });
+        let points = history.read(&subjects, resolution, period.clone());
+        let latest = history.latest(to_ms).map(|it| &it.totals);
+        let is_measured = |subject| {
+            latest
+                .and_then(|it| it.get(subject))
+                .is_some_and(|it| it.measured > 0)
+        };
+        let current = subjects.iter().any(is_measured);
+        drop(history);
+
         let point = |(from_ms, point)| api::ThroughputPoint {
             from_ms,
             throughput: Some(to_api(point)),
@@ -102,6 +154,7 @@ impl Api {
             from_ms: period.start,
             to_ms,
             step_ms: resolution.step_ms,
+            current,
             points: points.into_iter().map(point).collect(),
             rollouts: self.markers(&documents, request, caller, period),
         })
@@ -154,6 +207,16 @@ impl Api {
     }
 }
 
+/// `None` until a sample follows the family's creation. Before that, what has its name is of a deleted family.
+pub(crate) fn latest_sample_of<'h>(
+    history: &'h History,
+    family: &store::Family,
+) -> Option<&'h Sample> {
+    history
+        .latest(now_ms())
+        .filter(|it| family.created_ms < it.at_ms)
+}
+
 /// The series whose sum answers a request.
 fn subjects(
     documents: &Documents,
@@ -161,6 +224,14 @@ fn subjects(
     caller: &Actor,
 ) -> Result<Vec<Subject>, Status> {
     let destination = Some(request.destination.as_str()).filter(|it| !it.is_empty());
+    if request.family.contains('/') {
+        let message = "the history is kept for whole families: leave out the role";
+        return Err(details::bad_field(
+            "family",
+            "INVALID_FAMILY",
+            message.to_owned(),
+        ));
+    }
     if !request.family.is_empty() {
         teams::check_family(documents, caller, &request.family)?;
         lookup::family(documents, &request.family).map_err(status)?;

@@ -21,7 +21,7 @@ use otelconfig::model::SIGNALS;
 use otelconfig::search::{Peer, Route, Routes};
 
 pub use map::{Edge, Gateways, Map, Node, Place, Traffic, draw};
-pub use totals::{Subject, Totals, totals};
+pub use totals::{Mean, Subject, Totals, totals};
 
 /// A source or a destination, as users see it.
 pub fn peer_name(peer: &Peer) -> String {

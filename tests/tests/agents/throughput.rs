@@ -67,3 +67,37 @@ async fn a_family_that_is_named_family_keeps_its_roles() {
     let shown = scene.cli.json(&["get", "family/family", "--no-configs"]);
     assert_eq!(shown["revision"]["roles"][0]["config"][0]["body"], "");
 }
+
+#[tokio::test]
+async fn a_family_gets_nothing_of_a_deleted_one_with_its_name() {
+    let scene = measured("edge").await;
+    let points = |args: &[&str]| {
+        let history = scene.cli.json(&[&["flows", "--history=1h"], args].concat());
+        history["points"].as_array().unwrap().len()
+    };
+    eventually(SOON, "a first point", async || {
+        holds(points(&["--family=edge"]) > 0, ())
+    })
+    .await;
+
+    scene.cli.ok(&["families", "delete", "edge", "--yes"]);
+    scene.apply(&family(
+        "edge",
+        10,
+        &[role("agent", "role = other", &config("b"))],
+    ));
+    assert_eq!(points(&["--family=edge"]), 0);
+
+    // The deleted family's agents still run, and count for the fleet.
+    let before = points(&[]);
+    eventually(SOON, "two more samples", async || {
+        holds(points(&[]) >= before + 2, ())
+    })
+    .await;
+    assert_eq!(points(&["--family=edge"]), 0);
+    let listed = &scene.cli.json(&["families", "list"])["families"][0];
+    assert!(
+        listed["owned"] == 0 && listed["throughput"].is_null(),
+        "{listed}"
+    );
+}

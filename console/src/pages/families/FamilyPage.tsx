@@ -9,6 +9,7 @@ import { Undo } from '../../components/Undo'
 import { usePreview } from '../../components/usePreview'
 import type { Family, Revision, RevisionSummary } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
+import { claimTone } from '../../model/claims'
 import { parseRevision, revision } from '../../model/format'
 import { isEarlier } from '../../model/overlay'
 import { revisionBadge } from '../../model/revisions'
@@ -65,6 +66,7 @@ export default function FamilyPage() {
           shown && (
             <>
               <FailureNotice family={name} revision={shown} />
+              <HealthNotice family={family} />
               {family.outdated && <OutdatedNotice family={family} />}
               {skipped && (
                 <Notice tone="warn">
@@ -109,6 +111,16 @@ export default function FamilyPage() {
         }
       </Loaded>
     </Page>
+  )
+}
+
+/** The picture draws only connected agents, so it cannot show that they are lost. */
+function HealthNotice({ family: { name, health } }: { family: Family }) {
+  if (!health || !['bad', 'warn'].includes(claimTone(health))) return null
+  return (
+    <Notice tone={claimTone(health)}>
+      <Link to={paths.agents({ family: name, state: health.state })}>{health.summary}</Link>
+    </Notice>
   )
 }
 

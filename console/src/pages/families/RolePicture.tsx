@@ -52,7 +52,8 @@ export function RolePicture({ family, revision, role, before, live, pieces, prop
   const { pipelines, ofOverlays } = useMemo(() => draw(revision, role, before), [revision, role, before])
   const owner = `${family.name}/${role.name}`
   const troubles = troublesOf(live)
-  const remove = (piece: Piece) => propose && <RemovePiece family={family} piece={piece} propose={propose} />
+  const remove = (piece: Piece) =>
+    propose && <RemovePiece family={family} piece={piece} pieces={pieces} propose={propose} />
 
   function annotate(component: Component): Annotation {
     const { kind, name } = component

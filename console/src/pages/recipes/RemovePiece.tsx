@@ -1,6 +1,6 @@
 import { X } from 'lucide-react'
 import { call, rpc } from '../../api/client'
-import type { Piece } from '../../gen/muster/v1/authoring_pb'
+import { PieceKind, type Piece } from '../../gen/muster/v1/authoring_pb'
 import type { Family } from '../../gen/muster/v1/families_pb'
 import { Permission } from '../../gen/muster/v1/types_pb'
 import { Action, type Submission } from '../../ui/Action'
@@ -13,8 +13,18 @@ export function changeBlocker({ source, rollout }: Family): string | undefined {
   return rollout ? 'The family has an open rollout. Wait for it, or undo it.' : undefined
 }
 
+interface Props {
+  family: Family
+  piece: Piece
+  /** All of its role. */
+  pieces: Piece[]
+  propose: Propose
+}
+
 /** Previews a family without one source, filter or backend. */
-export function RemovePiece({ family, piece, propose }: { family: Family; piece: Piece; propose: Propose }) {
+export function RemovePiece({ family, piece, pieces, propose }: Props) {
+  const isOnlyBackend =
+    piece.kind === PieceKind.BACKEND && pieces.filter(({ kind }) => kind === piece.kind).length === 1
   const role = `${family.name}/${piece.role}`
 
   async function preview({ value }: Submission) {
@@ -34,7 +44,9 @@ export function RemovePiece({ family, piece, propose }: { family: Family; piece:
       title={`Remove ${piece.name}`}
       description={`Takes it out of ${role}. Nothing is saved or delivered until you confirm the preview.`}
       permission={Permission.EDIT}
-      disabledReason={changeBlocker(family)}
+      disabledReason={
+        changeBlocker(family) ?? (isOnlyBackend ? 'This is the only backend. Add another first.' : undefined)
+      }
       run={preview}
     >
       <PlanField />

@@ -226,6 +226,13 @@ impl Api {
             let index = index_of(&mut all, &part.role, part.revision);
             all[index].merge(part);
         }
+        all.retain(|it| {
+            !self
+                .node
+                .control
+                .read()
+                .is_of_predecessor(family, it.revision)
+        });
         all.sort_by_key(|it| Reverse(it.revision));
 
         let mut by_role: BTreeMap<String, Vec<api::LiveRevision>> = BTreeMap::new();

@@ -7,11 +7,11 @@ use fleet::flows::Subject;
 use fleet::flows::history::Point;
 use fleet::governance::grants::Teams;
 use partition::client::agents::Tally;
-use partition::ledger::now_ms;
 use proto::api::{self, ClaimLevel, FamilyOrder};
 use proto::store::{self, Link};
 use tonic::Status;
 
+use crate::agents::is_orphan;
 use crate::cursor::Cursor;
 use crate::status::answers::{EXPORTS_NOTHING, FamilyAgents, family_health};
 use crate::{Api, details, teams, throughput};
@@ -106,11 +106,13 @@ impl Api {
     pub(super) fn live_family(
         &self,
         stored: Arc<store::Family>,
-        tallies: Vec<Tally>,
+        mut tallies: Vec<Tally>,
         unreadable: &[api::UnreadablePartition],
     ) -> LiveFamily {
+        tallies.retain(|it| !is_orphan(&self.node.control.read(), &it.status));
+
         let history = self.node.throughput_history();
-        let sample = history.latest(now_ms());
+        let sample = throughput::latest_sample_of(&history, &stored);
         let totals = sample.and_then(|it| it.totals.get(&Subject::new(Some(&stored.name), None)));
         let point = totals.and_then(|it| Point::of(it, sample?.is_incomplete));
 

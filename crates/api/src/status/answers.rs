@@ -65,6 +65,16 @@ fn troubled(filter: DeliveryFilter, agents: u64) -> Option<Claim> {
     in_state(level, agents, filter.name(), words)
 }
 
+/// Losing the last connected agent is an outage.
+fn lost(agents: u64, connected: u64) -> Option<Claim> {
+    in_state(
+        if connected == 0 { Error } else { Warning },
+        agents,
+        "lost",
+        "lost",
+    )
+}
+
 fn exporting_nothing(agents: u64) -> Option<Claim> {
     in_state(Error, agents, EXPORTS_NOTHING, "exporting nothing")
 }
@@ -121,15 +131,10 @@ pub fn what_runs(
         claims.extend(of_connected(Error, connected - healthy, "unhealthy"));
     }
 
-    let lost = links.groups.iter().find(|it| it.value == "lost");
+    let absent = links.groups.iter().find(|it| it.value == "lost");
     claims.extend(in_state(Error, sum(|it| it.failed), "failing", "failed"));
     claims.extend(unread([&links.unreadable, &summary.unreadable]));
-    claims.extend(in_state(
-        Warning,
-        lost.map_or(0, |it| it.agents),
-        "lost",
-        "lost",
-    ));
+    claims.extend(lost(absent.map_or(0, |it| it.agents), connected));
     claims.extend(in_state(
         Warning,
         sum(|it| it.drifted),
@@ -371,7 +376,7 @@ pub fn family_health(
     for (filter, count) in DeliveryFilter::ALL.into_iter().zip(counts) {
         claims.extend(troubled(filter, count));
     }
-    claims.extend(in_state(Warning, agents.lost, "lost", "lost"));
+    claims.extend(lost(agents.lost, agents.connected));
 
     if !unreadable.is_empty() {
         claims.push(claim(Info, ClaimSubject::Agents, "Not known"));

@@ -48,7 +48,10 @@ pub async fn run(args: FlowsArgs, client: &Client, out: Output) -> Result<(), Fa
             period_ms: u64::try_from(period.as_millis()).unwrap_or(u64::MAX),
         };
         let call = client.call("read the throughput", Usage::get_throughput, &request);
-        return out.show(&call.await?, throughput::history);
+        let is_destination = !request.destination.is_empty();
+        return out.show(&call.await?, |it, style| {
+            throughput::history(it, is_destination, style)
+        });
     }
 
     let request = api::GetFlowsRequest {

@@ -41,13 +41,16 @@ fn check(status: &api::FleetStatus) -> Result<(), Failure> {
         return Ok(());
     };
 
-    let code = match worst.level() {
-        ClaimLevel::Error => Code::NotCovered,
+    let (code, level) = match worst.level() {
+        ClaimLevel::Error => (Code::NotCovered, "an error"),
         // A level that only a newer server knows is no good news.
-        ClaimLevel::Warning | ClaimLevel::Unspecified => Code::Partial,
+        ClaimLevel::Warning | ClaimLevel::Unspecified => (Code::Partial, "a warning"),
         ClaimLevel::Info | ClaimLevel::Ok | ClaimLevel::Remark => return Ok(()),
     };
-    Err(Failure::new(code, clean(&worst.summary)))
+    Err(Failure::new(
+        code,
+        format!("the status has {level}: {}", clean(&worst.summary)),
+    ))
 }
 
 #[cfg(test)]

@@ -19,14 +19,26 @@ pub fn sent(throughput: Option<&api::Throughput>) -> String {
     }
 }
 
-pub fn history(history: &api::ThroughputHistory, style: &Style) -> String {
+/// A destination only gets records, so it has no column of received ones.
+pub fn history(history: &api::ThroughputHistory, is_destination: bool, style: &Style) -> String {
     let Some(first) = history.points.first() else {
         let period = duration(history.to_ms - history.from_ms);
-        return format!("nothing was measured in the last {period}\n");
+        let mut text = format!(
+            "nothing was measured in the last {period}. The history starts again when the server restarts or another node leads\n"
+        );
+        if is_destination {
+            text += "`muster flows` shows the names of the destinations\n";
+        }
+        return text;
     };
 
     let step_ms = history.step_ms.max(1);
-    let steps = (history.to_ms - first.from_ms) / step_ms + 1;
+    let starts = history
+        .rollouts
+        .iter()
+        .map(|it| it.started_ms / step_ms * step_ms);
+    let from_ms = starts.fold(first.from_ms, u64::min);
+    let steps = history.to_ms.saturating_sub(from_ms) / step_ms + 1;
     let row_ms = step_ms
         * if style.wide {
             1
@@ -34,21 +46,24 @@ pub fn history(history: &api::ThroughputHistory, style: &Style) -> String {
             steps.div_ceil(ROWS_MAX)
         };
 
-    let starts = (first.from_ms..history.to_ms).step_by(row_ms as usize);
+    let starts = (from_ms..history.to_ms).step_by(row_ms as usize);
     let mut rows = Vec::from_iter(starts.map(|from_ms| row(history, from_ms..from_ms + row_ms)));
     // The last step may not have been sampled yet.
-    rows.pop_if(|row| row[1] == "?" && row[5].is_empty());
-    table(
-        &[
-            "FROM",
-            ">RECEIVED/S",
-            ">SENT/S",
-            ">FAILED/S",
-            ">MEASURED",
-            "ROLLOUTS STARTED",
-        ],
-        rows,
-    )
+    rows.pop_if(|row| history.current && row[1] == "?" && row[5].is_empty());
+
+    let mut headers = vec![
+        "FROM",
+        ">RECEIVED/S",
+        ">SENT/S",
+        ">FAILED/S",
+        ">MEASURED",
+        "ROLLOUTS STARTED",
+    ];
+    if is_destination {
+        headers.remove(1);
+        rows.iter_mut().for_each(|row| drop(row.remove(1)));
+    }
+    table(&headers, rows)
 }
 
 fn row(history: &api::ThroughputHistory, period: std::ops::Range<u64>) -> Vec<String> {
@@ -106,13 +121,14 @@ mod tests {
         };
         let shown = api::ThroughputHistory {
             to_ms: 35_000,
+            current: true,
             step_ms: 10_000,
             points: vec![point(0, 50.0), point(20_000, 0.0)],
             rollouts: vec![marker],
             ..Default::default()
         };
 
-        let text = history(&shown, &Style::default());
+        let text = history(&shown, false, &Style::default());
         let rows = text
             .lines()
             .skip(1)

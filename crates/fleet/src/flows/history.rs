@@ -42,7 +42,7 @@ pub struct Point {
     pub is_incomplete: bool,
 }
 
-/// The totals of one moment.
+/// The totals of the step that ends at `at_ms`.
 #[derive(Debug, Default)]
 pub struct Sample {
     pub at_ms: u64,
@@ -57,6 +57,8 @@ pub struct History {
 }
 
 struct Series {
+    /// The time of its first sample.
+    since_ms: u64,
     hour: Ring,
     day: Ring,
 }
@@ -143,8 +145,9 @@ impl Ring {
 }
 
 impl Series {
-    fn new() -> Self {
+    fn new(since_ms: u64) -> Self {
         Series {
+            since_ms,
             hour: Ring::new(HOUR),
             day: Ring::new(DAY),
         }
@@ -237,14 +240,17 @@ impl History {
             } else {
                 continue;
             }
-            self.series.insert(subject.clone(), Series::new());
+            self.series
+                .insert(subject.clone(), Series::new(sample.at_ms));
         }
     }
 
-    /// Drops the series of deleted families, whose names another team can take.
-    pub fn retain_families(&mut self, exists: impl Fn(&str) -> bool) {
-        self.series
-            .retain(|subject, _| subject.family.as_deref().is_none_or(&exists));
+    /// Drops the series of families that have been deleted, even if another has taken the name since.
+    pub fn retain_families(&mut self, created_ms: impl Fn(&str) -> Option<u64>) {
+        self.series.retain(|subject, series| match &subject.family {
+            Some(name) => created_ms(name).is_some_and(|ms| ms <= series.since_ms),
+            None => true,
+        });
     }
 
     /// Call it when sampling stops, so that the last sample does not hold until it resumes.

@@ -198,3 +198,12 @@ fn totals_count_a_record_once_unless_it_changes_families() {
         ]
     );
 }
+
+#[test]
+fn a_mean_keeps_a_short_burst_and_leaves_out_unmeasured_readings() {
+    let mut mean = Mean::default();
+    for rate in [None, Some(0), Some(90), Some(0)] {
+        mean.add(totals(&[agent("f/a", "debug: {}", rate)], &Gateways::new()));
+    }
+    assert_eq!(mean.finish()[&Subject::default()].sent, 30.0);
+}

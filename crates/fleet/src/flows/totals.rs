@@ -47,6 +47,41 @@ impl Totals {
     }
 }
 
+/// The mean of several readings of [`totals`]. The numbers of agents are those of the last.
+#[derive(Default)]
+pub struct Mean {
+    /// Each with the number of readings in which it was measured.
+    sums: BTreeMap<Subject, (Totals, u32)>,
+}
+
+impl Mean {
+    pub fn add(&mut self, reading: BTreeMap<Subject, Totals>) {
+        let mut earlier = std::mem::take(&mut self.sums);
+        for (subject, mut totals) in reading {
+            let (sum, count) = earlier.remove(&subject).unwrap_or_default();
+            totals.received += sum.received;
+            totals.sent += sum.sent;
+            totals.failed += sum.failed;
+            self.sums
+                .insert(subject, (totals, count + u32::from(totals.measured > 0)));
+        }
+    }
+
+    pub fn finish(self) -> BTreeMap<Subject, Totals> {
+        let divide = |(subject, (sum, count)): (Subject, (Totals, u32))| {
+            let count = f64::from(count.max(1));
+            let mean = Totals {
+                received: sum.received / count,
+                sent: sum.sent / count,
+                failed: sum.failed / count,
+                ..sum
+            };
+            (subject, mean)
+        };
+        self.sums.into_iter().map(divide).collect()
+    }
+}
+
 /// Agents without a family count only for the fleet.
 const NO_FAMILY: &str = "";
 

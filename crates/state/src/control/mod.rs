@@ -249,6 +249,14 @@ impl Documents {
         nodes.find(|it| !it.removed && Version::parse(&it.version) < Version::parse(release))
     }
 
+    /// Whether this revision was of a deleted family, whose name another has taken. Its agents still run it.
+    pub fn is_of_predecessor(&self, family: &str, revision: u64) -> bool {
+        revision != 0
+            && self.gone.contains_key(family)
+            && self.families.contains_key(family)
+            && self.revisions.summary(family, revision).is_none()
+    }
+
     /// Which cluster of its name this is.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         let identity = &self.identity.get(IDENTITY_KEY)?.value;

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use state::catalog::{Catalog, Groups, Status};
 
 use crate::agents::filter::Filter;
+use crate::agents::is_orphan;
 use crate::agents::search::cached_topology;
 
 /// Of one partition. Agents beyond it count as having an unknown config.
@@ -41,11 +42,14 @@ impl Query for Cohorts {
             let topology = cached_topology(partition, &group.config, group.example)
                 .filter(|_| cohorts.len() < COHORTS_MAX);
             let routes = topology.as_ref().map_or(&unknown, |it| it.routes());
-            let owner = group.status.owner.as_ref().map(|it| (&it.family, &it.role));
+            let is_orphan = is_orphan(&partition.control().read(), &group.status);
+            let owner = group.status.owner.as_ref().filter(|_| !is_orphan);
+            let owner = owner.map(|it| (&it.family, &it.role));
             let at = *indexes
                 .entry((owner, routes.fingerprint))
                 .or_insert_with(|| {
-                    cohorts.push(Cohort::new(role_of(&group.status), routes.clone()));
+                    let role = owner.map(|_| role_of(&group.status));
+                    cohorts.push(Cohort::new(role.unwrap_or_default(), routes.clone()));
                     cohorts.len() - 1
                 });
             cohorts[at].agents += group.agents;

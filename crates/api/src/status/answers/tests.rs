@@ -94,6 +94,7 @@ fn what_runs_is_good_unless_an_agent_needs_an_operator_or_cannot_be_read() {
         ),
         (vec![well.clone()], "backlog", 0, "Ok Agents healthy"),
         (vec![well.clone()], "late", 1, "Warning Coverage"),
+        (vec![absent("lost")], "late", 0, "Error Agents lost"),
         (vec![], "late", 0, "Info Connect"),
     ] {
         let links = api::GroupAgentsResponse {

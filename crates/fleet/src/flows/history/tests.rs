@@ -98,9 +98,25 @@ fn a_sum_of_families_says_when_one_is_missing() {
     );
     let points = Vec::from_iter(points.iter().map(|(_, it)| (it.sent, it.measured_percent)));
     assert_eq!(points, [(3.0, 100), (1.0, 50)]);
+}
 
-    history.retain_families(|name| name != "b");
-    assert_eq!(read(&history, &["b"], HOUR), []);
+#[test]
+fn a_family_does_not_get_the_history_of_a_deleted_one() {
+    let mut history = History::default();
+    history.record(sample(
+        10,
+        ["kept", "deleted", "again"].map(|it| (family(it), 1.0)),
+    ));
+
+    history.retain_families(|name| match name {
+        "kept" => Some(START_MS),
+        "again" => Some(START_MS + 15_000),
+        _ => None,
+    });
+    assert_eq!(
+        ["kept", "deleted", "again"].map(|it| history.has(&family(it))),
+        [true, false, false]
+    );
 }
 
 #[test]
