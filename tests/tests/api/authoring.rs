@@ -186,11 +186,13 @@ async fn the_fleets_names_are_completed_and_mistakes_are_located() {
     let completions = client.ok("AuthoringService/ListCompletions", &json!({}));
     let found = &completions["components"];
     assert_eq!(column(found, "type"), ["otlp", "batch", "redaction"]);
-    let settings = json!(["blocked_values", "summary", "summary.level"]);
-    assert_eq!(
-        (&found[2]["agents"], &found[2]["settings"]),
-        (&json!("1"), &settings)
-    );
+    assert_eq!(found[2]["agents"], "1");
+    // Only the agent has `summary.level`, only upstream has `allow_all_keys`, and both have `blocked_values`.
+    let settings = found[2]["settings"].as_array().unwrap();
+    for name in ["summary.level", "allow_all_keys", "blocked_values"] {
+        let times = settings.iter().filter(|it| *it == name).count();
+        assert_eq!(times, 1, "{name}");
+    }
 
     let findings = |config: &str| {
         let request = sent(&edge(config), json!({"dryRun": true, "draft": true}));

@@ -25,14 +25,14 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         Reach::Own,
         "GetAgent AgentHistory GetAgentUsage BatchGetAgentUsage ImportFamily GetFamily GetManifest DiffRevisions Preview \
          GetPreview GetRollout WatchRollout GetCertificate ExportCertificate DiffManifests ListBacklogs GetRolloutResult \
-         ListPieces",
+         ListPieces GetPipeline GetThroughput",
     ),
     (
         ALL,
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary",
+         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus",
     ),
     (
         ALL,
