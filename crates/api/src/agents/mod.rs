@@ -22,7 +22,6 @@ use control::ops::{agents, ownership};
 use fleet::governance::actor::Act;
 use partition::chain;
 use partition::client::agents::GetRecord;
-use partition::control::Documents;
 use proto::api::agent_service_server::AgentService;
 use proto::api::{self, ChangedAgents};
 use tonic::{Request, Response, Status};
@@ -33,12 +32,6 @@ use super::watch::Watch;
 use super::{Api, check_text_length, heavy, secrets, teams};
 
 const HISTORY_PAGE_DEFAULT: usize = 100;
-
-/// Whether the agent runs a deleted family's config. Another family of that name, maybe of another team, must not count it.
-pub(crate) fn is_orphan(documents: &Documents, status: &state::catalog::Status) -> bool {
-    let owner = status.owner.as_ref();
-    owner.is_some_and(|it| documents.is_of_predecessor(&it.family, it.revision))
-}
 
 #[tonic::async_trait]
 impl AgentService for Api {

@@ -11,9 +11,9 @@ use proto::api::{self, ClaimLevel, FamilyOrder};
 use proto::store::{self, Link};
 use tonic::Status;
 
-use crate::agents::is_orphan;
 use crate::cursor::Cursor;
 use crate::status::answers::{EXPORTS_NOTHING, FamilyAgents, family_health};
+use crate::teams::is_orphan;
 use crate::{Api, details, teams, throughput};
 
 /// A family with what its agents do now.

@@ -90,6 +90,12 @@ pub(crate) fn check_family(documents: &Documents, caller: &Actor, name: &str) ->
     }
 }
 
+/// Whether the agent runs a deleted family's config. Another family of that name, maybe of another team, must not count it.
+pub(crate) fn is_orphan(documents: &Documents, status: &state::catalog::Status) -> bool {
+    let owner = status.owner.as_ref();
+    owner.is_some_and(|it| documents.is_of_predecessor(&it.family, it.revision))
+}
+
 /// The team that a family belongs to, or `None` if it is fleet-wide.
 pub(crate) fn team_of(documents: &Documents, name: &str) -> Option<String> {
     let owner = &documents.families.get(name)?.value.owner;

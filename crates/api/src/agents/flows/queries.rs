@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use state::catalog::{Catalog, Groups, Status};
 
 use crate::agents::filter::Filter;
-use crate::agents::is_orphan;
 use crate::agents::search::cached_topology;
+use crate::teams::is_orphan;
 
 /// Of one partition. Agents beyond it count as having an unknown config.
 const COHORTS_MAX: usize = 5000;
