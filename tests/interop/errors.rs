@@ -147,7 +147,7 @@ fn each_cause_shows_in_the_list_on_the_agent_and_beside_the_gate_until_it_is_rep
             && conditions.iter().all(has_ended);
         holds(
             is_well && detail["agent"]["state"] == "converged",
-            &detail["agent"],
+            json!([detail["agent"], detail["collector_errors"]]),
         )
     });
     until_listed(&site, &[]);

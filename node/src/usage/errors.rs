@@ -45,9 +45,14 @@ impl Query for Logged {
             let (columns, usages) = (partition.index().read(), partition.usages());
             let rows = batch.iter().filter_map(|uid| columns.rows.get(uid));
             for row in rows.filter(|it| self.scope.includes(it)) {
+                let series = usages.series(row.uid);
+                let previous_ms = series.map_or(0, |it| it.previous_process_ms());
                 let is_wanted = |it: &&Entry| match self.during_ms {
                     Some((from_ms, to_ms)) => from_ms <= it.last_ms && it.first_ms <= to_ms,
-                    None => row.link == Link::Connected && it.is_current(row.started_ms, now_ms),
+                    None => {
+                        row.link == Link::Connected
+                            && it.is_current(row.started_ms, previous_ms, now_ms)
+                    }
                 };
                 let entries = usages.logs().get(&row.uid).map_or(&[][..], Log::entries);
                 for entry in entries.iter().filter(is_wanted) {

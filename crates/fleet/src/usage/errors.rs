@@ -59,10 +59,13 @@ pub struct Entry {
 }
 
 impl Entry {
-    /// Whether the running collector has logged it lately. `started_ms` is on the host's clock, or 0.
-    pub fn is_current(&self, started_ms: u64, now_ms: u64) -> bool {
-        // A Supervisor notes the start a moment after it has happened.
-        let is_from_earlier_process = (1..started_ms.saturating_sub(100)).contains(&self.logged_ms);
+    /// Whether the running collector has logged it lately. `started_ms` is when that became healthy, and
+    /// `previous_process_ms` when the one before it last exported its metrics. Both are on the host's clock, or 0.
+    pub fn is_current(&self, started_ms: u64, previous_process_ms: u64, now_ms: u64) -> bool {
+        // A collector logs before it is healthy. A quick restart fits into that margin, and so do the errors of the
+        // shutdown before it. Those precede the old process's last export.
+        let restarted_ms = started_ms.saturating_sub(100).max(previous_process_ms);
+        let is_from_earlier_process = (1..=restarted_ms).contains(&self.logged_ms);
         !is_from_earlier_process && now_ms < self.last_ms + QUIET_MS
     }
 }
@@ -148,9 +151,13 @@ mod tests {
         add(1_000);
         let both = add(61_000);
         assert_eq!((both.records, both.rejected, both.first_ms), (2, 4, 1_000));
-        assert!(both.is_current(500, 60_000 + QUIET_MS));
-        assert!(!both.is_current(500, 61_000 + QUIET_MS));
-        assert!(!both.is_current(62_000, 63_000));
+        assert!(both.is_current(500, 0, 60_000 + QUIET_MS));
+        assert!(!both.is_current(500, 0, 61_000 + QUIET_MS));
+        assert!(!both.is_current(62_000, 0, 63_000));
+        // The next process is healthy within 60 ms, or its start is never reported.
+        assert!(!both.is_current(61_060, 61_000, 63_000));
+        assert!(!both.is_current(500, 61_002, 63_000));
+        assert!(both.is_current(61_060, 60_990, 63_000));
         let again = add(61_000 + QUIET_MS);
         assert_eq!((again.records, again.first_ms), (1, again.last_ms));
         assert!(log.expire(again.last_ms + KEPT_MS - 1));

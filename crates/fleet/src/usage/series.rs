@@ -173,6 +173,8 @@ pub struct Series {
     /// Oldest first.
     intervals: Vec<Interval>,
     last: Totals,
+    /// The time of the previous process's last export, on the collector's clock; 0: none is known.
+    previous_process_ms: u64,
     components: Components,
     /// When the latest interval stops being current.
     current_until_ms: u64,
@@ -194,6 +196,9 @@ impl Series {
         }
         let process = previous.filter(|_| now.continues(&last, export.reported_start_ms));
         let from_zero = now.delta || process.is_none();
+        if process.is_none() {
+            self.previous_process_ms = last.time_ms;
+        }
 
         let seconds = now.seconds_since((!from_zero).then_some(&last));
         let is_too_short = seconds < SHORTEST_SECONDS && process.is_some();
@@ -336,6 +341,11 @@ impl Series {
             true => self.last.start_ms,
             false => self.intervals.last().map_or(0, |it| it.started_ms),
         }
+    }
+
+    /// When the process before the running one exported for the last time, on the collector's clock; 0: unknown.
+    pub fn previous_process_ms(&self) -> u64 {
+        self.previous_process_ms
     }
 
     /// What its counters of sensitive data saw since the latest process started, if it reports that.
