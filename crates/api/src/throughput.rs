@@ -133,7 +133,7 @@ impl Api {
                 .family
                 .as_deref()
                 .and_then(|name| documents.families.get(name));
-            family.is_none_or(|it| latest_sample_of(&history, &it.value).is_some())
+            family.is_none_or(|it| !history.has_predecessor(subject, it.value.created_ms))
         });
         let points = history.read(&subjects, resolution, period.clone());
         let latest = history.latest(to_ms).map(|it| &it.totals);

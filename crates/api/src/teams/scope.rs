@@ -150,11 +150,7 @@ pub(crate) fn reads_secrets_of(
 
 /// As [`owns_family`]. Excludes rollouts from before the family was limited to the team, and those of a deleted family
 /// of the same name.
-pub(crate) fn owns_rollout(
-    documents: &Documents,
-    teams: Option<&Teams>,
-    rollout: &store::Rollout,
-) -> bool {
+fn owns_rollout(documents: &Documents, teams: Option<&Teams>, rollout: &store::Rollout) -> bool {
     teams.is_none_or(|teams| {
         owned(documents, teams, &rollout.family).is_some_and(|family| {
             let mut revisions = [rollout.from, rollout.to].into_iter();

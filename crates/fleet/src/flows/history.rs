@@ -171,6 +171,10 @@ impl Series {
         }
     }
 
+    fn began_after(&self, created_ms: u64) -> bool {
+        created_ms <= self.since_ms
+    }
+
     fn ring(&self, resolution: Resolution) -> &Ring {
         if resolution == HOUR {
             &self.hour
@@ -248,7 +252,7 @@ impl History {
     /// Drops the series of families that have been deleted, even if another has taken the name since.
     pub fn retain_families(&mut self, created_ms: impl Fn(&str) -> Option<u64>) {
         self.series.retain(|subject, series| match &subject.family {
-            Some(name) => created_ms(name).is_some_and(|ms| ms <= series.since_ms),
+            Some(name) => created_ms(name).is_some_and(|ms| series.began_after(ms)),
             None => true,
         });
     }
@@ -266,6 +270,12 @@ impl History {
 
     pub fn has(&self, subject: &Subject) -> bool {
         self.series.contains_key(subject)
+    }
+
+    /// Whether it has a series from before its family was created, which is that of a deleted family.
+    pub fn has_predecessor(&self, subject: &Subject, created_ms: u64) -> bool {
+        let series = self.series.get(subject);
+        series.is_some_and(|it| !it.began_after(created_ms))
     }
 
     /// The sum of these subjects in each step that overlaps `period_ms`, with the step's start.
