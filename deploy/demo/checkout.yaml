@@ -15,10 +15,11 @@ spec:
           filelog: { include: ["/var/log/checkout/audit.log"] }
         processors:
           memory_limiter: { check_interval: 1s, limit_mib: 400 }
-          batch: { timeout: 200ms }
         exporters:
-          otlphttp: { endpoint: "https://payments.telemetry.example.com" }
+          otlphttp:
+            endpoint: "https://payments.telemetry.example.com"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
-            logs: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp] }
+            logs: { receivers: [otlp], processors: [memory_limiter], exporters: [otlphttp] }
             logs/audit: { receivers: [filelog], exporters: [otlphttp] }

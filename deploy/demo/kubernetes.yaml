@@ -14,14 +14,15 @@ spec:
           otlp: { protocols: { grpc: { endpoint: "0.0.0.0:4317" } } }
         processors:
           memory_limiter: { check_interval: 1s, limit_percentage: 80, spike_limit_percentage: 20 }
-          batch: { timeout: 200ms }
         exporters:
-          otlphttp: { endpoint: "https://telemetry.example.com" }
+          otlphttp:
+            endpoint: "https://telemetry.example.com"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
-            logs: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp] }
-            traces: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp] }
-            metrics: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlphttp] }
+            logs: { receivers: [otlp], processors: [memory_limiter], exporters: [otlphttp] }
+            traces: { receivers: [otlp], processors: [memory_limiter], exporters: [otlphttp] }
+            metrics: { receivers: [otlp], processors: [memory_limiter], exporters: [otlphttp] }
     - name: cluster
       selector: "role = cluster"
       after: [gateway]
@@ -32,14 +33,15 @@ spec:
           filelog: { include: ["/var/log/pods/*/*/*.log"] }
         processors:
           memory_limiter: { check_interval: 1s, limit_percentage: 80, spike_limit_percentage: 20 }
-          batch: { timeout: 200ms }
         exporters:
-          otlp: { endpoint: "gateway.example.com:4317" }
+          otlp:
+            endpoint: "gateway.example.com:4317"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
-            logs: { receivers: [filelog], processors: [memory_limiter, batch], exporters: [otlp] }
-            traces: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlp] }
-            metrics: { receivers: [kubeletstats], processors: [memory_limiter, batch], exporters: [otlp] }
+            logs: { receivers: [filelog], processors: [memory_limiter], exporters: [otlp] }
+            traces: { receivers: [otlp], processors: [memory_limiter], exporters: [otlp] }
+            metrics: { receivers: [kubeletstats], processors: [memory_limiter], exporters: [otlp] }
     - name: agent
       selector: "role = agent"
       after: [gateway]
@@ -50,11 +52,12 @@ spec:
           hostmetrics: { collection_interval: 30s, scrapers: { cpu: {}, memory: {} } }
         processors:
           memory_limiter: { check_interval: 1s, limit_percentage: 80, spike_limit_percentage: 20 }
-          batch: { timeout: 200ms }
         exporters:
-          otlp: { endpoint: "gateway.example.com:4317" }
+          otlp:
+            endpoint: "gateway.example.com:4317"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
-            logs: { receivers: [filelog], processors: [memory_limiter, batch], exporters: [otlp] }
-            traces: { receivers: [otlp], processors: [memory_limiter, batch], exporters: [otlp] }
-            metrics: { receivers: [hostmetrics], processors: [memory_limiter, batch], exporters: [otlp] }
+            logs: { receivers: [filelog], processors: [memory_limiter], exporters: [otlp] }
+            traces: { receivers: [otlp], processors: [memory_limiter], exporters: [otlp] }
+            metrics: { receivers: [hostmetrics], processors: [memory_limiter], exporters: [otlp] }

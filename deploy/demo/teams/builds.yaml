@@ -12,13 +12,13 @@ spec:
       config: |
         receivers:
           otlp: { protocols: { http: { endpoint: "127.0.0.1:4318" } } }
-        processors:
-          batch: { timeout: 200ms }
         connectors:
           forward: {}
         exporters:
-          otlphttp: { endpoint: "https://ci.telemetry.example.com" }
+          otlphttp:
+            endpoint: "https://ci.telemetry.example.com"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
             logs/in: { receivers: [otlp], exporters: [forward] }
-            logs/out: { receivers: [forward], processors: [batch], exporters: [otlphttp] }
+            logs/out: { receivers: [forward], exporters: [otlphttp] }

@@ -12,10 +12,10 @@ spec:
       config: |
         receivers:
           filelog: { include: ["/var/log/postgresql/*.log"] }
-        processors:
-          batch: { timeout: 200ms }
         exporters:
-          otlphttp: { endpoint: "https://telemetry.example.com" }
+          otlphttp:
+            endpoint: "https://telemetry.example.com"
+            sending_queue: { batch: { sizer: bytes, flush_timeout: 200ms, min_size: 500000 } }
         service:
           pipelines:
-            logs: { receivers: [filelog], processors: [batch], exporters: [otlphttp] }
+            logs: { receivers: [filelog], exporters: [otlphttp] }
