@@ -117,6 +117,7 @@ pub mod credential;
 mod enums;
 pub mod kept_configs;
 pub mod operator;
+pub mod pair;
 pub mod protocol;
 mod reasons;
 pub mod sequence;

@@ -21,6 +21,12 @@ use crate::fleet::COLLECTOR;
 /// The `supervisor-config` option for tests that roll out many times.
 pub const QUICK: &str = "--apply-timeout=5s";
 
+/// The one beside the server, unless $MUSTER_UPDATER_BIN names another.
+fn updater() -> PathBuf {
+    let named = std::env::var_os("MUSTER_UPDATER_BIN").map(PathBuf::from);
+    named.unwrap_or_else(|| binary().with_file_name("muster-updater"))
+}
+
 /// A Supervisor with this variable runs under `muster-updater`. With $MUSTER_TEST_RELAY, all do.
 pub const TRUST: &str = "MUSTER_UPDATER_TRUST";
 
@@ -35,6 +41,12 @@ pub fn source() -> &'static Path {
 /// The collector's version, unless `build --newest` made the programs.
 pub fn supervisor_version(programs: &Path) -> String {
     let named = std::fs::read_to_string(programs.join("supervisor-version"));
+    named.map_or_else(|_| COLLECTOR.to_owned(), |text| text.trim().to_owned())
+}
+
+/// The pinned version, unless `build --newest-collector` made the programs.
+pub fn collector_version() -> String {
+    let named = std::fs::read_to_string(programs().join("collector-version"));
     named.map_or_else(|_| COLLECTOR.to_owned(), |text| text.trim().to_owned())
 }
 
@@ -315,7 +327,7 @@ impl Supervisor {
         );
         match self.has_updater() {
             true => command
-                .arg(binary().with_file_name("muster-updater"))
+                .arg(updater())
                 .arg(config)
                 .arg("--")
                 .arg(&self.executable),

@@ -86,19 +86,20 @@ impl Collector {
         packages.find(|it| [it.os.as_str(), it.arch.as_str()] == wanted)
     }
 
-    /// A package replaces another package of the same version, but not a collector that another tool installed.
+    /// A package replaces another package of the same version. It replaces a collector of that version that another tool
+    /// installed only if that is another distribution.
     pub fn need(
         &self,
         agent: &(impl Facts + ?Sized),
         accepts_packages: bool,
         installed: Option<Installed>,
     ) -> Need {
-        let is_rebuild = |package: &Package| {
-            installed
-                .is_some_and(|it| ![it.sha256, it.offered_sha256].contains(&Some(package.sha256)))
+        let is_other_build = |package: &Package| match installed {
+            Some(it) => ![it.sha256, it.offered_sha256].contains(&Some(package.sha256)),
+            None => package.is_other_distribution(agent),
         };
         match self.package_for(agent) {
-            Some(package) if accepts_packages && is_rebuild(package) => Need::Package,
+            Some(package) if accepts_packages && is_other_build(package) => Need::Package,
             _ if runs(&self.version, agent) => Need::Nothing,
             _ if !accepts_packages => Need::NotAccepted,
             Some(_) => Need::Package,
@@ -122,6 +123,22 @@ impl Collector {
 }
 
 impl Package {
+    /// Compares the archive's name, as in `otelcol-contrib_0.165.0_linux_amd64.tar.gz`, with the agent's `service.name`.
+    /// Either can be anything, so only two names that start with `otelcol` say something.
+    fn is_other_distribution(&self, agent: &(impl Facts + ?Sized)) -> bool {
+        let file = self.url.rsplit('/').next().unwrap_or_default();
+        let packaged = file.split_once('_').map(|(name, _)| name);
+        match (packaged, agent.get("service.name")) {
+            (Some(packaged), Some(running)) => {
+                packaged != running
+                    && [packaged, running]
+                        .iter()
+                        .all(|it| it.starts_with("otelcol"))
+            }
+            _ => false,
+        }
+    }
+
     /// What an agent refuses after a failed install. A corrected URL or signature makes another package.
     pub fn id(&self) -> Digest {
         let parts = [self.url.as_bytes(), &self.sha256, self.signature.as_bytes()];
@@ -169,6 +186,33 @@ mod tests {
             ];
             let agent = BTreeMap::from(facts.map(|(k, v)| (k.to_owned(), v.to_owned())));
             assert_eq!(collector().need(&agent, accepts, None), need, "{version}");
+        }
+    }
+
+    #[test]
+    fn a_package_replaces_another_distribution_of_its_version_once() {
+        let mut collector = collector();
+        collector.packages[0].url =
+            "https://packages.example/a_b/otelcol-muster_0.160.0_linux_amd64.tar.gz".into();
+        let installed = Installed {
+            sha256: Some([7; 32]),
+            offered_sha256: None,
+        };
+
+        for (service, installed, need) in [
+            ("otelcol-contrib", None, Need::Package),
+            ("otelcol-contrib", Some(installed), Need::Nothing),
+            ("otelcol-muster", None, Need::Nothing),
+            ("checkout-agent", None, Need::Nothing),
+        ] {
+            let facts = [
+                ("service.name", service),
+                ("service.version", "0.160.0"),
+                (OS_KEY, "linux"),
+                (ARCH_KEY, "amd64"),
+            ];
+            let agent = BTreeMap::from(facts.map(|(k, v)| (k.to_owned(), v.to_owned())));
+            assert_eq!(collector.need(&agent, true, installed), need, "{service}");
         }
     }
 

@@ -1,7 +1,8 @@
 //! Takes the collector out of a package. No path of an archive is ever written to.
 
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File, Permissions};
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Component, Path};
 
@@ -14,7 +15,8 @@ const GZIP: [u8; 2] = [0x1f, 0x8b];
 const UNPACKED_BYTES_MAX: u64 = 2 << 30;
 const ENTRIES_MAX: usize = 1000;
 
-/// Replaces `package` with `binary`. The package is a `.tar.gz` with a file of that name, or the executable itself.
+/// Replaces `package` with `binary`. The package is the executable itself, or a `.tar.gz`. Of that, it takes the file
+/// with the name of `binary`, or else the only executable, since another distribution has another name.
 pub fn unpack(package: &Path, binary: &Path, keep_free_bytes: u64) -> Result<()> {
     let file = File::open(package)?;
     let mut magic = [0_u8; 2];
@@ -30,10 +32,35 @@ pub fn unpack(package: &Path, binary: &Path, keep_free_bytes: u64) -> Result<()>
     Ok(File::open(binary)?.sync_all()?)
 }
 
-fn extract(file: &File, binary: &Path, keep_free_bytes: u64) -> Result<()> {
+fn extract(mut file: &File, binary: &Path, keep_free_bytes: u64) -> Result<()> {
     let name = binary.file_name().unwrap_or_default();
+    let executables = extract_named(file, name, binary, keep_free_bytes)?;
+
+    if let [only] = executables.as_slice()
+        && !binary.exists()
+    {
+        file.rewind()?;
+        extract_named(file, only, binary, keep_free_bytes)?;
+    }
+    ensure!(
+        binary.exists(),
+        "it has no file named {name:?}, the name of this host's collector, and {} executables instead of one",
+        executables.len()
+    );
+    Ok(())
+}
+
+/// Writes the file called `name`, if there is one, to `binary`. Returns the names of all executable files.
+fn extract_named(
+    file: &File,
+    name: &OsStr,
+    binary: &Path,
+    keep_free_bytes: u64,
+) -> Result<Vec<OsString>> {
     let mut archive = tar::Archive::new(MultiGzDecoder::new(file).take(UNPACKED_BYTES_MAX));
     let too_large = format!("it holds more than {} MiB", UNPACKED_BYTES_MAX >> 20);
+    let mut executables = Vec::new();
+
     // Raw entries, because the library reads an extended header of any size into memory.
     for (index, entry) in archive.entries()?.raw(true).enumerate() {
         let mut entry = entry?;
@@ -43,27 +70,32 @@ fn extract(file: &File, binary: &Path, keep_free_bytes: u64) -> Result<()> {
         );
         let end = entry.raw_file_position().saturating_add(entry.size());
         ensure!(end < UNPACKED_BYTES_MAX, "{too_large}");
+
         let path = entry.path()?.into_owned();
         let is_inside = path
             .components()
             .all(|it| matches!(it, Component::Normal(_) | Component::CurDir));
         ensure!(is_inside, "the path {path:?} leads outside it");
-        if entry.header().entry_type().is_file() && path.file_name() == Some(name) {
+        if !entry.header().entry_type().is_file() {
+            continue;
+        }
+
+        if entry.header().mode().is_ok_and(|it| it & 0o100 != 0) {
+            executables.extend(path.file_name().map(OsStr::to_owned));
+        }
+        if path.file_name() == Some(name) {
             ensure!(!binary.exists(), "it has several files named {name:?}");
             require_space(file, entry.size() + keep_free_bytes)?;
             let copied = io::copy(&mut entry, &mut File::create(binary)?)?;
             ensure!(copied == entry.size(), "it is truncated");
         }
     }
+
     // The checksum of a gzip stream is at its end.
     let mut rest = archive.into_inner();
     io::copy(&mut rest, &mut io::sink())?;
     ensure!(rest.limit() > 0, "{too_large}");
-    ensure!(
-        binary.exists(),
-        "it has no file named {name:?}, the name of this host's collector"
-    );
-    Ok(())
+    Ok(executables)
 }
 
 #[cfg(test)]
@@ -73,7 +105,7 @@ mod tests {
 
     use super::*;
 
-    /// Each entry holds its own path, and claims `more` bytes than that.
+    /// Each entry holds its own path, and claims `more` bytes than that. One without an extension is executable.
     fn archive(paths: &[&str], kind: EntryType, more: u64) -> Vec<u8> {
         let mut builder = tar::Builder::new(GzEncoder::new(Vec::<u8>::new(), Default::default()));
         for path in paths {
@@ -81,6 +113,8 @@ mod tests {
             header.as_old_mut().name[..path.len()].copy_from_slice(path.as_bytes());
             header.set_entry_type(kind);
             header.set_size(path.len() as u64 + more);
+            let has_extension = Path::new(path).extension().is_some();
+            header.set_mode(if has_extension { 0o644 } else { 0o755 });
             header.set_cksum();
             builder.append(&header, path.as_bytes()).unwrap();
         }
@@ -102,6 +136,12 @@ mod tests {
             unpacked(&archive(&["README.md", "./otelcol"], Regular, 0)).unwrap(),
             "./otelcol"
         );
+        for (paths, collector) in [
+            (["install", "otelcol"], "otelcol"),
+            (["README.md", "otelcol-muster"], "otelcol-muster"),
+        ] {
+            assert_eq!(unpacked(&archive(&paths, Regular, 0)).unwrap(), collector);
+        }
         assert_eq!(unpacked(b"plain").unwrap(), "plain");
     }
 
@@ -113,6 +153,7 @@ mod tests {
             (archive(&["otelcol"], Regular, 9000), "truncated"),
             (archive(&["otelcol"], Regular, 3 << 30), "2048 MiB"),
             (archive(&["otelcol"], Symlink, 0), "no file named"),
+            (archive(&["a", "b"], Regular, 0), "2 executables"),
             (archive(&["../otelcol"], Regular, 0), "outside"),
             (archive(&["otelcol", "a/otelcol"], Regular, 0), "several"),
             (archive(&["a"; 1001], Regular, 0), "1000 entries"),

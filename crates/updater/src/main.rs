@@ -3,21 +3,25 @@
 //! ```text
 //! Muster ── uplink ── relay ── supervisor ── collector
 //!                       │          │
-//!                       └─ updater ┘── trust, download, archive, preflight, store
+//!                       └─ updater ┘── prepare ── trust, download, archive, preflight
+//!                              └────── store ── saved_config
 //! ```
 //!
-//! Every error ends as text for an operator, in a package's status or in the log. None decides anything by its kind.
+//! Every error ends as text for an operator, in a package's status or in the log.
 //!
 //! # Invariants
 //!
 //! - The Supervisor talks only to the updater, so a swap is judged and undone without Muster.
-//! - Only `Store::commit` changes which binary the next start runs, after that binary has stayed healthy.
+//! - Only `Store::commit` changes which binary the next start runs, after that binary has stayed healthy. The saved
+//!   config follows that choice, so no step needs the other binary to run.
 
 mod archive;
 mod download;
 mod orphans;
 mod preflight;
+mod prepare;
 mod relay;
+mod saved_config;
 mod session;
 mod settings;
 mod store;
@@ -36,6 +40,7 @@ use anyhow::Result;
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
+use download::Access;
 use relay::Relay;
 use settings::Settings;
 use store::Store;
@@ -54,6 +59,8 @@ struct Args {
     config: PathBuf,
     #[command(flatten)]
     trust: Trust,
+    #[command(flatten)]
+    access: Access,
     /// Disk space that a package must leave free
     #[arg(
         long,
@@ -87,6 +94,7 @@ async fn run(args: Args) -> Result<()> {
     let settings = Settings::read(&args.config)?;
     if args.check {
         args.trust.key()?;
+        args.access.logins()?;
         settings.server.client()?;
         return preflight::host(&settings);
     }
@@ -103,6 +111,7 @@ async fn run(args: Args) -> Result<()> {
     let updater = Updater {
         command: args.command,
         trust: args.trust,
+        access: args.access,
         settings,
         store,
         relay: relay.clone(),
@@ -116,6 +125,7 @@ async fn run(args: Args) -> Result<()> {
     relay.update(|session| session.is_swapping = false);
     supervisor.stop().await;
     relay.update(|session| session.is_over = true);
+    let cleaned = updater.store.clean_up();
     let _unreachable = tokio::time::timeout(GOODBYE, uplink).await;
-    ended
+    ended.and(cleaned)
 }

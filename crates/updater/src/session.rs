@@ -2,8 +2,8 @@
 
 use std::collections::VecDeque;
 
-use proto::cancel;
 use proto::opamp::{AgentCapabilities, AgentToServer, PackageStatuses};
+use proto::{cancel, pair};
 
 const PACKAGES: u64 =
     AgentCapabilities::AcceptsPackages as u64 | AgentCapabilities::ReportsPackageStatuses as u64;
@@ -74,6 +74,10 @@ impl Session {
         !self.state.instance_uid.is_empty()
     }
 
+    pub fn instance_uid(&self) -> Vec<u8> {
+        self.state.instance_uid.to_vec()
+    }
+
     /// Replaces the queue with one full report, so that Muster does not take old messages for news.
     pub fn catch_up(&mut self) {
         self.queue = [self.state.clone()].into();
@@ -83,9 +87,10 @@ impl Session {
         let mut message = self.queue.pop_front()?;
         message.capabilities = self.state.capabilities;
         // Each list replaces the one before, so it has the Supervisor's capabilities too.
-        if message.package_statuses.is_some() || message.custom_capabilities.is_some() {
+        if message.agent_description.is_some() || message.custom_capabilities.is_some() {
             let mut custom = self.state.custom_capabilities.clone().unwrap_or_default();
-            custom.capabilities.push(cancel::CAPABILITY.to_owned());
+            let own = [cancel::CAPABILITY, pair::CAPABILITY];
+            custom.capabilities.extend(own.map(str::to_owned));
             message.custom_capabilities = Some(custom);
         }
         message.sequence_num = self.sequence;
@@ -132,7 +137,7 @@ mod tests {
             assert_eq!(sent.package_statuses.is_some(), number == 1 || number == 3);
             assert_eq!(
                 sent.custom_capabilities.is_some(),
-                sent.package_statuses.is_some()
+                number == 0 || number == 3
             );
             assert_eq!(sent.agent_disconnect.is_some(), number == 4);
         }

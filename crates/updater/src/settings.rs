@@ -17,6 +17,8 @@ pub struct Settings {
     pub executable: PathBuf,
     pub arguments: Vec<String>,
     pub variables: Vec<(String, String)>,
+    /// `agent.config_files`: the host's own files, and names such as `$REMOTE_CONFIG`.
+    pub config_files: Vec<String>,
     written: Value,
 }
 
@@ -29,7 +31,6 @@ impl Settings {
     fn parse(yaml: &str) -> Result<Self> {
         let written = proto::yaml::parse(yaml)?;
         refuse_unsupported(&written)?;
-        let arguments = written.at(&["agent", "args"]).and_then(Value::as_list);
         let mut variables = vec![];
         for (name, value) in entries(&written, &["agent", "env"]) {
             variables.push((name.clone(), text(value)?));
@@ -38,11 +39,8 @@ impl Settings {
             server: server(&written)?,
             storage: required(&written, &["storage", "directory"])?.into(),
             executable: required(&written, &["agent", "executable"])?.into(),
-            arguments: arguments
-                .unwrap_or_default()
-                .iter()
-                .map(text)
-                .collect::<Result<_>>()?,
+            arguments: texts(&written, &["agent", "args"])?,
+            config_files: texts(&written, &["agent", "config_files"])?,
             variables,
             written,
         })
@@ -128,6 +126,11 @@ fn entries<'a>(config: &'a Value, keys: &[&str]) -> Vec<(&'a String, &'a Value)>
         .into_iter()
         .flatten()
         .collect()
+}
+
+fn texts(config: &Value, keys: &[&str]) -> Result<Vec<String>> {
+    let list = config.at(keys).and_then(Value::as_list);
+    list.unwrap_or_default().iter().map(text).collect()
 }
 
 fn required(config: &Value, keys: &[&str]) -> Result<String> {

@@ -10,6 +10,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::saved_config::SavedConfig;
+
 const LIST: &str = "installed";
 /// Stands for the host's own collector, in place of a package's hash.
 pub const ORIGINAL: &[u8] = &[];
@@ -19,6 +21,7 @@ pub struct Store {
     original: PathBuf,
     lock: File,
     pub keep_free_bytes: u64,
+    pub config: SavedConfig,
 }
 
 impl Store {
@@ -39,12 +42,13 @@ impl Store {
             lock.lock()?;
         }
         let store = Store {
+            config: SavedConfig::new(storage, &directory),
             directory,
             original: original.to_owned(),
             lock,
             keep_free_bytes,
         };
-        store.prune();
+        store.clean_up()?;
         Ok(store)
     }
 
@@ -79,6 +83,15 @@ impl Store {
             .map_or_else(|| self.original.clone(), |it| self.binary(it))
     }
 
+    /// The hash of the package that ran before the current one. `None` if the host's own collector has always run.
+    pub fn previous(&self) -> Option<Vec<u8>> {
+        match self.installed().as_slice() {
+            [_, previous, ..] => Some(previous.clone()),
+            [only] if only != ORIGINAL => Some(ORIGINAL.to_vec()),
+            _ => None,
+        }
+    }
+
     pub fn folder(&self, sha256: &[u8]) -> PathBuf {
         self.directory.join(hex::encode(sha256))
     }
@@ -110,8 +123,16 @@ impl Store {
         File::open(&self.directory)?.sync_all()
     }
 
+    /// Leaves only the committed pair and the package before it. No Supervisor may be running on an uncommitted pair.
+    pub fn clean_up(&self) -> Result<()> {
+        let settled = self.config.settle(&self.current());
+        settled.context("cannot restore the config of the last good collector")?;
+        self.prune();
+        Ok(())
+    }
+
     /// Removes the packages that are old, failed or incomplete.
-    pub fn prune(&self) {
+    fn prune(&self) {
         let kept: Vec<_> = self.installed().iter().map(|it| self.folder(it)).collect();
         for entry in fs::read_dir(&self.directory)
             .into_iter()
@@ -162,6 +183,7 @@ mod tests {
         drop(store);
         let store = Store::open(home.path(), original, 0).unwrap();
         assert_eq!(store.current(), store.binary(&[3]));
+        assert_eq!(store.previous(), Some(vec![2]));
         assert_eq!(
             [1, 2, 3, 4].map(|it| store.folder(&[it]).exists()),
             [false, true, true, false]

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Error, Result, anyhow, bail};
 use futures::{SinkExt, StreamExt};
-use proto::opamp::{AgentToServer, ComponentHealth};
+use proto::opamp::RemoteConfigStatuses::{Applied, Failed};
+use proto::opamp::{AgentToServer, ComponentHealth, RemoteConfigStatus};
 use reqwest::StatusCode;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 use tokio::net::{TcpListener, TcpStream};
@@ -21,6 +22,7 @@ use tokio_tungstenite::tungstenite::handshake::server::{ErrorResponse, Request, 
 use crate::relay::Relay;
 use crate::settings::Settings;
 use crate::store::Store;
+use crate::uplink::TlsFiles;
 use crate::{orphans, wire};
 
 /// The first argument of the process that becomes the Supervisor.
@@ -35,13 +37,20 @@ const START: Duration = Duration::from_secs(60);
 /// A Supervisor that has not reported yet is bootstrapping a collector, except for moments.
 const CHILDLESS_MAX: Duration = Duration::from_secs(3);
 
-type Health = Option<ComponentHealth>;
+/// The latest that a Supervisor has reported.
+#[derive(Default)]
+struct Reports {
+    health: Option<ComponentHealth>,
+    config: RemoteConfigStatus,
+}
 
 pub struct Supervisor {
+    /// As they were when it started. `None` if they could not be read.
+    pub tls_files: Option<TlsFiles>,
     process: Child,
     /// Its process group, which includes the collector. `None` once it is stopped.
     group: Option<Pid>,
-    health: watch::Receiver<Health>,
+    reports: watch::Receiver<Reports>,
     /// Dropping it closes the port.
     listening: Option<tokio::sync::oneshot::Sender<()>>,
 }
@@ -84,7 +93,7 @@ impl Supervisor {
             .process_group(0)
             .spawn()
             .context("cannot start the Supervisor")?;
-        let (reported, health) = watch::channel(None);
+        let (reported, reports) = watch::channel(Reports::default());
         let (listening, mut closed) = tokio::sync::oneshot::channel::<()>();
         tokio::spawn(async move {
             loop {
@@ -102,9 +111,10 @@ impl Supervisor {
             }
         });
         Ok(Supervisor {
+            tls_files: settings.server.tls_files().ok(),
             group: process.id().and_then(|id| Pid::from_raw(id as i32)),
             process,
-            health,
+            reports,
             listening: Some(listening),
         })
     }
@@ -117,23 +127,24 @@ impl Supervisor {
     }
 
     pub fn has_reported(&self) -> bool {
-        self.health.borrow().is_some()
+        self.reports.borrow().health.is_some()
     }
 
     /// Only a collector's reports have a status. The Supervisor's own have none.
     pub fn has_healthy_collector(&self) -> bool {
-        self.health
+        self.reports
             .borrow()
+            .health
             .as_ref()
             .is_some_and(|it| it.healthy && !it.status.is_empty())
     }
 
     /// Waits until the collector has stayed up, and if `needs_health` also healthy.
     pub async fn settle(&mut self, needs_health: bool) -> Result<()> {
-        let (began, mut reports) = (Instant::now(), self.health.clone());
+        let (began, mut reports) = (Instant::now(), self.reports.clone());
         let mut good_since: Option<Instant> = None;
         loop {
-            let report = reports.borrow_and_update().clone();
+            let report = reports.borrow_and_update().health.clone();
             let bootstrapping = self.process.id().filter(|_| report.is_none());
             let is_good = report
                 .as_ref()
@@ -157,6 +168,23 @@ impl Supervisor {
         }
     }
 
+    /// Waits until it reports this config as applied. A failure that it reported before this call does not count.
+    pub async fn applies(&mut self, hash: &[u8]) -> Result<()> {
+        let before = self.reports.borrow().config.clone();
+        let is_answer = |reports: &Reports| {
+            let status = &reports.config;
+            let has_failed = status.status() == Failed && *status != before;
+            status.last_remote_config_hash == hash && (status.status() == Applied || has_failed)
+        };
+
+        let answered = timeout(START, self.reports.wait_for(is_answer)).await;
+        let reports = answered.context("the Supervisor did not apply the config")??;
+        if reports.config.status() == Failed {
+            bail!("{}", reports.config.error_message);
+        }
+        Ok(())
+    }
+
     /// Returns once its collector has stopped too, and its last message is relayed.
     pub async fn stop(&mut self) {
         let Some(group) = self.group else { return };
@@ -169,7 +197,7 @@ impl Supervisor {
         let _status = self.process.wait().await;
         (self.group, self.listening) = (None, None);
         // The channel closes when the connection's task ends.
-        let _closed = timeout(HANDSHAKE, self.health.wait_for(|_| false)).await;
+        let _closed = timeout(HANDSHAKE, self.reports.wait_for(|_| false)).await;
     }
 }
 
@@ -199,7 +227,7 @@ async fn serve(
     stream: TcpStream,
     secret: &str,
     relay: &Relay,
-    health: &watch::Sender<Health>,
+    reports: &watch::Sender<Reports>,
 ) -> Result<()> {
     let authenticate = |request: &Request, response: Response| {
         // Digests are compared, so that timing says nothing about the secret.
@@ -226,7 +254,10 @@ async fn serve(
                 let Some(frame) = frame else { return Ok(()) };
                 let Some(message) = wire::decode::<AgentToServer>(frame?)? else { continue };
                 if message.health.is_some() {
-                    health.send_replace(message.health.clone());
+                    reports.send_modify(|it| it.health.clone_from(&message.health));
+                }
+                if let Some(status) = &message.remote_config_status {
+                    reports.send_modify(|it| it.config.clone_from(status));
                 }
                 relay.update(|session| session.relay(message));
             }
@@ -245,7 +276,7 @@ mod tests {
         let client = tokio::spawn(tokio_tungstenite::connect_async(url));
         let (stream, _) = listener.accept().await.unwrap();
         let secret = rand::random::<u64>().to_string();
-        let (relay, health) = (Relay::new(), watch::Sender::new(None));
+        let (relay, health) = (Relay::new(), watch::Sender::new(Reports::default()));
         assert!(
             timeout(STOP, serve(stream, &secret, &relay, &health))
                 .await

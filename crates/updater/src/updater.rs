@@ -1,4 +1,5 @@
-//! Installs each offered package: prepares it beside the running collector, swaps, and swaps back on a failure.
+//! Installs each offered pair of a package and its config: prepares it beside the running collector, swaps, and swaps
+//! back on a failure.
 //!
 //! A swap restarts the Supervisor, because that learns a collector's version and components only when it starts.
 
@@ -7,27 +8,30 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Error, Result, anyhow, ensure};
 use proto::cancel;
-use proto::opamp::PackageStatusEnum::{self, Downloading, InstallFailed, Installed, Installing};
-use proto::opamp::{PackageDownloadDetails, PackageStatus, PackageStatuses, PackagesAvailable};
-use reqwest::Url;
+use proto::opamp::PackageStatusEnum::{self, Downloading, InstallFailed, Installed};
+use proto::opamp::{PackageDownloadDetails, PackageStatus, PackageStatuses};
 
-use crate::relay::Relay;
+use crate::download::Access;
+use crate::relay::{Offer, Relay};
 use crate::settings::Settings;
-use crate::store::{ORIGINAL, Store};
+use crate::store::Store;
 use crate::supervisor::Supervisor;
 use crate::trust::Trust;
-use crate::{archive, download, preflight};
 
 /// A Supervisor sometimes loses the output of `featuregate`, and then bootstraps with components that a good build may lack.
 const BOOTSTRAPS_MAX: usize = 3;
 /// Such a start fails at once. One that took longer has timed out, and is not repeated.
 const BOOTSTRAP: Duration = Duration::from_secs(15);
 
+/// Spreads the restarts of a fleet after its server's certificate has changed.
+const RELOAD_DELAY_MAX: Duration = Duration::from_secs(20);
+
 pub struct Updater {
     pub command: Vec<OsString>,
     pub trust: Trust,
+    pub access: Access,
     pub settings: Settings,
     pub store: Store,
     pub relay: Arc<Relay>,
@@ -50,103 +54,139 @@ impl Updater {
     pub async fn run(&self, supervisor: &mut Supervisor) -> Result<()> {
         let mut offers = self.relay.offer.subscribe();
         loop {
-            let offer = tokio::select! {
-                error = supervisor.ended() => return Err(error),
-                offer = offers.wait_for(Option::is_some) => offer?.clone().unwrap_or_default(),
-            };
-            let prepared = tokio::select! {
-                biased;
-                error = supervisor.ended() => return Err(error),
-                // A slow download must not be installed after its rollout has gone back.
-                _ = offers.wait_for(|it| it.as_ref() != Some(&offer)) => Err(anyhow!(cancel::CONFIRMATION)),
-                prepared = Box::pin(self.prepare(&offer)) => prepared,
-            };
-            let outcome = match prepared {
-                Ok(sha256) => self.swap(supervisor, &sha256).await,
-                Err(error) => Err(error),
-            };
-            self.store.prune();
-            self.relay
-                .offer
-                .send_if_modified(|open| open.take_if(|it| *it == offer).is_some());
-            match outcome {
-                Ok(()) => self.report(&offer, Installed, 0, ""),
-                Err(error) => self.report(&offer, InstallFailed, 0, &format!("{error:#}")),
+            tokio::select! {
+                error = supervisor.ended() => self.recover(supervisor, error).await?,
+                offer = async { offers.wait_for(Option::is_some).await.map(|it| it.clone()) } => {
+                    Box::pin(self.install(supervisor, &offer?.unwrap_or_default())).await?;
+                }
+                () = self.relay.connected.notified() => self.reload_certificates(supervisor).await,
             }
         }
     }
 
-    /// Returns the hash of the package, whose collector is then in the store.
-    async fn prepare(&self, offer: &PackagesAvailable) -> Result<Vec<u8>> {
-        let package = offer
-            .packages
-            .get("")
-            .context("the offer has no collector")?;
-        let file = package.file.as_ref().context("the offer has no file")?;
-        let mut sha256 = file.content_hash.as_slice();
-        ensure!(sha256.len() == 32, "the offer has no SHA-256");
-        let url = Url::parse(&file.download_url).context("the offer has no valid URL")?;
-        self.trust.check_url(&url)?;
-        self.trust.check_signature(sha256, &file.signature)?;
-        preflight::host(&self.settings)?;
-        if !self.store.installed().contains(&file.content_hash)
-            && let Err(error) = self.fetch(offer, url, sha256).await
-        {
-            if !self.returns_to_original(&package.version).await {
-                return Err(error);
-            }
-            eprintln!("returning to the host's own collector, because {error:#}");
-            sha256 = ORIGINAL;
+    /// Falls back to the previous binary if no Supervisor can start the current one. Without a Supervisor the host could
+    /// not be offered a rollback.
+    async fn recover(&self, supervisor: &mut Supervisor, error: Error) -> Result<()> {
+        let previous = self.store.previous();
+        let Some(previous) = previous.filter(|_| !supervisor.has_reported()) else {
+            return Err(error);
+        };
+
+        // Only the Supervisor has to come up. The collector may well refuse the config of the other binary.
+        let _may_crash = self.restart(supervisor, &self.store.current(), false).await;
+        if supervisor.has_reported() {
+            return Ok(());
         }
-        self.report(offer, Installing, 0, "");
-        preflight::collector(&self.store.binary(sha256), &package.version, &self.settings).await?;
-        Ok(sha256.to_vec())
+        eprintln!("returning to the previous collector, because {error:#}");
+        let _may_crash = self
+            .restart(supervisor, &self.store.binary(&previous), false)
+            .await;
+        if !supervisor.has_reported() {
+            return Err(error);
+        }
+
+        self.store
+            .commit(&previous)
+            .context("cannot record the return")
     }
 
-    /// Whether the host's own collector has this version and the running one has not. Such a rollback needs no mirror.
-    async fn returns_to_original(&self, version: &str) -> bool {
-        let [original, running] = [self.store.binary(ORIGINAL), self.store.current()];
-        preflight::version(&original, version, &self.settings)
+    /// A collector reads its TLS files only when it starts. Restarts it if those that it has no longer reach Muster.
+    async fn reload_certificates(&self, supervisor: &mut Supervisor) {
+        if !self
+            .settings
+            .server
+            .has_outgrown(supervisor.tls_files.as_ref())
             .await
-            .is_ok()
-            && preflight::version(&running, version, &self.settings)
-                .await
-                .is_err()
+        {
+            return;
+        }
+
+        eprintln!("restarting the collector, whose TLS files are out of date");
+        tokio::time::sleep(RELOAD_DELAY_MAX.mul_f64(rand::random())).await;
+        self.relay.begin_swap();
+        if let Err(error) = self.restart(supervisor, &self.store.current(), false).await {
+            eprintln!("the collector fails after its restart: {error:#}");
+        }
+        self.relay.end_swap();
     }
 
-    async fn fetch(&self, offer: &PackagesAvailable, url: Url, sha256: &[u8]) -> Result<()> {
-        let progress = |percent: u64| self.report(offer, Downloading, percent, "");
-        progress(0);
-        let (folder, binary) = (self.store.folder(sha256), self.store.binary(sha256));
-        std::fs::create_dir_all(&folder).context("cannot save the download")?;
-        let (package, keep_free) = (folder.join(".download"), self.store.keep_free_bytes);
-        let response = download::request(url, &self.trust).await?;
-        download::save(response, &package, sha256, keep_free, progress).await?;
-        tokio::task::spawn_blocking(move || archive::unpack(&package, &binary, keep_free)).await?
+    /// Reports the outcome to Muster. An error means that the updater cannot go on.
+    async fn install(&self, supervisor: &mut Supervisor, offer: &Offer) -> Result<()> {
+        let mut offers = self.relay.offer.subscribe();
+        let prepared = tokio::select! {
+            biased;
+            error = supervisor.ended() => return Err(error),
+            // A slow download must not be installed after its rollout has gone back.
+            _ = offers.wait_for(|it| it.as_ref() != Some(offer)) => Err(anyhow!(cancel::CONFIRMATION)),
+            prepared = Box::pin(self.prepare(offer)) => prepared,
+        };
+
+        let outcome = match prepared {
+            Ok(sha256) => self.swap(supervisor, offer, &sha256).await?,
+            Err(error) => Err(error),
+        };
+        self.store.clean_up()?;
+
+        self.relay
+            .offer
+            .send_if_modified(|open| open.take_if(|it| it == offer).is_some());
+        match outcome {
+            Ok(()) => self.report(offer, Installed, 0, ""),
+            Err(error) => self.report(offer, InstallFailed, 0, &format!("{error:#}")),
+        }
+        Ok(())
     }
 
-    async fn swap(&self, supervisor: &mut Supervisor, sha256: &[u8]) -> Result<()> {
-        let good = self.store.current();
-        self.relay.update(|session| session.is_swapping = true);
-        let tried = self.try_out(supervisor, sha256).await;
+    /// The inner error is that of the new pair, and means that the old one runs again.
+    async fn swap(
+        &self,
+        supervisor: &mut Supervisor,
+        offer: &Offer,
+        sha256: &[u8],
+    ) -> Result<Result<()>> {
+        self.relay.begin_swap();
+        let tried = self.try_out(supervisor, offer, sha256).await;
+
         if tried.is_err() {
             supervisor.stop().await;
-            self.store.prune();
+            self.store.clean_up()?;
             // Muster must know which version runs again before it chooses what to roll back.
-            if let Err(error) = self.restart(supervisor, &good, false).await {
+            if let Err(error) = self.restart(supervisor, &self.store.current(), false).await {
                 eprintln!("the previous collector fails too: {error:#}");
             }
         }
-        self.relay.update(|session| session.is_swapping = false);
-        tried
+        self.relay.end_swap();
+        Ok(tried)
     }
 
-    async fn try_out(&self, supervisor: &mut Supervisor, sha256: &[u8]) -> Result<()> {
-        // A stopped or unhealthy collector may need the config that follows the package.
+    async fn try_out(
+        &self,
+        supervisor: &mut Supervisor,
+        offer: &Offer,
+        sha256: &[u8],
+    ) -> Result<()> {
+        // What made the old collector unhealthy, such as a backend, must not keep the host from leaving it.
         let needs_health = supervisor.has_healthy_collector();
-        self.restart(supervisor, &self.store.binary(sha256), needs_health)
+        let binary = self.store.binary(sha256);
+
+        supervisor.stop().await;
+        if let Some(config) = &offer.config {
+            let replaced = self.store.config.replace(config, &binary);
+            replaced.context("cannot save its config")?;
+        }
+        self.restart(supervisor, &binary, needs_health)
             .await
             .context("it did not stay up")?;
+        ensure!(
+            self.relay.offer.borrow().as_ref() == Some(offer),
+            cancel::CONFIRMATION
+        );
+
+        // The Supervisor runs the config already, but reports it only once it has been offered.
+        if let Some(config) = &offer.config {
+            self.relay.send_config(config.clone());
+            supervisor.applies(&config.config_hash).await?;
+        }
         self.store
             .commit(sha256)
             .context("cannot record the install")
@@ -172,15 +212,10 @@ impl Updater {
         settled
     }
 
-    fn report(
-        &self,
-        offer: &PackagesAvailable,
-        state: PackageStatusEnum,
-        percent: u64,
-        error: &str,
-    ) {
+    pub fn report(&self, offer: &Offer, state: PackageStatusEnum, percent: u64, error: &str) {
+        let offer = &offer.packages;
         let package = offer.packages.get("").cloned().unwrap_or_default();
-        if percent == 0 {
+        if percent == 0 || !error.is_empty() {
             eprintln!(
                 "collector {}: {state:?} {error}",
                 package.version.escape_debug()

@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use futures::{SinkExt, StreamExt};
 use prost::Message;
 use proto::opamp::{AgentToServer, ServerToAgent};
+use proto::uid::Uid;
 use reqwest::header::{self, HeaderMap};
 use reqwest::{Certificate, Client, Identity, RequestBuilder, Response, StatusCode, Url};
 use tokio_tungstenite::WebSocketStream;
@@ -20,6 +21,10 @@ use crate::wire;
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(600);
+const PROBE: Duration = Duration::from_secs(10);
+
+/// Lets a load balancer send an agent's polls to one gateway.
+const INSTANCE_UID: &str = "OpAMP-Instance-UID";
 
 #[derive(Clone)]
 pub struct Server {
@@ -32,25 +37,59 @@ pub struct Server {
     pub identity_files: Vec<String>,
 }
 
+/// The contents of a [`Server`]'s files, in PEM.
+#[derive(PartialEq, Eq)]
+pub struct TlsFiles {
+    authority: Option<String>,
+    identity: Vec<String>,
+}
+
 impl Server {
-    /// Reads the files again, so that a renewed certificate needs no restart.
-    pub fn client(&self) -> Result<Client> {
+    pub fn tls_files(&self) -> Result<TlsFiles> {
         let read = |path: &String| {
             std::fs::read_to_string(path).with_context(|| format!("cannot read {path}"))
         };
+        Ok(TlsFiles {
+            authority: self.ca_file.as_ref().map(read).transpose()?,
+            identity: self
+                .identity_files
+                .iter()
+                .map(read)
+                .collect::<Result<_>>()?,
+        })
+    }
+
+    /// Reads the files again, so that a renewed certificate needs no restart.
+    pub fn client(&self) -> Result<Client> {
+        self.client_with(&self.tls_files()?)
+    }
+
+    fn client_with(&self, files: &TlsFiles) -> Result<Client> {
         let mut builder = wire::client(&self.url);
-        if let Some(path) = &self.ca_file {
-            builder = builder.tls_certs_only(Certificate::from_pem_bundle(read(path)?.as_bytes())?);
+        if let Some(pem) = &files.authority {
+            builder = builder.tls_certs_only(Certificate::from_pem_bundle(pem.as_bytes())?);
         }
-        let identity = self
-            .identity_files
-            .iter()
-            .map(read)
-            .collect::<Result<Vec<_>>>()?;
-        if !identity.is_empty() {
-            builder = builder.identity(Identity::from_pem(identity.join("\n").as_bytes())?);
+        if !files.identity.is_empty() {
+            builder = builder.identity(Identity::from_pem(files.identity.join("\n").as_bytes())?);
         }
         Ok(builder.build()?)
+    }
+
+    /// Whether the present TLS files reach the server, and the `earlier` ones no longer do.
+    pub async fn has_outgrown(&self, earlier: Option<&TlsFiles>) -> bool {
+        let (Some(earlier), Ok(present)) = (earlier, self.tls_files()) else {
+            return false;
+        };
+        *earlier != present && !self.responds(earlier).await && self.responds(&present).await
+    }
+
+    /// Any status will do, since it shows that both ends have accepted the other's certificate.
+    async fn responds(&self, files: &TlsFiles) -> bool {
+        let Ok(client) = self.client_with(files) else {
+            return false;
+        };
+        let request = client.head(self.url.clone()).headers(self.headers.clone());
+        request.timeout(PROBE).send().await.is_ok()
     }
 }
 
@@ -102,6 +141,7 @@ impl Uplink {
             .header(header::SEC_WEBSOCKET_KEY, generate_key());
         let response = self.send(request, StatusCode::SWITCHING_PROTOCOLS).await?;
         let stream = response.upgrade().await?;
+        self.relay.connected.notify_one();
         let mut socket =
             WebSocketStream::from_raw_socket(stream, Role::Client, Some(wire::limits())).await;
         loop {
@@ -125,6 +165,7 @@ impl Uplink {
 
     async fn poll(&mut self) -> Result<()> {
         let client = self.server.client()?;
+        let mut is_connected = false;
         loop {
             if self.unanswered.is_none() {
                 self.unanswered = self.relay.for_server().await;
@@ -132,11 +173,18 @@ impl Uplink {
             let Some(message) = &self.unanswered else {
                 return Ok(());
             };
-            let request = client
+            let mut request = client
                 .post(self.server.url.clone())
                 .header(header::CONTENT_TYPE, "application/x-protobuf")
                 .body(message.encode_to_vec());
+            if let Ok(uid) = Uid::from_wire(&message.instance_uid) {
+                request = request.header(INSTANCE_UID, uid.to_string());
+            }
+
             let mut response = self.send(request, StatusCode::OK).await?;
+            if !std::mem::replace(&mut is_connected, true) {
+                self.relay.connected.notify_one();
+            }
             let mut body = Vec::new();
             while let Some(chunk) = response.chunk().await? {
                 body.extend_from_slice(&chunk);

@@ -27,6 +27,8 @@ processors:
 
 exporters:
   - gomod: go.opentelemetry.io/collector/exporter/otlphttpexporter v0.165.0
+  # Counts of sensitive data end here.
+  - gomod: go.opentelemetry.io/collector/exporter/nopexporter v0.165.0
 
 providers:
   - gomod: go.opentelemetry.io/collector/confmap/provider/envprovider v1.71.0

@@ -2,14 +2,21 @@
 
 mod hosts;
 mod mirror;
+mod pairs;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use system_tests::wait::{eventually_blocking, holds};
 
 use super::backend::Fault;
 use crate::fleet::{CANDIDATE, COLLECTOR, FAMILY, ROLLOUT, history, kinds};
-use crate::peers::programs;
+use crate::peers::{Home, programs};
 use hosts::{Hosts, NEWEST, binary};
 use mirror::archive;
+
+/// A config that the older collector refuses.
+const ONLY_NEWER: &str =
+    "processors: {tail_sampling: {policies: [{name: all, type: always_sample}]}}";
 
 fn until_half_downloaded(hosts: &Hosts) {
     eventually_blocking(ROLLOUT, "the canary's download", || {
@@ -84,14 +91,95 @@ fn an_upgrade_and_its_undo_lose_nothing_while_polling() {
 #[test]
 fn a_revision_that_needs_the_newer_collector_rolls_back_to_the_older_package_and_config() {
     let mut hosts = Hosts::start("wss", &[]);
-    let only_newer = "processors: {tail_sampling: {policies: [{name: all, type: always_sample}]}}";
-    hosts.begin_with(&hosts.newest("/trusted/new", ""), only_newer);
+    hosts.begin_with(&hosts.newest("/trusted/new", ""), ONLY_NEWER);
     hosts.ends("completed");
     hosts.all_run(NEWEST);
     hosts.cli.ok(&["rollout", "back", FAMILY, "--yes"]);
     hosts.all_run(COLLECTOR);
     hosts.ends("completed");
     hosts.lose_nothing();
+}
+
+#[test]
+fn a_broken_download_from_a_mirror_with_a_login_is_retried() {
+    let (home, password) = (Home::new(), uuid::Uuid::now_v7());
+    let netrc = home.path().join("netrc");
+    let logins =
+        format!("# The mirror\r\nmachine 127.0.0.1\r\n  login hosts\r\n  password {password}\r\n");
+    std::fs::write(&netrc, logins).unwrap();
+    let mut hosts = Hosts::start("wss", &[("MUSTER_UPDATER_NETRC", netrc.to_str().unwrap())]);
+    *hosts.mirror.required.lock().unwrap() = STANDARD.encode(format!("hosts:{password}"));
+    *hosts.mirror.breaks.lock().unwrap() = 5;
+
+    hosts.begin(&hosts.newest("/trusted/new", ""));
+    hosts.ends("completed");
+    hosts.all_run(NEWEST);
+
+    assert_eq!(hosts.mirror.requested(), ["/trusted/new"; 7]);
+    assert!(kinds(&history(&hosts.cli, "canary")).contains(&"download failed"));
+    hosts.lose_nothing();
+}
+
+#[test]
+fn a_new_host_on_an_old_image_is_masked_before_its_download_ends() {
+    let mut hosts = Hosts::start("wss", &[]);
+    let overlay = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: pii}\nspec: {sensitive: {action: mask, patterns: [email]}}";
+    hosts
+        .cli
+        .apply(&hosts.server.write("overlay.yaml", overlay));
+    hosts.cli.ok(&[
+        "rollout",
+        "start",
+        "overlay/pii",
+        "--plan=canary",
+        "--yes",
+        "--wait",
+    ]);
+    hosts.begin(&hosts.newest("/trusted/new", ""));
+    hosts.ends("completed");
+
+    let mirror = hosts.mirror.clone();
+    let pause = mirror.pause.write().unwrap();
+    hosts.add("late", "wss", &[]);
+    eventually_blocking(ROLLOUT, "its download", || {
+        holds(mirror.requested().len() == 3, mirror.requested())
+    });
+    hosts.send_to(2);
+    eventually_blocking(ROLLOUT, "its records", || {
+        let streams = hosts.ledger.streams();
+        let arrived = streams[2]
+            .records
+            .iter()
+            .filter(|it| !it.arrivals.is_empty());
+        let arrived = arrived.count();
+        holds(arrived >= 500, arrived)
+    });
+    hosts.runs(2, COLLECTOR);
+    println!("{}", hosts.cli.run(&["leaks"]).stdout);
+
+    drop(pause);
+    hosts.all_run(NEWEST);
+    hosts.lose_nothing();
+    let streams = hosts.ledger.streams();
+    assert!(
+        streams[0].records.iter().any(|it| it.exposed),
+        "before the overlay"
+    );
+    assert_eq!(streams[2].records.iter().filter(|it| it.exposed).count(), 0);
+}
+
+#[test]
+fn collectors_report_again_after_the_servers_ca_has_changed() {
+    for scheme in ["wss", "https"] {
+        let mut hosts = Hosts::start(scheme, &[]);
+        hosts.server.kill();
+        hosts::write_certificate(&hosts.home);
+        hosts.server.again();
+
+        // The server has forgotten all rates, so each host must export its metrics again.
+        hosts.all_run(COLLECTOR);
+        hosts.lose_nothing();
+    }
 }
 
 #[test]
@@ -203,14 +291,20 @@ fn a_build_that_crashes_is_replaced_by_the_host_itself() {
 }
 
 #[test]
-fn a_build_that_loses_data_is_replaced_by_the_earlier_package() {
+fn a_build_that_loses_data_is_replaced_by_the_earlier_collector() {
     let hosts = Hosts::start("wss", &[]);
     let refused = r#"set -- "$@" --set=exporters.otlp_http.headers.x-vendor-key=wrong"#;
     hosts.stops_at_the_canary(
         &hosts.newest("/trusted/new", refused),
         "REASON_KIND_FLOW_REGRESSION",
     );
-    assert_eq!(hosts.mirror.requested(), ["/trusted/new", "/trusted/old"]);
+
+    // If the gate fails before the swap has settled, the updater returns by itself and needs no download.
+    let requested = hosts.mirror.requested();
+    assert!(
+        requested == ["/trusted/new"] || requested == ["/trusted/new", "/trusted/old"],
+        "{requested:?}"
+    );
 }
 
 /// Muster is down meanwhile, so the host has only its own files to go by.

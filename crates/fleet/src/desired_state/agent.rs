@@ -127,14 +127,29 @@ impl<'a, F: Facts> Subject<'a, F> {
         self.owned_since.is_some_and(|joined| joined >= epoch)
     }
 
-    /// Whether it gets this role's config without the package, because that is the stable one and has failed on it. Any
-    /// other package that fails must stop the rollout that brings it.
-    pub fn forgoes_package(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
+    /// This role's package for the agent, if the stable revision has it too. No gate has to judge such a package.
+    fn stable_package(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Option<Digest> {
         let package =
             |it: &SnapshotRole| Some(it.collector.as_ref()?.package_for(self.facts)?.id());
         let stable = || package(family.counterpart(family.stable?, &role.name, self.facts)?);
+        package(role).filter(|id| stable() == Some(*id))
+    }
+
+    pub fn has_stable_package(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
+        self.stable_package(family, role).is_some()
+    }
+
+    /// Whether its present build has the components of this role's config.
+    pub fn has_components(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
+        let addons = self.addons_in(family, role);
+        role.unmet(addons, self.components, self.facts).is_none()
+    }
+
+    /// Whether it gets this role's config without the package, because that is the stable one and has failed on it. Any
+    /// other package that fails must stop the rollout that brings it.
+    pub fn forgoes_package(&self, family: &SnapshotFamily, role: &SnapshotRole) -> bool {
         !self.refused.is_empty()
-            && package(role).is_some_and(|id| self.refused.contains(&id) && stable() == Some(id))
+            && (self.stable_package(family, role)).is_some_and(|id| self.refused.contains(&id))
     }
 
     /// [`Self::forgoes_package`] for a role that is given by name.

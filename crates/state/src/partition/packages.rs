@@ -26,15 +26,17 @@ pub(super) fn status(statuses: &PackageStatuses) -> Option<store::PackageStatus>
         installed_sha256: cut_bytes(&reported.agent_has_hash),
         ..store::PackageStatus::default()
     };
+    let error = redact_text(&cut(&reported.error_message, ERROR_BYTES_MAX));
     // A state of a later protocol version must not pass for the default, which is `Installed`.
     match PackageStatusEnum::try_from(reported.status) {
         Ok(PackageStatusEnum::Installed) => status.set_state(PackageState::Installed),
         Ok(PackageStatusEnum::InstallFailed) => {
             status.set_state(PackageState::Failed);
-            status.error = redact_text(&cut(&reported.error_message, ERROR_BYTES_MAX));
+            status.error = error;
         }
         Ok(PackageStatusEnum::Downloading) => {
             status.set_state(PackageState::Downloading);
+            status.error = error;
             let details = reported.download_details.unwrap_or_default();
             let percent = details.download_percent.clamp(0.0, 100.0) as u32;
             status.download_percent = percent - percent % PERCENT_STEP;

@@ -28,6 +28,15 @@ pub fn binary(version: &str) -> PathBuf {
     }
 }
 
+/// Writes a new self-signed certificate and its key. The hosts and the CLI trust that file.
+pub fn write_certificate(home: &Home) -> [PathBuf; 2] {
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let [certificate, key] = ["server.pem", "server.key"].map(|name| home.path().join(name));
+    std::fs::write(&certificate, made.cert.pem()).unwrap();
+    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    [certificate, key]
+}
+
 pub struct Hosts {
     sources: Vec<Source>,
     /// The first is the canary.
@@ -45,32 +54,9 @@ impl Hosts {
     /// Their stable revision names the older collector, and their data flows.
     pub fn start(scheme: &str, variables: &[(&'static str, &str)]) -> Self {
         let mut hosts = Self::without_agents();
-        let token = hosts.cli.ok(&["tokens", "create", "hosts"]);
+        hosts.soak("1s");
         for name in ["canary", "second"] {
-            let mut env = vec![
-                (TRUST, format!("http://{}/trusted/", hosts.mirror.address)),
-                ("METRICS_PORT", free_address().port().to_string()),
-            ];
-            env.extend(
-                variables
-                    .iter()
-                    .map(|&(name, value)| (name, value.to_owned())),
-            );
-            let authority = hosts.home.path().join("server.pem");
-            let setup = Setup {
-                name,
-                role: "agent",
-                programs: programs(),
-                endpoint: &format!("{scheme}://{}/v1/opamp", hosts.server.opamp),
-                token: Some(token.trim()),
-                authority: Some(&authority),
-                env,
-                options: &["--apply-timeout=15s"],
-            };
-            hosts
-                .agents
-                .push(Supervisor::start_with_own_metrics(setup, &hosts.home));
-            arrives(&hosts.cli, name);
+            hosts.add(name, scheme, variables);
         }
         hosts.begin(&hosts.mirror.publish(
             COLLECTOR,
@@ -78,15 +64,8 @@ impl Hosts {
             archive(&binary(COLLECTOR), ""),
         ));
         hosts.ends("completed");
-        for agent in &hosts.agents {
-            let (ledger, runtime) = (hosts.ledger.clone(), hosts.runtime.handle().clone());
-            hosts.sources.push(Source::start(
-                Input::HttpLogs(agent.otlp),
-                Traffic::steady(50),
-                Stream::default(),
-                ledger,
-                runtime,
-            ));
+        for agent in 0..hosts.agents.len() {
+            hosts.send_to(agent);
         }
         hosts.all_run(COLLECTOR);
         assert_eq!(
@@ -97,12 +76,56 @@ impl Hosts {
         hosts
     }
 
+    /// Starts a host whose own collector is the older one.
+    pub fn add(&mut self, name: &str, scheme: &str, variables: &[(&'static str, &str)]) {
+        let token = self.cli.ok(&["tokens", "create", name]);
+        let mut env = vec![
+            (TRUST, format!("http://{}/trusted/", self.mirror.address)),
+            ("METRICS_PORT", free_address().port().to_string()),
+        ];
+        env.extend(
+            variables
+                .iter()
+                .map(|&(name, value)| (name, value.to_owned())),
+        );
+
+        let authority = self.home.path().join("server.pem");
+        let setup = Setup {
+            name,
+            role: "agent",
+            programs: programs(),
+            endpoint: &format!("{scheme}://{}/v1/opamp", self.server.opamp),
+            token: Some(token.trim()),
+            authority: Some(&authority),
+            env,
+            options: &["--apply-timeout=15s"],
+        };
+        let agent = Supervisor::start_with_own_metrics(setup, &self.home);
+        self.agents.push(agent);
+        arrives(&self.cli, name);
+    }
+
+    /// Starts a stream of the ledger.
+    pub fn send_to(&mut self, agent: usize) {
+        self.sources.push(Source::start(
+            Input::HttpLogs(self.agents[agent].otlp),
+            Traffic::steady(50),
+            Stream::default(),
+            self.ledger.clone(),
+            self.runtime.handle().clone(),
+        ));
+    }
+
+    /// Sets the soak of the canary in later rollouts.
+    pub fn soak(&self, duration: &str) {
+        let canary = format!("size: 1, selector: 'host.name = canary', soak: {duration}");
+        let manifest = plan("canary", &[&canary, "size: 100%, soak: 1s"], "");
+        self.cli.apply(&self.server.write("plan.yaml", &manifest));
+    }
+
     fn without_agents() -> Self {
         let (home, mirror) = (Home::new(), Mirror::start());
-        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let [certificate, key] = ["server.pem", "server.key"].map(|name| home.path().join(name));
-        std::fs::write(&certificate, made.cert.pem()).unwrap();
-        std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+        let [certificate, key] = write_certificate(&home);
         let server = Server::start(&[
             "--require-tokens",
             "--tls-cert",
@@ -119,11 +142,6 @@ impl Hosts {
             .with_authority(&certificate)
             .with_patience(ROLLOUT)
             .with_token(admin.trim());
-        let waves = [
-            "size: 1, selector: 'host.name = canary', soak: 1s",
-            "size: 100%, soak: 1s",
-        ];
-        cli.apply(&server.write("plan.yaml", &plan("canary", &waves, "")));
         let (runtime, ledger) = (Runtime::new().unwrap(), Arc::new(Ledger::new()));
         let backend = Backend::start("vendor", vec![FAMILY.to_owned()], &runtime, ledger.clone());
         Hosts {

@@ -16,6 +16,10 @@ pub struct Mirror {
     pub address: SocketAddr,
     /// While it is locked for writing, downloads stop after 55%.
     pub pause: RwLock<()>,
+    /// That many of the next downloads end after 55%.
+    pub breaks: Mutex<u32>,
+    /// What a request's head must have.
+    pub required: Mutex<String>,
     files: Mutex<HashMap<String, Vec<u8>>>,
     requested: Mutex<Vec<String>>,
 }
@@ -26,6 +30,8 @@ impl Mirror {
         let mirror = Arc::new(Mirror {
             address: listener.local_addr().unwrap(),
             pause: RwLock::default(),
+            breaks: Mutex::default(),
+            required: Mutex::default(),
             files: Mutex::default(),
             requested: Mutex::default(),
         });
@@ -45,6 +51,12 @@ impl Mirror {
             return Ok(());
         };
         self.requested.lock().unwrap().push(path.to_owned());
+        if !head.contains(&*self.required.lock().unwrap()) {
+            return write!(
+                stream,
+                "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n"
+            );
+        }
         if let Some(target) = path.strip_prefix("/trusted/moved") {
             return write!(
                 stream,
@@ -65,6 +77,12 @@ impl Mirror {
         )?;
         stream.write_all(first)?;
         drop(self.pause.read());
+
+        let mut breaks = self.breaks.lock().unwrap();
+        if *breaks > 0 {
+            *breaks -= 1;
+            return Ok(());
+        }
         stream.write_all(rest)
     }
 

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use proto::edge::{Answer, Report, Session, Transport};
 use proto::opamp::{
     AgentCapabilities, AgentDescription, AgentDisconnect, AgentToServer, AnyValue, ComponentHealth,
-    KeyValue, PackageStatus, PackageStatusEnum, PackageStatuses, PackagesAvailable,
-    RemoteConfigStatus, RemoteConfigStatuses as Status, ServerToAgent, ServerToAgentFlags,
-    any_value,
+    CustomCapabilities, KeyValue, PackageStatus, PackageStatusEnum, PackageStatuses,
+    PackagesAvailable, RemoteConfigStatus, RemoteConfigStatuses as Status, ServerToAgent,
+    ServerToAgentFlags, any_value,
 };
 use proto::uid::Uid;
 use sim::time::{now_ms, wall_ms};
@@ -31,7 +31,7 @@ const CAPABILITIES: u64 = AgentCapabilities::ReportsStatus as u64
 /// From a package offer to its outcome: longer than the server waits for a first answer.
 const INSTALL_MS: u64 = 70_000;
 
-/// Those of a host with the label `packages=yes`.
+/// Those of a host with the label `packages=yes` or `packages=pairs`.
 const PACKAGE_CAPABILITIES: u64 =
     AgentCapabilities::AcceptsPackages as u64 | AgentCapabilities::ReportsPackageStatuses as u64;
 
@@ -51,6 +51,8 @@ pub enum Reaction {
     CrashOnce,
     /// Cannot install the package, and keeps its collector.
     FailInstall,
+    /// Its download breaks halfway, again and again.
+    BreakDownload,
 }
 
 #[derive(Default)]
@@ -72,8 +74,10 @@ pub struct Agent {
     applying: Option<(Vec<u8>, Option<Reaction>, u64)>,
     restarts: bool,
     packages: PackageStatuses,
-    /// Whether its install will fail, and when it began.
-    installing: Option<(bool, u64)>,
+    /// How its install will end, and when it began.
+    installing: Option<(Option<Reaction>, u64)>,
+    /// The hash of the config that came with the package.
+    paired_config: Option<Vec<u8>>,
     sequence: u64,
     session: Option<Session>,
     /// What the server already knows. None: the next message has the full state.
@@ -145,6 +149,11 @@ impl Agent {
             package_statuses: (std::mem::take(&mut self.has_new_package_status)
                 || health.is_none() && self.accepts_packages())
             .then(|| self.packages.clone()),
+            custom_capabilities: (health.is_none() && self.switches_pairs()).then(|| {
+                CustomCapabilities {
+                    capabilities: vec![proto::pair::CAPABILITY.to_owned()],
+                }
+            }),
             health: Some(self.health.clone()).filter(|now| Some(now) != health.as_ref()),
             remote_config_status: Some(self.status.clone())
                 .filter(|now| Some(now) != status.as_ref()),
@@ -185,7 +194,11 @@ impl Agent {
     }
 
     pub fn accepts_packages(&self) -> bool {
-        self.labels.get("packages").is_some_and(|it| it == "yes")
+        self.switches_pairs() || self.labels.get("packages").is_some_and(|it| it == "yes")
+    }
+
+    pub fn switches_pairs(&self) -> bool {
+        self.labels.get("packages").is_some_and(|it| it == "pairs")
     }
 
     pub fn version(&self) -> &str {
@@ -195,28 +208,42 @@ impl Agent {
     }
 
     pub fn is_installing(&self) -> bool {
-        self.installing.is_some()
+        self.installing
+            .is_some_and(|(reaction, _)| reaction != Some(Reaction::BreakDownload))
     }
 
-    pub fn begin_install(&mut self, offer: &PackagesAvailable, reaction: Option<Reaction>) {
+    pub fn begin_install(
+        &mut self,
+        offer: &PackagesAvailable,
+        config: Option<Vec<u8>>,
+        reaction: Option<Reaction>,
+    ) {
+        let is_cut_off = self.labels.get("mirror").is_some_and(|it| it == "down");
+        let reaction = reaction.or(is_cut_off.then_some(Reaction::BreakDownload));
+        self.paired_config = config;
         let package = &offer.packages[""];
         let status = self.packages.packages.entry(String::new()).or_default();
         status.server_offered_version.clone_from(&package.version);
         status.server_offered_hash.clone_from(&package.hash);
+        status.error_message.clear();
         self.packages
             .server_provided_all_packages_hash
             .clone_from(&offer.all_packages_hash);
-        self.installing = Some((reaction == Some(Reaction::FailInstall), now_ms()));
+        self.installing = Some((reaction, now_ms()));
     }
 
     fn continue_installing(&mut self) {
-        let (Some((fails, since)), Some(status)) =
+        let (Some((reaction, since)), Some(status)) =
             (self.installing, self.packages.packages.get_mut(""))
         else {
             return;
         };
         self.has_new_package_status = true;
-        let percent = (now_ms() - since) * 100 / INSTALL_MS;
+        let mut percent = (now_ms() - since) * 100 / INSTALL_MS;
+        if reaction == Some(Reaction::BreakDownload) && percent >= 50 {
+            percent = 50;
+            status.error_message = "cannot download it: the connection was reset".to_owned();
+        }
         if percent < 100 {
             status.set_status(PackageStatusEnum::Downloading);
             status
@@ -226,7 +253,7 @@ impl Agent {
             return;
         }
         self.installing = None;
-        if fails {
+        if reaction == Some(Reaction::FailInstall) {
             status.set_status(PackageStatusEnum::InstallFailed);
             status.error_message = "the download has another SHA-256".to_owned();
             return;
@@ -243,10 +270,16 @@ impl Agent {
         }
         self.has_new_version = true;
         self.health.start_time_unix_nano = wall_ms() * 1_000_000;
+
+        if let Some(hash) = self.paired_config.take() {
+            self.health.healthy = reaction != Some(Reaction::Unhealthy);
+            self.running.clone_from(&hash);
+            self.set_status(hash, Status::Applied, "");
+        }
     }
 
     pub fn begin(&mut self, hash: Vec<u8>, reaction: Option<Reaction>) {
-        (self.applying, self.crashes_ms) = (None, None);
+        (self.applying, self.crashes_ms, self.installing) = (None, None, None);
         match reaction {
             Some(Reaction::Ignore) => {}
             Some(Reaction::Reject) => {

@@ -81,34 +81,47 @@ fn needs_package(world: &World, offer: &Offer) -> bool {
         && !has_failed_stable_package(world, offer)
 }
 
-fn has_failed_stable_package(world: &World, offer: &Offer) -> bool {
-    let (delivery, documents) = (&offer.delivery, world.server.documents());
-    let version = &delivery.collector_version;
+fn has_stable_package(world: &World, delivery: &Delivery) -> bool {
+    let documents = world.server.documents();
     let stable = documents.stable_revision(&delivery.family);
     let role = stable.and_then(|it| it.roles.iter().find(|it| it.name == delivery.role));
+    role.and_then(|it| it.collector.as_ref())
+        .is_some_and(|it| it.version == delivery.collector_version)
+}
+
+fn has_failed_stable_package(world: &World, offer: &Offer) -> bool {
+    let version = &offer.delivery.collector_version;
     let record = world.server.record(offer.agent).expect("it has reported");
     let error = format!("cannot install collector {version}:");
-    role.and_then(|it| it.collector.as_ref())
-        .is_some_and(|it| it.version == *version)
+    has_stable_package(world, &offer.delivery)
         && record.refused.iter().any(|it| it.why.starts_with(&error))
 }
 
-/// A package goes only to an agent that can take it: a newer one before its config, and an older one after it. Nothing is
-/// offered during an install.
+/// A package goes only to an agent that can take it, and with its config only to one that switches pairs. The config goes
+/// first if the agent is catching up with the stable package. Nothing is offered during an install that makes progress.
 fn check_package(world: &World, offer: &Offer) -> Result<(), Violation> {
     let (agent, delivery) = (&world.agents[&offer.agent], &offer.delivery);
     ensure!(!offer.interrupts, "it is still installing a package");
-    let [running, target] =
-        [agent.version(), &delivery.collector_version].map(primitives::selector::Version::parse);
+
+    let documents = world.server.documents();
+    let rollout = documents.rollouts.get(&delivery.rollout);
+    let is_rollback = rollout.is_some_and(|it| it.value.to != delivery.revision);
+    let catches_up = has_stable_package(world, delivery) && !is_rollback;
     let was_offered = offer
         .previous
         .as_ref()
         .is_some_and(|it| it.hash == delivery.hash);
     let has_config = was_offered || agent.running == delivery.hash;
-    let is_due = needs_package(world, offer) && (target > running || has_config);
+
+    let is_due = needs_package(world, offer) && (!catches_up || has_config);
     ensure!(
         offer.is_package == is_due,
         "whether a package is due is {is_due}"
+    );
+    let needs_config = !is_due || agent.switches_pairs();
+    ensure!(
+        offer.has_config == needs_config,
+        "whether the config is due is {needs_config}"
     );
     Ok(())
 }

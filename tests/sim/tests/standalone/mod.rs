@@ -40,6 +40,7 @@ pub struct Offer {
     previous: Option<Delivery>,
     delivery: Delivery,
     is_package: bool,
+    has_config: bool,
     /// The agent was still installing an earlier package.
     interrupts: bool,
 }
@@ -77,8 +78,10 @@ impl World {
             .get(&(id, delivery.family.clone(), delivery.revision))
             .copied();
         let interrupts = self.agent(id).is_installing();
+        let config = reply.remote_config.map(|it| it.config_hash);
+        let has_config = config.is_some();
         match &reply.packages_available {
-            Some(offer) => self.agent(id).begin_install(offer, reaction),
+            Some(offer) => self.agent(id).begin_install(offer, config, reaction),
             None => self.agent(id).begin(delivery.hash.clone(), reaction),
         }
         Some(Offer {
@@ -86,6 +89,7 @@ impl World {
             previous,
             delivery,
             is_package: reply.packages_available.is_some(),
+            has_config,
             interrupts,
         })
     }

@@ -534,6 +534,7 @@ fn reaction(words: &str) -> Reaction {
         Some("loop") => Reaction::RestartLoop,
         Some("crash-once") => Reaction::CrashOnce,
         Some("install") => Reaction::FailInstall,
+        Some("download") => Reaction::BreakDownload,
         _ => panic!("`{words}` names no failure"),
     }
 }

@@ -115,6 +115,7 @@ fn for_reason(rollout: &Rollout, reason: &Reason) -> Vec<(&'static str, String)>
         Kind::Backlog => vec![("see the queues", "agents top --by queue".to_owned())],
         Kind::Undelivered => vec![("see why", "agents errors".to_owned()), accept, roll_back],
         Kind::StatusUnavailable => vec![("see why", "cluster status".to_owned())],
+        Kind::InstallFailed => vec![retry],
         Kind::FailuresRemain => vec![retry, accept, roll_back],
         Kind::TooFewConverged => vec![retry, roll_back],
         Kind::LeftUntested | Kind::NoAgents => vec![accept, roll_back],

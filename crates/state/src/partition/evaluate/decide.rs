@@ -166,8 +166,7 @@ impl Evaluator<'_> {
                 self.lift_refusal(hash, &desired.reason);
             } else if let Some(package) = self.missing_package(family, hash) {
                 lacks_package = true;
-                if desired.offerable
-                    && !self.defers_package(family, hash, self.agent.delivery.as_ref())
+                if desired.offerable && !self.defers_package(&desired, self.agent.delivery.as_ref())
                 {
                     self.inherit_refusal(&package, hash);
                 }

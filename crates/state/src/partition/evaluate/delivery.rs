@@ -285,7 +285,7 @@ impl Evaluator<'_> {
         self.watch_local_files(&mut delivery, before.as_ref(), desired);
         self.note_delivery(&delivery, hash);
         self.agent.delivery = Some(delivery);
-        self.add_package(before.as_ref());
+        self.add_package(desired, before.as_ref());
     }
 
     /// The fields of a new delivery that depend on the previous one.

@@ -52,18 +52,18 @@ impl Evaluator<'_> {
         let identification = self.new_uid.map(|uid| proto::opamp::AgentIdentification {
             new_instance_uid: uid.as_bytes().to_vec(),
         });
+        let offer = self.offer.take();
         let is_package = self.agent.delivery.as_ref().is_some_and(awaits_package);
-        let (remote_config, packages_available) = match self.offer.take() {
-            None => (None, None),
-            Some(_) if is_package => (None, self.packages_available()),
-            Some((hash, config)) => {
-                let offer = proto::opamp::AgentRemoteConfig {
-                    config: Some(config.offered()),
-                    config_hash: hash.as_bytes().to_vec(),
-                };
-                (Some(offer), None)
-            }
-        };
+        let packages_available = (offer.as_ref())
+            .filter(|_| is_package)
+            .and_then(|_| self.packages_available());
+        let is_pair = packages_available.is_some() && self.switches_pairs();
+        let remote_config = offer
+            .filter(|_| !is_package || is_pair)
+            .map(|(hash, config)| proto::opamp::AgentRemoteConfig {
+                config: Some(config.offered()),
+                config_hash: hash.as_bytes().to_vec(),
+            });
         let offers = remote_config.is_some() || packages_available.is_some();
         let has_content = flags != 0 || identification.is_some() || offers;
         if !self.restart || has_content {

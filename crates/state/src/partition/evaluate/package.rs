@@ -1,22 +1,25 @@
-//! The package that goes before a delivery's config.
+//! The package of a delivery.
 //!
-//! An offer sends the package first, and the agent's package statuses move the delivery as its config statuses do
-//! later. Once the package is installed the delivery is due again, and that second offer sends the config. Both offers
-//! pass the same lease, fence and rollout checks.
+//! An offer sends the package, and the agent's package statuses move the delivery as its config statuses do later. An
+//! agent that switches [pairs](proto::pair) gets the config in the same message. Once the package is installed the
+//! delivery is due again: it is adopted if the agent reports the config, and otherwise a second offer sends that. Both
+//! offers pass the same lease, fence and rollout checks.
 //!
-//! An agent starts a new binary on the config that it has, and an older collector may refuse a newer one's config. So a
-//! downgrade begins with one more offer, of the config. Its package follows whatever the agent answers.
+//! Some deliveries begin with one more offer, of the config alone: see [`Evaluator::defers_package`]. The package follows
+//! whatever the agent answers.
 
 use std::sync::Arc;
 
-use fleet::desired_state::{Reason, RevisionNumber};
+use fleet::desired_state::{
+    Desired, Reason, RevisionNumber, SnapshotFamily, SnapshotRole, Subject,
+};
 use fleet::offer::State;
 use otelconfig::collector::{self, Collector, Need, Package};
 use primitives::digest::Digest;
 use primitives::selector::{Facts, Version};
-use proto::cancel;
 use proto::opamp::{self, AgentToServer};
 use proto::store::{self, DeliveryState, PackagePhase, PackageState};
+use proto::{cancel, pair};
 
 use super::Evaluator;
 use crate::control::digest;
@@ -45,27 +48,73 @@ impl Evaluator<'_> {
         (need == Need::Package).then(|| package.clone())
     }
 
-    /// Whether this delivery's config has yet to be offered ahead of its missing package. `last` is the offer before.
-    pub(super) fn defers_package(
+    fn has_custom_capability(&self, name: &str) -> bool {
+        self.agent.custom_capabilities.iter().any(|it| it == name)
+    }
+
+    /// Whether an offer of a package has its config too.
+    pub(super) fn switches_pairs(&self) -> bool {
+        self.has_custom_capability(pair::CAPABILITY)
+    }
+
+    /// False if `desired` names no role.
+    fn holds_for_role(
         &self,
-        family: &str,
-        hash: Digest,
-        last: Option<&store::Delivery>,
+        desired: &Desired,
+        test: impl FnOnce(&Subject<'_, RecordFacts<'_>>, &SnapshotFamily, &SnapshotRole) -> bool,
     ) -> bool {
-        let facts = RecordFacts(&self.agent);
-        let running = facts.get("service.version").and_then(Version::parse);
-        let versions = self.collector_of(family, hash).zip(running);
-        let has_config = self
-            .agent
-            .status
-            .as_ref()
-            .is_some_and(|it| it.hash == hash.as_bytes());
+        let found = self.with_subject(|agent, snapshot| {
+            let (family, role) = desired.owner.as_ref()?;
+            let family = snapshot.family(family)?;
+            Some(test(agent, family, family.role(desired.revision?, role)?))
+        });
+        found == Some(true)
+    }
+
+    /// Whether the agent is only catching up with the stable package, as a new host on an old image does.
+    fn catches_up(&self, desired: &Desired) -> bool {
+        !matches!(desired.reason, Reason::RolledBack { .. })
+            && self.holds_for_role(desired, |agent, family, role| {
+                agent.has_stable_package(family, role)
+            })
+    }
+
+    /// Whether the desired config has yet to be offered ahead of its missing package. `last` is the offer before.
+    ///
+    /// A config may mask data, so it does not wait for a download that only catches up.
+    pub(super) fn defers_package(&self, desired: &Desired, last: Option<&store::Delivery>) -> bool {
+        let Some(hash) = desired.delivery else {
+            return false;
+        };
+        let status = self.agent.status.as_ref();
+        let has_config = status.is_some_and(|it| it.hash == hash.as_bytes());
         let was_answered = last.is_some_and(|it| {
             it.hash == hash.as_bytes() && phase(it).is_some_and(|it| it != PackagePhase::Deferred)
         });
-        versions.is_some_and(|(target, running)| target.version < running)
-            && !has_config
-            && !was_answered
+        if has_config || was_answered {
+            return false;
+        }
+
+        let can_run_config = || {
+            self.holds_for_role(desired, |agent, family, role| {
+                agent.has_components(family, role)
+            })
+        };
+        self.catches_up(desired) && can_run_config() || self.downgrades_without_pairs(desired)
+    }
+
+    /// An updater from before 0.6.0 validates a package against the running config, which an older collector may refuse.
+    fn downgrades_without_pairs(&self, desired: &Desired) -> bool {
+        if !self.has_custom_capability(cancel::CAPABILITY) || self.switches_pairs() {
+            return false;
+        }
+
+        let facts = RecordFacts(&self.agent);
+        let running = facts.get("service.version").and_then(Version::parse);
+        self.holds_for_role(desired, |_, _, role| {
+            let versions = role.collector.as_ref().zip(running);
+            versions.is_some_and(|(target, running)| target.version < running)
+        })
     }
 
     /// Makes a deferred package due, if `next` is the end of the config's offer. Even a failure is: the newer collector may be
@@ -103,8 +152,7 @@ impl Evaluator<'_> {
 
     /// Asks the agent to give up the install that it has begun, if it can. Each response repeats that until the install ends.
     pub(super) fn cancel_package(&mut self) {
-        let capabilities = &self.agent.custom_capabilities;
-        if capabilities.iter().any(|it| it == cancel::CAPABILITY) {
+        if self.has_custom_capability(cancel::CAPABILITY) {
             self.cancellation = status_of_offer(&self.agent).map(|it| cancel::request(&it.offer));
         }
     }
@@ -181,7 +229,7 @@ impl Evaluator<'_> {
     }
 
     /// Completes the delivery that was just recorded in place of `before`.
-    pub(super) fn add_package(&mut self, before: Option<&store::Delivery>) {
+    pub(super) fn add_package(&mut self, desired: &Desired, before: Option<&store::Delivery>) {
         let Some(mut delivery) = self.agent.delivery.take() else {
             return;
         };
@@ -201,7 +249,7 @@ impl Evaluator<'_> {
         if let Some(package) = self.missing_package(&delivery.family, hash)
             && !self.forgoes_package(&delivery.family, &delivery.role, revision)
         {
-            let defers = self.defers_package(&delivery.family, hash, before);
+            let defers = self.defers_package(desired, before);
             let phase = if defers {
                 PackagePhase::Deferred
             } else {
@@ -293,10 +341,46 @@ impl Evaluator<'_> {
         } else if self.starts_session(message) && !is_done && delivery.offers < OFFERS_MAX {
             // opamp-go restores its last status after a restart, but does not resume the download.
             self.set_delivery_state(State::Withdrawn, "");
-        } else if status.is_some() && self.merged.package_progress {
+        } else if let Some(status) = status.filter(|_| self.merged.package_progress) {
+            self.note_progress(status);
+        }
+    }
+
+    /// An error alone is no progress: the agent is retrying its download, which must time out in the end.
+    fn note_progress(&mut self, status: store::PackageStatus) {
+        let before = self.before.and_then(|it| it.package.as_deref());
+        let mut before = before.cloned().unwrap_or_default();
+        if !status.error.is_empty() && status.error != before.error {
+            let event = transition(self.ctx.now_ms, "download failed", "", "", &status.error);
+            self.merged.transitions.push(event);
+        }
+
+        before.error.clone_from(&status.error);
+        if before != status {
             self.set_delivery_state(State::Applying, "");
             self.update_package(|it, now_ms| it.progress_ms = now_ms);
         }
+    }
+
+    /// Records why an offer that has just timed out got no further, if the agent is retrying its download.
+    pub(super) fn note_stalled_download(&mut self) {
+        let is_stalled =
+            |it: &store::Delivery| awaits_package(it) && it.state() == DeliveryState::NoAnswer;
+        let Some(mut delivery) = self.agent.delivery.clone().filter(is_stalled) else {
+            return;
+        };
+        let status = status_of_offer(&self.agent).filter(|it| !it.error.is_empty());
+        let Some(error) = status.map(|it| it.error.clone()) else {
+            return;
+        };
+
+        // Otherwise a host that cannot reach the mirror would hold up every later config change.
+        let desired = self.desired();
+        if desired.delivery == Some(digest(&delivery.hash)) && self.catches_up(&desired) {
+            return self.fail_package(&delivery, &error);
+        }
+        delivery.error = cut(&install_error(&delivery, &error), 1024);
+        self.agent.delivery = Some(delivery);
     }
 
     /// False once the delivery's revision has left the desired state.
@@ -314,14 +398,15 @@ impl Evaluator<'_> {
     }
 
     fn fail_package(&mut self, delivery: &store::Delivery, error: &str) {
-        let why = format!(
-            "{} {}: {error}",
-            collector::INSTALL_ERROR,
-            delivery.collector_version
-        );
+        let why = install_error(delivery, error);
         // Config statuses say nothing about this failure.
         self.update_package(|it, _| it.set_phase(PackagePhase::Sent));
         self.set_delivery_state(State::Failed, &why);
+        // A corrected config can use the same package.
+        if error.starts_with(pair::CONFIG_REFUSED) {
+            return;
+        }
+
         let id = delivery.package.iter().flat_map(|it| it.id.clone());
         let refusal = store::Refusal {
             hash: id.collect(),
@@ -346,6 +431,11 @@ impl Evaluator<'_> {
         self.merged.transitions.push(event);
         self.audit("partition", action, detail);
     }
+}
+
+fn install_error(delivery: &store::Delivery, error: &str) -> String {
+    let version = &delivery.collector_version;
+    format!("{} {version}: {error}", collector::INSTALL_ERROR)
 }
 
 fn phase(delivery: &store::Delivery) -> Option<PackagePhase> {

@@ -4,6 +4,7 @@
 //! - Its storage was restored, as from a snapshot of its host: it reports a config that it had applied before.
 //! - It was applying the config. A Supervisor then reports APPLYING until the config is sent again.
 
+use fleet::desired_state::{Desired, Reason, RevisionNumber};
 use fleet::restored::Doubt;
 use otelconfig::family::{ConfigMap, stop_delivery};
 use proto::opamp::{AgentCapabilities, AgentToServer};
@@ -156,7 +157,17 @@ impl Evaluator<'_> {
             repeated_elsewhere: false,
             ..last.clone()
         });
-        self.add_package(Some(&last));
+
+        // A host that has lost its storage begins again like a new one.
+        let desired = Desired {
+            owner: Some((last.family.clone(), last.role.clone())),
+            revision: RevisionNumber::stored(last.revision),
+            delivery: Some(hash),
+            offerable: true,
+            reason: Reason::Stable,
+            conditions: Vec::new(),
+        };
+        self.add_package(&desired, Some(&last).filter(|_| !is_lost));
     }
 
     fn is_lost(&self, delivery: &store::Delivery) -> bool {
