@@ -288,7 +288,10 @@ fn the_shipped_overlay_leaves_only_span_links_and_bytes_unmasked() {
         "The value was exported only in accepted fields (19 of 92)"
     );
     let binary = &results[0]["binary"];
-    assert_eq!(binary["version"], "otelcol-test version 0.158.0");
+    assert_eq!(
+        binary["version"],
+        format!("otelcol-test version {}", crate::peers::collector_version())
+    );
     assert_eq!(binary["sha256"].as_str().unwrap().len(), 64);
 }
 

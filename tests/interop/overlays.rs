@@ -145,7 +145,12 @@ fn fix_and_prove(site: &Site) {
 
     let document = std::fs::read_to_string(document).unwrap();
     assert_eq!(
-        document.matches("otelcol-test version 0.158.0").count(),
+        document
+            .matches(&format!(
+                "otelcol-test version {}",
+                crate::peers::collector_version()
+            ))
+            .count(),
         3,
         "{document}"
     );

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::fleet::{self, CANDIDATE, COLLECTOR};
-use crate::peers::QUICK;
+use crate::fleet::{self, CANDIDATE};
+use crate::peers::{QUICK, collector_version};
 use crate::site::{BASE, Site};
 
 fn conditions(agent: &Value) -> String {
@@ -18,7 +18,7 @@ fn the_upstream_supervisor_gets_the_config_and_is_named_while_it_runs_another_ve
         let role = json!({"name": "agent", "selector": "*", "config": BASE, "collector": {"version": version}});
         site.store("host", &json!({"precedence": 1, "roles": [role]}));
     };
-    apply(COLLECTOR);
+    apply(&collector_version());
     fleet::watch(&site.cli, &site.roll_out("host")).completed();
     site.until("host", "converged");
 
@@ -30,7 +30,10 @@ fn the_upstream_supervisor_gets_the_config_and_is_named_while_it_runs_another_ve
     site.until("host", "drifted");
     let conditions = conditions(&site.agent("host"));
     assert!(
-        conditions.contains("it reports 0.158.0 and does not accept packages"),
+        conditions.contains(&format!(
+            "it reports {} and does not accept packages",
+            collector_version()
+        )),
         "{conditions}"
     );
 }

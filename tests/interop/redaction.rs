@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::fleet::{COLLECTOR, FAMILY, Fleet, Transport};
+use crate::fleet::{FAMILY, Fleet, Transport};
 use crate::logs::{MASKED, PERSONAL};
 
 const UNREDACTED_LOGS: &[&str] = &["--lacks", "processor:redaction", "--pipeline", "logs"];
@@ -83,7 +83,11 @@ fn is_in_inventory(fleet: &Fleet, transport: Transport) {
     ]);
     assert_eq!(listed["total"], 4, "{listed:#}");
     for agent in listed["agents"].as_array().unwrap() {
-        assert_eq!(agent["version"], COLLECTOR, "{agent:#}");
+        assert_eq!(
+            agent["version"],
+            crate::peers::collector_version(),
+            "{agent:#}"
+        );
         assert_eq!(agent["service"], "otelcol-test", "{agent:#}");
         assert_eq!(agent["os"], "linux", "{agent:#}");
         assert_eq!(agent["transport"], word, "{agent:#}");

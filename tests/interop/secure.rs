@@ -57,7 +57,11 @@ fn is_configured(scheme: &str, transport: &str) {
     arrives(&cli, "gateway-0");
     let detail = cli.json(&["agents", "get", "gateway-0"]);
     assert_eq!(detail["agent"]["transport"], transport, "{detail:#}");
-    assert_eq!(detail["agent"]["version"], fleet::COLLECTOR, "{detail:#}");
+    assert_eq!(
+        detail["agent"]["version"],
+        crate::peers::collector_version(),
+        "{detail:#}"
+    );
     assert_eq!(detail["health"]["status"], "StatusOK", "{detail:#}");
 
     cli.apply(&manifest(&home, "gateway-redacted", "agent-redacted"));
