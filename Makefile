@@ -17,7 +17,7 @@ RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 
-.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint simulate coverage fuzz bench
+.PHONY: help setup build test-server release release-lite run install install-client dist image collector docs test test-system test-sim test-full test-dist interop truth applications mutants polling newest-supervisor newest-collector relay upgrade console console-unit console-e2e console-collectors examples processor kubernetes lint simulate coverage fuzz bench
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | awk -F ':.*## ' '{ printf "  make %-17s %s\n", $$1, $$2 }'
@@ -49,9 +49,9 @@ install-client: ## install only the operator commands; needs no RocksDB, C++ com
 	@cargo build --locked --profile release-lite -p muster --no-default-features
 	@install -D "$(CARGO_TARGET_DIR)/release-lite/muster" "$(DESTDIR)$(PREFIX:~/%=$(HOME)/%)/bin/muster"
 
-dist: release ## write a tarball, two .debs and their checksums to dist/
+dist: ## build a whole release in dist/; REGISTRY names where its images will be
 	@scripts/setup dist
-	@scripts/dist "$(CARGO_TARGET_DIR)/release"
+	@scripts/dist
 
 image: release ## build the container image as IMAGE (muster:VERSION), with the collector OTELCOL if given
 	@scripts/setup image
@@ -64,8 +64,7 @@ collector: ## build otelcol-muster, a collector with Muster's processor; with IM
 	@echo "Built $(MUSTER_COLLECTOR)"
 ifdef IMAGE
 	@scripts/setup image
-	@CGO_ENABLED=0 GOWORK=off go build -C tests/interop -buildvcs=false -trimpath -ldflags='-s -w' -o "$(CARGO_TARGET_DIR)/opampsupervisor" \
-		github.com/open-telemetry/opentelemetry-collector-contrib/cmd/opampsupervisor
+	@scripts/supervisor "$(CARGO_TARGET_DIR)/opampsupervisor"
 	@deploy/images/build collector "$(IMAGE)" "$(CARGO_TARGET_DIR)/opampsupervisor" "$(MUSTER_COLLECTOR)"
 endif
 
@@ -85,8 +84,8 @@ test-sim: setup ## run the scenarios, and each simulation on its first seeds
 test-full: test-server ## run the slow tests, and one test of each kind of fault on the default timers
 	@scripts/test full $(TESTS)
 
-test-dist: dist ## run the quickstart with the binaries of the .deb and of `cargo install`
-	@scripts/setup interop
+test-dist: dist test-server ## install the release's files and use them, and try `cargo install`; needs root
+	@scripts/setup test-dist
 	@scripts/test-dist
 
 interop: test-server ## test with the real Supervisor, collector, Prometheus and Python client; check linearizability
@@ -113,6 +112,10 @@ polling: test-server ## repeat the Supervisor tests over HTTP polling
 newest-supervisor: test-server ## repeat the Supervisor tests on the newest version that is pinned
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest); MUSTER_INTEROP_DIR=$$dir scripts/test supervisor $(TESTS)
+
+newest-collector: test-server ## repeat the tests of `make interop` on the newest collector and Supervisor that are pinned
+	@scripts/setup interop
+	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir scripts/test interop $(TESTS)
 
 relay: test-server ## repeat the Supervisor tests with muster-updater above each Supervisor
 	@scripts/setup interop
