@@ -113,9 +113,11 @@ newest-supervisor: test-server ## repeat the Supervisor tests on the newest vers
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest); MUSTER_INTEROP_DIR=$$dir scripts/test supervisor $(TESTS)
 
+# One test needs a collector that is older than its candidate.
 newest-collector: test-server ## repeat the tests of `make interop` on the newest collector and Supervisor that are pinned
 	@scripts/setup interop
-	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir scripts/test interop $(TESTS)
+	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir \
+		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build)' $(TESTS)
 
 relay: test-server ## repeat the Supervisor tests with muster-updater above each Supervisor
 	@scripts/setup interop

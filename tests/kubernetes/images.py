@@ -7,7 +7,7 @@ from pathlib import Path
 from common import DEPLOY, MUSTER, run
 
 # The tag of the images that have otelcol-muster.
-COMPLETE = "0.165.0"
+COMPLETE = "0.164.0"
 
 
 def build(directory: Path) -> Path:

@@ -145,6 +145,7 @@ def test_a_stock_collector_moves_to_the_native_engine(release, tmp_path, monkeyp
         muster("upgrade", "packages", "-f", "hosts.yaml", "--write", *checksums)
         roll_out("hosts.yaml", "hosts")
         assert agents()[0]["service"] == "otelcol-muster"
+        assert agents()[0]["health_status"] == "StatusOK", "the opamp extension must be of the core's release"
 
         roll_out(overlays / "personal-data-native.yaml", "overlay/personal-data")
         effective = Path("storage/effective.yaml").read_text()
