@@ -137,6 +137,10 @@ def image_root(archive, arch, directory):
     for layer in manifest["layers"]:
         run("tar", "--extract", "--file", blob(layer), "--directory", directory / "root")
     assert (directory / "root/usr/share/doc/muster/THIRD_PARTY_NOTICES.txt").exists()
+
+    public = "".join(it.read_text() for it in Path("/usr/share/ca-certificates/mozilla").iterdir())
+    trusted = (directory / "root/etc/ssl/certs/ca-certificates.crt").read_text()
+    assert set(trusted.splitlines()) == set(public.splitlines())
     return directory / "root"
 
 
