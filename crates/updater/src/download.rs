@@ -83,6 +83,11 @@ impl Access {
             if is_busy(status) {
                 return Err(anyhow!("it responded with {status}").context(Broken(shown(&url))));
             }
+            ensure!(
+                status != StatusCode::UNAUTHORIZED,
+                "cannot download {}: it responded with {status}; give the updater a login with --netrc",
+                shown(&url)
+            );
             match response.headers().get(header::LOCATION) {
                 Some(location) if status.is_redirection() => url = url.join(location.to_str()?)?,
                 _ => bail!(

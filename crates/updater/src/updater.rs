@@ -64,19 +64,22 @@ impl Updater {
         }
     }
 
-    /// Falls back to the previous binary if no Supervisor can start the current one. Without a Supervisor the host could
+    /// Repeats a start that has failed, and then falls back to the previous binary. Without a Supervisor the host could
     /// not be offered a rollback.
     async fn recover(&self, supervisor: &mut Supervisor, error: Error) -> Result<()> {
-        let previous = self.store.previous();
-        let Some(previous) = previous.filter(|_| !supervisor.has_reported()) else {
+        if supervisor.has_reported() {
             return Err(error);
-        };
+        }
 
         // Only the Supervisor has to come up. The collector may well refuse the config of the other binary.
         let _may_crash = self.restart(supervisor, &self.store.current(), false).await;
         if supervisor.has_reported() {
             return Ok(());
         }
+
+        let Some(previous) = self.store.previous() else {
+            return Err(error);
+        };
         eprintln!("returning to the previous collector, because {error:#}");
         let _may_crash = self
             .restart(supervisor, &self.store.binary(&previous), false)

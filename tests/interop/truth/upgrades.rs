@@ -112,6 +112,10 @@ fn a_broken_download_from_a_mirror_with_a_login_is_retried() {
     *hosts.mirror.breaks.lock().unwrap() = 5;
 
     hosts.begin(&hosts.newest("/trusted/new", ""));
+    eventually_blocking(ROLLOUT, "the download's error", || {
+        let error = hosts.cli.json(&["agents", "get", "canary"])["agent"]["error"].to_string();
+        holds(error.contains("cannot download"), error)
+    });
     hosts.ends("completed");
     hosts.all_run(NEWEST);
 

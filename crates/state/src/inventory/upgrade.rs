@@ -40,9 +40,12 @@ pub fn installed(agent: &store::Agent) -> Option<Installed> {
     let status = agent.package.as_deref()?;
     let sha256 = |bytes: &[u8]| <[u8; 32]>::try_from(bytes).ok();
     let is_done = status.state() == PackageState::Installed;
-    (!status.installed_sha256.is_empty()).then(|| Installed {
+    let offered_sha256 = sha256(&status.offered_sha256).filter(|_| is_done);
+
+    // An updater can meet an offer with the host's own collector, which has no hash.
+    (!status.installed_sha256.is_empty() || offered_sha256.is_some()).then(|| Installed {
         sha256: sha256(&status.installed_sha256),
-        offered_sha256: sha256(&status.offered_sha256).filter(|_| is_done),
+        offered_sha256,
     })
 }
 
@@ -93,5 +96,31 @@ impl Upgrade {
             progress: (is_open && awaits_package(delivery)).then(progress),
             since_ms: waiting_since_ms(delivery),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_offer_that_the_hosts_own_collector_has_met_counts_as_installed() {
+        for (state, offered_sha256) in [
+            (PackageState::Installed, Some([7; 32])),
+            (PackageState::Failed, None),
+        ] {
+            let status = store::PackageStatus {
+                offered_sha256: vec![7; 32],
+                state: state.into(),
+                ..Default::default()
+            };
+            let agent = store::Agent {
+                package: Some(Box::new(status)),
+                ..Default::default()
+            };
+
+            let installed = installed(&agent).and_then(|it| it.offered_sha256);
+            assert_eq!(installed, offered_sha256);
+        }
     }
 }

@@ -8,7 +8,7 @@ use system_tests::wait::{eventually_blocking, holds};
 
 use super::hosts::{Hosts, NEWEST, binary};
 use super::{ONLY_NEWER, kill_and_restart, mirror};
-use crate::fleet::{COLLECTOR, FAMILY, ROLLOUT};
+use crate::fleet::{COLLECTOR, FAMILY, ROLLOUT, history, kinds};
 
 /// The newer collector, and a file whose existence makes every call of it fail.
 fn breakable(hosts: &Hosts) -> (Value, PathBuf) {
@@ -110,4 +110,19 @@ fn a_config_that_the_new_collector_refuses_does_not_count_against_its_package() 
     hosts.ends("completed");
     hosts.all_run(NEWEST);
     hosts.lose_nothing();
+}
+
+#[test]
+fn a_new_host_whose_build_lacks_a_component_gets_only_the_pair() {
+    let mut hosts = Hosts::start("wss", &[]);
+    hosts.begin_with(&hosts.newest("/trusted/new", ""), ONLY_NEWER);
+    hosts.ends("completed");
+
+    // No agent has the older build any more, so Muster has to ask for its components.
+    hosts.add("late", "https", &[]);
+    hosts.runs(2, NEWEST);
+
+    let events = history(&hosts.cli, "late");
+    let offers = kinds(&events).into_iter().filter(|it| *it == "offered");
+    assert_eq!(offers.count(), 1, "{events:#?}");
 }

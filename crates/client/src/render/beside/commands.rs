@@ -174,6 +174,9 @@ pub fn for_condition(uid: &str, condition: &Reason) -> Option<String> {
         }
         Kind::OwnerChanging => Some(format!("muster agents owner {uid} --accept, or --keep")),
         Kind::Conflict => Some(format!("muster agents retry {uid}")),
+        Kind::NotUpgraded => Some(format!(
+            "to offer a failed package again: muster agents retry {uid}"
+        )),
         Kind::LosingData => Some(format!(
             "the cause is under \"Logged\" if its family sets `telemetry.errors`; `muster agents usage {uid}` shows each component"
         )),

@@ -165,6 +165,9 @@ impl Evaluator<'_> {
             if self.forgoes_package(family, role, desired.revision) {
                 self.lift_refusal(hash, &desired.reason);
             } else if let Some(package) = self.missing_package(family, hash) {
+                if desired.offerable && self.awaits_component_list() {
+                    return true;
+                }
                 lacks_package = true;
                 if desired.offerable && !self.defers_package(&desired, self.agent.delivery.as_ref())
                 {

@@ -15,13 +15,15 @@ impl Evaluator<'_> {
         let reports = AgentCapabilities::ReportsAvailableComponents as u64;
         let message = self.report.message.as_deref();
         let named = message.is_some_and(|m| m.available_components.is_some());
-        let list = self.agent.components.as_ref();
-        let unknown = list.is_some_and(|list| {
+        self.agent.capabilities & reports != 0 && named && self.has_unknown_components()
+    }
+
+    pub(super) fn has_unknown_components(&self) -> bool {
+        self.agent.components.as_ref().is_some_and(|list| {
             !list.hash.is_empty()
                 && list.body.is_empty()
                 && !(self.ctx.knows_components)(&list.hash)
-        });
-        self.agent.capabilities & reports != 0 && named && unknown
+        })
     }
 
     /// The messages to send, and whether they contain an offer.

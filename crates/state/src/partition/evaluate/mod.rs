@@ -516,7 +516,7 @@ impl<'a> Evaluator<'a> {
             && let Some(next) = offer::on_time(&last, self.ctx.offer_timeout_ms, self.receipt())
         {
             self.set_delivery_state(next, "");
-            self.note_stalled_download();
+            self.give_up_catching_up();
         }
         self.update_account();
         let mut pending = false;

@@ -22,6 +22,7 @@ use proto::store::{self, DeliveryState, PackagePhase, PackageState};
 use proto::{cancel, pair};
 
 use super::Evaluator;
+use super::startup::STARTUP_TIMEOUT_MS;
 use crate::control::digest;
 use crate::inventory::RecordFacts;
 use crate::inventory::upgrade::{accepts_packages, awaits_package, installed, status_of_offer};
@@ -101,6 +102,13 @@ impl Evaluator<'_> {
             })
         };
         self.catches_up(desired) && can_run_config() || self.downgrades_without_pairs(desired)
+    }
+
+    /// Whether the build's components have been requested and may still come. They decide what the agent gets first, and
+    /// an old image's build is unknown once the rest of the fleet has upgraded.
+    pub(super) fn awaits_component_list(&self) -> bool {
+        let is_new = self.ctx.now_ms < self.agent.link_since_ms + STARTUP_TIMEOUT_MS;
+        is_new && self.has_unknown_components()
     }
 
     /// An updater from before 0.6.0 validates a package against the running config, which an older collector may refuse.
@@ -353,6 +361,9 @@ impl Evaluator<'_> {
         if !status.error.is_empty() && status.error != before.error {
             let event = transition(self.ctx.now_ms, "download failed", "", "", &status.error);
             self.merged.transitions.push(event);
+            if let Some(delivery) = &mut self.agent.delivery {
+                delivery.error = cut(&install_error(delivery, &status.error), 1024);
+            }
         }
 
         before.error.clone_from(&status.error);
@@ -362,11 +373,12 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Records why an offer that has just timed out got no further, if the agent is retrying its download.
-    pub(super) fn note_stalled_download(&mut self) {
+    /// Fails the stable package if its download has just timed out. Otherwise a host that cannot reach the mirror would
+    /// hold up every later config change.
+    pub(super) fn give_up_catching_up(&mut self) {
         let is_stalled =
             |it: &store::Delivery| awaits_package(it) && it.state() == DeliveryState::NoAnswer;
-        let Some(mut delivery) = self.agent.delivery.clone().filter(is_stalled) else {
+        let Some(delivery) = self.agent.delivery.clone().filter(is_stalled) else {
             return;
         };
         let status = status_of_offer(&self.agent).filter(|it| !it.error.is_empty());
@@ -374,13 +386,10 @@ impl Evaluator<'_> {
             return;
         };
 
-        // Otherwise a host that cannot reach the mirror would hold up every later config change.
         let desired = self.desired();
         if desired.delivery == Some(digest(&delivery.hash)) && self.catches_up(&desired) {
-            return self.fail_package(&delivery, &error);
+            self.fail_package(&delivery, &error);
         }
-        delivery.error = cut(&install_error(&delivery, &error), 1024);
-        self.agent.delivery = Some(delivery);
     }
 
     /// False once the delivery's revision has left the desired state.
