@@ -113,11 +113,11 @@ newest-supervisor: test-server ## repeat the Supervisor tests on the newest vers
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest); MUSTER_INTEROP_DIR=$$dir scripts/test supervisor $(TESTS)
 
-# One test needs a collector that is older than its candidate.
+# One test needs a collector that is older than its candidate, and the simulated agents imitate the pinned one.
 newest-collector: test-server ## repeat the tests of `make interop` on the newest collector and Supervisor that are pinned
 	@scripts/setup interop
 	@dir=$$(tests/interop/build --newest-collector); MUSTER_INTEROP_DIR=$$dir \
-		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build)' $(TESTS)
+		scripts/test interop --filterset 'not test(readiness::a_component_that_the_newer_build) & not test(simulator::a_simulated_restart)' $(TESTS)
 
 relay: test-server ## repeat the Supervisor tests with muster-updater above each Supervisor
 	@scripts/setup interop
