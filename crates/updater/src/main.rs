@@ -12,8 +12,8 @@
 //! # Invariants
 //!
 //! - The Supervisor talks only to the updater, so a swap is judged and undone without Muster.
-//! - Only `Store::commit` changes which binary the next start runs, after that binary has stayed healthy. The saved
-//!   config follows that choice, so no step needs the other binary to run.
+//! - Only `Store::commit` changes which binary the next start runs: after a swap has settled, or when the current
+//!   binary cannot start at all. A swap's config stays only if its binary is committed.
 
 mod archive;
 mod download;
