@@ -54,7 +54,6 @@ fn member(series: &Series) -> Updated<'_> {
         uid: [1; 16],
         series: Some(series),
         matches: series.steps(),
-        stored_s: u64::MAX,
         had_counts: false,
         offered_ms: OFFERED,
         is_overdue: false,
@@ -157,7 +156,6 @@ fn one_member_that_stops_counting_or_has_an_unstored_match_holds_a_large_wave() 
     };
     let unstored = Updated {
         matches: &[],
-        stored_s: 0,
         ..member(&leaking)
     };
     for member in [silenced, unstored] {

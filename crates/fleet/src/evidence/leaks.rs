@@ -37,8 +37,6 @@ pub struct Updated<'a> {
     pub series: Option<&'a Series>,
     /// Its stored matches.
     pub matches: &'a [Step],
-    /// Steps of `series` that end later are not stored yet.
-    pub stored_s: u64,
     /// Its own metrics reached Muster before the rollout.
     pub had_counts: bool,
     /// 0 if its collector needed no restart.
@@ -85,8 +83,8 @@ impl Leaks {
         }
         let has_reported = latest.is_some_and(|it| it.started_ms >= since_ms);
         let is_leaking = matched > 0 || steps.clone().any(|it| !kinds(it).is_empty());
-        let unstored = steps.filter(|it| u64::from(it.to_s) > member.stored_s);
-        let is_unstored = unstored.flat_map(kinds).any(|it| !known.contains(&it));
+        // A stored match of a new kind has failed the member above.
+        let is_unstored = steps.flat_map(kinds).any(|it| !known.contains(&it));
         let is_silenced = member.had_counts && member.is_overdue && !has_reported;
         self.unstored += u32::from(is_unstored);
         self.silenced += u32::from(is_silenced);

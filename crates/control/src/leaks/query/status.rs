@@ -13,6 +13,7 @@ use state::inventory::Row;
 
 use super::{Count, Reader, describe, kinds};
 use crate::leaks::examiner::{Examined, Examiner, OWN_METRICS, uncounted};
+use crate::leaks::recorder::PAUSE_MAX_S;
 use crate::leaks::report::{Agent, Collectors, Report};
 use crate::leaks::{current_process, first_counts_ms};
 use crate::survey::scope;
@@ -242,15 +243,20 @@ impl Reader<'_> {
             };
         };
         let through_s = self.matches.through_s;
-        let is_unstored = |it: &Step| {
-            it.counter == agent.counter.counter && u64::from(it.to_s) > through_s && !it.is_clean()
-        };
+        let has_match = |it: &&Step| it.counter == agent.counter.counter && !it.is_clean();
+        let ends_after = |step: &Step, at_s| u64::from(step.to_s) > at_s;
+        // An export can arrive after the checkpoint has passed its time. The next commit then stores it.
+        let is_late = (self.steps(agent.series).filter(has_match))
+            .any(|it| ends_after(it, through_s.saturating_sub(PAUSE_MAX_S)));
+        let is_ahead =
+            (series.steps().iter().filter(has_match)).any(|it| ends_after(it, through_s));
+
         let stored = series
             .history()
             .rfind(|it| it.to_ms.div_ceil(1000) <= through_s);
         match stored.filter(|it| it.started_ms == process.started_ms) {
             _ if series.current(self.query.now_ms).is_none() => Reporting::No,
-            Some(it) if !series.steps().iter().any(is_unstored) => Reporting::Yes {
+            Some(it) if !is_late && !is_ahead => Reporting::Yes {
                 has_exported: it.exported() > 0.0 && it.to_ms.div_ceil(1000) > self.since_s,
             },
             _ => Reporting::NotYet,

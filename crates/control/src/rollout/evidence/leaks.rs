@@ -132,7 +132,6 @@ impl Query for CountMemberLeaks {
                 uid: *uid.as_bytes(),
                 series,
                 matches: &Vec::from_iter(spans.map(|it| step(it, series))),
-                stored_s: matches.through_s,
                 had_counts: is_running
                     && gated().next().is_some()
                     && (series.is_some() || row.is_some_and(|it| self.had_counts(it))),
