@@ -127,16 +127,10 @@ impl Package {
     /// Either can be anything, so only two names that start with `otelcol` say something.
     fn is_other_distribution(&self, agent: &(impl Facts + ?Sized)) -> bool {
         let file = self.url.rsplit('/').next().unwrap_or_default();
-        let packaged = file.split_once('_').map(|(name, _)| name);
-        match (packaged, agent.get("service.name")) {
-            (Some(packaged), Some(running)) => {
-                packaged != running
-                    && [packaged, running]
-                        .iter()
-                        .all(|it| it.starts_with("otelcol"))
-            }
-            _ => false,
-        }
+        let running = agent.get("service.name").unwrap_or_default();
+        let are_named =
+            file.contains('_') && [file, running].iter().all(|it| it.starts_with("otelcol"));
+        are_named && !file.starts_with(&format!("{running}_"))
     }
 
     /// What an agent refuses after a failed install. A corrected URL or signature makes another package.
@@ -204,6 +198,7 @@ mod tests {
             ("otelcol-contrib", Some(installed), Need::Nothing),
             ("otelcol-muster", None, Need::Nothing),
             ("checkout-agent", None, Need::Nothing),
+            ("otelcol", None, Need::Package),
         ] {
             let facts = [
                 ("service.name", service),
@@ -214,6 +209,11 @@ mod tests {
             let agent = BTreeMap::from(facts.map(|(k, v)| (k.to_owned(), v.to_owned())));
             assert_eq!(collector.need(&agent, true, installed), need, "{service}");
         }
+
+        collector.packages[0].url =
+            "https://packages.example/otelcol_eu_0.160.0_linux_amd64.tar.gz".into();
+        let agent = BTreeMap::from([("service.name".to_owned(), "otelcol_eu".to_owned())]);
+        assert!(!collector.packages[0].is_other_distribution(&agent));
     }
 
     #[test]
