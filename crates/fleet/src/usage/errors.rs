@@ -62,8 +62,8 @@ impl Entry {
     /// Whether the running collector has logged it lately. `started_ms` is when that became healthy, and
     /// `previous_process_ms` when the one before it last exported its metrics. Both are on the host's clock, or 0.
     pub fn is_current(&self, started_ms: u64, previous_process_ms: u64, now_ms: u64) -> bool {
-        // A collector logs before it is healthy. A quick restart fits into that margin, and so do the errors of the
-        // shutdown before it. Those precede the old process's last export.
+        // A collector logs up to 100 ms before it is healthy. After a quick restart, that margin also holds the old
+        // process's shutdown errors, so anything up to that process's last export is excluded too.
         let restarted_ms = started_ms.saturating_sub(100).max(previous_process_ms);
         let is_from_earlier_process = (1..=restarted_ms).contains(&self.logged_ms);
         !is_from_earlier_process && now_ms < self.last_ms + QUIET_MS

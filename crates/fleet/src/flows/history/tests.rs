@@ -108,6 +108,10 @@ fn a_family_does_not_get_the_history_of_a_deleted_one() {
         ["kept", "deleted", "again"].map(|it| (family(it), 1.0)),
     ));
 
+    assert!(!history.has_predecessor(&family("kept"), START_MS));
+    assert!(history.has_predecessor(&family("again"), START_MS + 15_000));
+    assert!(!history.has_predecessor(&family("new"), START_MS + 15_000));
+
     history.retain_families(|name| match name {
         "kept" => Some(START_MS),
         "again" => Some(START_MS + 15_000),
