@@ -152,3 +152,6 @@ fn shared_port<'l>(own: &'l [Listener], others: &[Listener]) -> Option<&'l Liste
     own.iter()
         .find(|it| others.iter().any(|other| it.collides(other)))
 }
+
+#[cfg(test)]
+mod tests;

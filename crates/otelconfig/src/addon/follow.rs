@@ -226,3 +226,6 @@ fn without_repeats(mut ids: Vec<&str>) -> Vec<&str> {
     ids.retain(|it| seen.insert(*it));
     ids
 }
+
+#[cfg(test)]
+mod tests;
