@@ -339,6 +339,22 @@ fn the_last_export_says_what_a_restart_dropped_however_soon_it_comes() {
 }
 
 #[test]
+fn a_queue_that_overflows_just_before_its_stop_is_not_taken_to_have_kept_its_backlog() {
+    let mut collector = Collector::default();
+    collector.run(["++", "+q", ".."]);
+
+    let logs = &mut collector.components[1];
+    (logs.other, logs.has_overflowed) = (logs.other + 500, true);
+    collector.export(50, true);
+
+    let losses = collector.series.account().losses().iter();
+    assert_eq!(
+        Vec::from_iter(losses.map(|it| (it.cause, it.records()))),
+        [(Cause::Stopped(Before::Neither), 500)]
+    );
+}
+
+#[test]
 fn a_queue_overflows_from_its_first_refusal_until_it_sends_again() {
     let mut collector = Collector::default();
     collector.run(["+", "+", "."]);

@@ -27,13 +27,15 @@ impl Series {
             .filter(|it| it.key.kind == Kind::Exporter && it.other > 0);
         let failing = failing
             .take(COMPONENTS_MAX)
-            .map(|it| (Some(&it.key), it.other));
+            .map(|it| (Some(&it.key), it.other, it.has_overflowed));
         let rest = failing
             .clone()
             .fold(totals.items[3], |rest, it| rest.saturating_sub(it.1));
-        for (key, value) in failing.chain([(None, rest)]) {
+        for (key, value, has_overflowed) in failing.chain([(None, rest, false)]) {
+            // On a full disk a queue also discards stored requests, so its earlier intervals do not tell what it has kept.
+            let is_explained = !is_first && !has_overflowed;
             let cause = if is_last {
-                Cause::Stopped(self.before_stop(key.filter(|_| !is_first), counter))
+                Cause::Stopped(self.before_stop(key.filter(|_| is_explained), counter))
             } else {
                 Cause::Dropped
             };
