@@ -446,7 +446,8 @@ async fn slow_a_thousand_churning_pods_complete_a_good_rollout_and_stop_a_killin
         );
         assert!(members <= LIVE + SILENT_MAX, "{members} members");
         let share = |percent: usize| (members * percent).div_ceil(100);
-        let shares = [1, share(1), share(10), share(50), LIVE];
+        // The last wave has every pod, which can be more than `LIVE`: a successor starts before its predecessor ends.
+        let shares = [1, share(1), share(10), share(50)];
         println!("  most live agents on it, by open wave: {most:?}; shares: {shares:?}");
         assert_eq!(
             (rollout.state.as_str(), open_waves(&rollout)),
