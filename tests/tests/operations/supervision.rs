@@ -92,6 +92,13 @@ async fn slow_a_stalled_controller_gives_up_leadership_or_exits_if_it_is_alone()
     let mut alone = Server::start_in(&faults.environment(), &[]);
     faults.plant(alone.pid(), "stall", "controller");
     let (cluster, crowd) = faults.cluster().await;
+    // Until then the control group can move, and the stall would be planted in a follower.
+    eventually(PATIENCE, "leadership to be balanced", async || {
+        let view = cluster.view().await.map_err(|status| status.to_string())?;
+        holds(view.nodes.iter().all(|it| it.leads == 3), &view.nodes)
+    })
+    .await;
+
     crowd.store(&cluster.write("edge.yaml", ""), "one").await;
     let id = crowd.api.start("edge", "pausing").await.unwrap().id;
     let stalled = cluster.leader("control", PATIENCE).await;
