@@ -305,15 +305,17 @@ impl Counts {
         added
     }
 
-    /// Makes room by merging two neighbours, if possible not across a restart or the end of a leak.
+    /// Makes room by merging two neighbours, but never across the latest restart or the end of a leak since then.
+    /// Otherwise one step could absorb every later export, and an old match would always look recent.
     fn push(&mut self, step: Step) {
         let own = (0..self.steps.len()).filter(|at| self.steps[*at].counter == step.counter);
         let own: Vec<usize> = own.collect();
         let harm = |pair: &&[usize]| {
             let (first, next) = (&self.steps[pair[0]], &self.steps[pair[1]]);
             let spans_restart = first.started_ms != next.started_ms;
+            let ends_leak = !first.is_clean() && next.is_clean();
             (
-                spans_restart && next.started_ms == step.started_ms,
+                (spans_restart || ends_leak) && next.started_ms == step.started_ms,
                 first.is_clean() != next.is_clean(),
                 spans_restart,
                 next.to_s.saturating_sub(first.from_s),
@@ -400,6 +402,25 @@ mod tests {
         assert_eq!(collector.since(0), (6_000_000_000, 1));
         assert_eq!(collector.since(21).1, 0);
         assert_eq!(collector.since(55), (500_000_000, 0));
+    }
+
+    #[test]
+    fn a_leak_keeps_its_end_whatever_came_before_it() {
+        // Each bit of `leaks` and `restarts` stands for one of the first six minutes.
+        for (leaks, restarts) in (0..64).flat_map(|it| (0..64).map(move |other| (it, other))) {
+            let mut collector = Collector::default();
+            for minute in 0..6 {
+                if restarts >> minute & 1 == 1 {
+                    collector.restart();
+                }
+                collector.export(10, leaks >> minute & 1);
+            }
+
+            collector.export(10, 1);
+            (0..10).for_each(|_| collector.export(10, 0));
+
+            assert_eq!(collector.since(7), (100, 0), "{leaks:b}, {restarts:b}");
+        }
     }
 
     #[test]
