@@ -43,6 +43,9 @@ const AMBIGUOUS: usize = 1000;
 /// The most records of one stream that a persistent queue has in flight when its collector stops.
 const IN_FLIGHT: usize = 1000;
 
+/// An agent is listed as losing data for this long after its last loss.
+const LOSS_IS_LISTED: Time = Time::from_secs(300);
+
 pub struct History {
     pub shape: Shape,
     pub streams: Vec<Stream>,
@@ -88,6 +91,7 @@ impl Change {
 
 pub fn check(history: &History) -> Report {
     let mut from = Time::ZERO;
+    let mut loss_is_listed_until = Time::ZERO;
     let judge = |change: &Change| {
         let period = std::mem::replace(&mut from, change.drained)..change.drained;
         let tallies: Vec<_> = history
@@ -95,12 +99,19 @@ pub fn check(history: &History) -> Report {
             .iter()
             .map(|it| (it, history.tally(it, &period)))
             .collect();
-        let total = tallies.iter().map(|(_, tally)| *tally).sum();
+        let total: Tally = tallies.iter().map(|(_, tally)| *tally).sum();
+
+        let follows_loss = period.start < loss_is_listed_until;
+        if total.lost > 0 {
+            loss_is_listed_until = change.drained + LOSS_IS_LISTED;
+        }
+
         let case = Case {
             shape: &history.shape,
             change,
             tallies,
             total,
+            follows_loss,
         };
         Outcome {
             change: change.clone(),
@@ -180,6 +191,8 @@ struct Case<'a> {
     change: &'a Change,
     tallies: Vec<(&'a Stream, Tally)>,
     total: Tally,
+    /// Agents may still be listed for the records that an earlier change has lost.
+    follows_loss: bool,
 }
 
 impl Case<'_> {
@@ -318,11 +331,12 @@ impl Case<'_> {
         let Change { step, said, .. } = self.change;
         let of_queues = said.backlog || said.waited;
         let stopped = !self.change.completed() && step.action != Action::RollOutAndUndo;
+        let shows_new_loss = said.losing_data && !self.follows_loss;
         self.shape.is_safe() && !said.previewed_risks.is_empty()
             || self.shape.durable && of_queues
             || step.is_quiet() && (said.backlog || stopped || said.rollout.records > 0)
  // An edge does have a backlog while its gateway is slow to restart.
- || step.is_quiet() && (said.waited || said.losing_data) && self.total.delayed == 0
+ || step.is_quiet() && (said.waited || shows_new_loss) && self.total.delayed == 0
     }
 }
 

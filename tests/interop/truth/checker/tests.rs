@@ -275,6 +275,26 @@ fn a_quiet_change_of_a_safe_config_raises_no_alarm() {
 }
 
 #[test]
+fn an_agent_may_be_listed_for_five_minutes_after_a_real_loss() {
+    let listed_from = |seconds, record: Record| {
+        let lost = if record.arrivals.is_empty() { 100 } else { 0 };
+        let mut history = history(OUTAGE, record).stating(lost, 0);
+        for (drained, losing_data) in [(seconds, false), (seconds + 10, true)] {
+            let mut change = Change::new(Step::new(Action::RollOut));
+            change.drained = at(drained);
+            change.said.certificate = Some(Statement::default());
+            change.said.losing_data = losing_data;
+            history.changes.push(change);
+        }
+        history
+    };
+
+    listed_from(309, missing()).has(&[]);
+    listed_from(310, missing()).has(&[FalseAlarm]);
+    listed_from(20, arriving(&[6])).has(&[FalseAlarm]);
+}
+
+#[test]
 fn a_wait_is_no_false_alarm_if_records_were_delayed_in_a_collector() {
     history(Step::new(Action::RollOut), arriving(&[9]))
         .saying(|it| it.waited = true)
