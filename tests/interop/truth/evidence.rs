@@ -166,10 +166,9 @@ impl Run {
     }
 
     fn restart_masked(&mut self) {
-        let supervisor = &mut self.world.pods[0].supervisor;
-        supervisor.stop();
-        supervisor.allow_own_metrics();
-        supervisor.again();
+        let pod = &mut self.world.pods[0];
+        pod.supervisor.stop();
+        pod.resume();
     }
 
     fn forget_pod(&mut self) {
