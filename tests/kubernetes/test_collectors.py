@@ -161,8 +161,9 @@ def test_agents_accept_data_through_a_restart_and_while_muster_is_down(world: Wo
 
     namespace.kubectl("scale", "statefulset/muster", "--replicas=1")
     admin.wait_until_healthy()
+    # The replaced pods count until they are lost. That takes up to 20 s and four timeouts of 90 s on a busy server.
     eventually(
-        "the family's config", lambda: [it["state"] for it in admin.agents("role = agent")] == ["converged"] * 3, 180
+        "the family's config", lambda: [it["state"] for it in admin.agents("role = agent")] == ["converged"] * 3, 400
     )
 
 
