@@ -18,7 +18,7 @@ pub trait Link: Send + Sync + 'static {
     /// it last sent it adds the time of holding to the grant.
     fn report(
         &self,
-        report: edge::Report,
+        report: &edge::Report,
     ) -> impl Future<Output = Result<edge::Answer, LinkError>> + Send;
 
     /// Tells all voters which agents spoke. Called every 100 ms, also with an empty batch. Loss is tolerated.

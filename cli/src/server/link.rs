@@ -43,15 +43,15 @@ impl Embedded {
 }
 
 impl Link for Embedded {
-    async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
+    async fn report(&self, report: &edge::Report) -> Result<edge::Answer, LinkError> {
         let uid = Uid::from_wire(&report.instance_uid)
             .map_err(|error| LinkError::Rejected(error.to_string()))?;
         self.node
-            .admit_report(&report)
+            .admit_report(report)
             .map_err(LinkError::Rejected)?;
         let unavailable = LinkError::Unavailable { retry_after: RETRY };
         let partition = self.replicas.of(uid).ok_or(unavailable)?;
-        let (report, begun) = (Arc::new(report), Instant::now());
+        let (report, begun) = (Arc::new(report.clone()), Instant::now());
         loop {
             let attempt = Instant::now();
             match partition.report(report.clone()).await {

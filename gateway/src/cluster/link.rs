@@ -78,7 +78,7 @@ impl Cluster {
 }
 
 impl Link for Cluster {
-    async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
+    async fn report(&self, report: &edge::Report) -> Result<edge::Answer, LinkError> {
         let uid = Uid::from_wire(&report.instance_uid)
             .map_err(|error| LinkError::Rejected(error.to_string()))?;
         let bytes = report.encoded_len();

@@ -168,11 +168,11 @@ impl AsyncWrite for Pipe {
 struct Content;
 
 impl Link for Content {
-    async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
-        let message = report.message.unwrap_or_default();
+    async fn report(&self, report: &edge::Report) -> Result<edge::Answer, LinkError> {
+        let message = report.message.clone().unwrap_or_default();
         let session = edge::Session {
             number: message.sequence_num,
-            digest: report.digest,
+            digest: report.digest.clone(),
             pending: false,
             capabilities: message.capabilities,
             lost: false,

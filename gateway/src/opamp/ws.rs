@@ -527,12 +527,7 @@ impl<'e, L: Link, S: AsyncRead + AsyncWrite + Unpin> Conversation<'e, L, S> {
         }
 
         let (exchange, source) = (self.exchange, self.source);
-        let work = async move {
-            if let Some(unwritten) = expired {
-                exchange.give_back(source, unwritten).await;
-            }
-            Done::Pull(uid, exchange.pull(source, uid).await)
-        };
+        let work = async move { Done::Pull(uid, exchange.pull(source, uid, expired).await) };
         self.busy.push(work.boxed());
     }
 

@@ -249,13 +249,15 @@ impl WaitingReport {
         if let [earlier @ .., last] = &self.parts[..]
             && !earlier.is_empty()
         {
-            let mut merged = Vec::new();
+            let mut pieces = Vec::new();
             for part in earlier {
                 let kept = fields_of(&part.bytes).filter(|it| part.fields.contains(it.number));
-                kept.for_each(|field| merged.extend_from_slice(field.encoded));
+                pieces.extend(kept.map(|field| field.encoded));
             }
-            merged.extend_from_slice(&last.bytes);
-            self.latest.bytes = merged.into();
+            pieces.push(&last.bytes);
+
+            // A buffer that grows as it is filled can take twice the bytes that the budget counts.
+            self.latest.bytes = pieces.concat().into();
         }
 
         let shares = self.parts.into_iter().map(|part| part.share);

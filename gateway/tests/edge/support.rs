@@ -84,9 +84,9 @@ impl TestLink {
 }
 
 impl Link for TestLink {
-    async fn report(&self, report: edge::Report) -> Result<edge::Answer, LinkError> {
-        let answer = (self.script)(&report);
-        self.reports.lock().unwrap().push(report);
+    async fn report(&self, report: &edge::Report) -> Result<edge::Answer, LinkError> {
+        let answer = (self.script)(report);
+        self.reports.lock().unwrap().push(report.clone());
         let delay = *self.delay.lock().unwrap();
         if !delay.is_zero() {
             tokio::time::sleep(delay).await;

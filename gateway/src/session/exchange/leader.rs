@@ -23,14 +23,25 @@ impl<L: Link> Exchange<L> {
     /// Asks the leader what it has for an agent that said nothing. None: there is nothing to write.
     ///
     /// Until there is an answer it is the same asking, also to another leader: what the first one has granted is answered
-    /// again, and does not get lost.
-    pub async fn pull(&self, source: &Source, uid: Uid) -> Option<Outcome> {
+    /// again, and does not get lost. An `expired` offer is given back first.
+    ///
+    /// In a wave, most of a gateway's agents wait here at once. The calls to the leader are boxed, so that their state
+    /// takes no memory during that wait.
+    pub async fn pull(
+        &self,
+        source: &Source,
+        uid: Uid,
+        expired: Option<Unwritten>,
+    ) -> Option<Outcome> {
+        if let Some(unwritten) = expired {
+            Box::pin(self.give_back(source, unwritten)).await;
+        }
+
         let asking = Bytes::copy_from_slice(Uuid::new_v4().as_bytes());
         for attempt in 0..PULLS_MAX {
-            let pause = match self
-                .pull_once(source, uid, asking.clone(), attempt > 0)
-                .await
-            {
+            let request = self.pushes.fetch().await;
+            let call = Box::pin(self.pull_once(source, uid, request, asking.clone(), attempt > 0));
+            let pause = match call.await {
                 Err(refusal @ (Refusal::Unavailable(_) | Refusal::Overloaded)) => {
                     refusal.retry_after()
                 }
@@ -45,15 +56,12 @@ impl<L: Link> Exchange<L> {
         &self,
         source: &Source,
         uid: Uid,
+        request: Option<pushes::Request>,
         asking: Bytes,
         again: bool,
     ) -> Result<Option<Outcome>, Refusal> {
         // As in `finish`, it is not counted while the partition has no leader.
-        let request = self
-            .pushes
-            .fetch()
-            .await
-            .filter(|_| self.link.in_contact(uid));
+        let request = request.filter(|_| self.link.in_contact(uid));
         // In the order in which a message takes them, or each could wait for the other.
         let turn = self.turn(uid).await;
         let (Some(_turn), Ok(_permit)) = (turn, self.reports.acquire().await) else {
@@ -104,8 +112,7 @@ impl<L: Link> Exchange<L> {
         let mut attempts = 0;
         let (asked, answer) = loop {
             let asked = Instant::now();
-            let answer =
-                timeout(self.limits.report_timeout, self.link.report(report.clone())).await;
+            let answer = timeout(self.limits.report_timeout, self.link.report(&report)).await;
             attempts += 1;
 
             let is_slow = answer.is_err()
@@ -175,4 +182,22 @@ async fn timeout(
     tokio::time::timeout(limit, answer)
         .await
         .unwrap_or(Err(late))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::Cluster;
+
+    fn size_of_future<F: Future>(
+        _: fn(&'static Exchange<Cluster>, &'static Source, Uid, Option<Unwritten>) -> F,
+    ) -> usize {
+        size_of::<F>()
+    }
+
+    #[test]
+    fn an_agent_that_waits_for_its_offer_takes_under_a_kibibyte() {
+        let bytes = size_of_future(Exchange::pull);
+        assert!(bytes < 1024, "{bytes}");
+    }
 }
