@@ -306,10 +306,13 @@ async fn a_rollout_halts_at_ten_thousand_failures_and_keeps_showing_why() {
         let answer = rollout["roles"][0]["waves"][0]["checks"][1]["answer"]
             .as_str()
             .unwrap();
-        assert!(
-            answer.starts_with("fail: ") && answer.ends_with("is 10000, expected < 1)"),
-            "{answer}"
-        );
+        assert!(answer.starts_with("fail: "), "{answer}");
+
+        // Prometheus extrapolates a rate, which can change its last digits.
+        let before_bound = answer.strip_suffix(", expected < 1)").expect(answer);
+        let (_, rate) = before_bound.rsplit_once(" is ").expect(answer);
+        let rate: f64 = rate.parse().expect(answer);
+        assert!((rate - 10_000.0).abs() < 1e-6, "{answer}");
     }
 }
 
