@@ -189,6 +189,20 @@ async fn a_killing_config_is_stopped(after: Duration) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pod_that_dies_while_its_new_collector_starts_has_vanished() {
+    // Shorter than a collector's start, so the pod's last report is the old collector's stop.
+    let after = Duration::from_millis(15);
+    let scene = Scene::disliking(4, &[Behaviour::KillsPodAfter { after }]).await;
+    scene.stable("good").await;
+    let bad = scene.store(BROKEN).await;
+    let id = scene.start("watching").await;
+
+    let total = scene.state(&id, "halted").await.total.unwrap();
+    assert_eq!((total.vanished, total.waiting), (1, 3), "{total:?}");
+    assert_eq!(scene.offered(&bad).len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_config_that_kills_its_pod_before_it_converges_stops_in_the_first_wave() {
     a_killing_config_is_stopped(Duration::from_millis(50)).await;
 }

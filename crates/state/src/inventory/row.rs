@@ -524,8 +524,21 @@ impl Row {
     }
 
     /// Whether it is lost after it reported a stop without an error.
+    ///
+    /// A Supervisor also reports a stop as it restarts its collector for a config. Silence after that one may be the work
+    /// of the new collector, or that collector may run unseen.
     pub fn has_stopped_cleanly(&self) -> bool {
-        self.link == Link::Lost && self.has_reported_stop() && self.may_be_stopping()
+        self.link == Link::Lost
+            && self.has_reported_stop()
+            && self.may_be_stopping()
+            && !self.is_between_collectors()
+    }
+
+    /// Whether it is applying a config, and no collector has reported that config yet.
+    fn is_between_collectors(&self) -> bool {
+        let is_applying = matches!(self.reported, Some((_, Reported::Applying)));
+        let effective = self.delivery.as_ref().map(|delivery| delivery.effective);
+        is_applying && !matches!(effective, Some(store::Match::Yes | store::Match::More))
     }
 
     /// Whether it is lost, and its collector may still run: it reported no stop, and no agent has taken its place.
@@ -724,6 +737,38 @@ mod tests {
     fn a_row_and_its_delivery_fit_their_allocator_size_classes() {
         assert!(size_of::<RowFields>() <= 160, "{}", size_of::<RowFields>());
         assert!(size_of::<Delivery>() <= 160, "{}", size_of::<Delivery>());
+    }
+
+    #[test]
+    fn the_stop_of_a_restart_for_a_config_is_no_clean_stop() {
+        for (status, effective, is_clean) in [
+            (Reported::Applying, store::Match::Unknown, false),
+            (Reported::Applying, store::Match::No, false),
+            (Reported::Applying, store::Match::Yes, true),
+            (Reported::Applied, store::Match::Unknown, true),
+        ] {
+            let hash = Digest::of("test", &[b"config"]);
+            let agent = store::Agent {
+                link: Link::Lost.into(),
+                delivery: Some(store::Delivery {
+                    hash: hash.as_bytes().to_vec(),
+                    effective: effective.into(),
+                    ..store::Delivery::default()
+                }),
+                ..store::Agent::default()
+            };
+            let uid = Uid::from_wire(&[1; 16]).unwrap();
+            let mut row = Row::new(uid, 1, &agent, &mut Interner::default());
+            row.reported = Some((hash, status));
+            row.healthy = false;
+            row.health_status = "StatusStopping".into();
+
+            assert_eq!(
+                (row.has_stopped_cleanly(), row.may_run_unseen()),
+                (is_clean, !is_clean),
+                "{status:?}, {effective:?}"
+            );
+        }
     }
 
     #[test]
