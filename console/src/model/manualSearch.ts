@@ -17,6 +17,9 @@ const STOP_WORDS = new Set('a an and can do does how i in is it my of on the to 
 
 const withoutLinks = (markdown: string) => markdown.replace(/\[([^\]]*)\]\([^)]*\)/g, '$1')
 
+/** Errors, flags and keys, which people paste. The same word in a sentence or a figure is a weaker match. */
+const literalsOf = (markdown: string) => markdown.match(/`[^`\n]+`/g)?.join(' ') ?? ''
+
 /** Anchors are those that the manual's page gives its headings. */
 export function sectionsOf(path: string, markdown: string): Section[] {
   const slugger = new Slugger()
@@ -52,14 +55,17 @@ export async function loadManualSearch(): Promise<ManualSearch> {
   const sections = new Map((await Promise.all(pages)).flat().map((section) => [section.id, section]))
 
   const index = new MiniSearch<Section>({
-    fields: ['heading', 'page', 'text'],
+    fields: ['heading', 'page', 'literals', 'text'],
+    extractField: (section, field) =>
+      field === 'literals' ? literalsOf(section.text) : section[field as keyof Section],
     tokenize: (text) => text.split(/[^\p{L}\p{N}]+/u),
     processTerm: (term) => (STOP_WORDS.has(term.toLowerCase()) ? null : term.toLowerCase()),
     searchOptions: {
       combineWith: 'AND',
-      prefix: true,
+      // Two letters are an abbreviation, such as CA, more often than the start of a word.
+      prefix: (term) => term.length > 2,
       fuzzy: (term) => (term.length > 5 ? 1 : false),
-      boost: { heading: 4, page: 2 },
+      boost: { heading: 4, page: 2, literals: 2 },
       boostDocument: (id: string) => (SECONDARY.test(id) ? 0.2 : 1),
     },
   })
