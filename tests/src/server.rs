@@ -36,10 +36,11 @@ pub fn binary() -> PathBuf {
     path
 }
 
-/// A loopback address that nobody uses, below the ports that outgoing connections take.
+/// A loopback address that nobody uses, below the ports that outgoing connections take and those of the console's
+/// tests, which start at 22,000.
 pub fn free_address() -> SocketAddr {
     const FIRST: u16 = 10_000;
-    const COUNT: u16 = 20_000;
+    const COUNT: u16 = 12_000;
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let start = (std::process::id() % u32::from(COUNT / 50)) as u16 * 50;
     for _ in 0..COUNT {

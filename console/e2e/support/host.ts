@@ -14,7 +14,7 @@ interface Logs {
 
 /** Takes OTLP logs as uncompressed JSON, and counts the records. */
 export async function startBackend() {
-  const port = await freePort(12_000)
+  const port = await freePort()
   let records = 0
   const server = createServer((request, response) => {
     void json(request).then((body) => {
@@ -51,7 +51,7 @@ export async function startHost(server: Server, name: string, lines: () => Recor
   ]).ended()
   await writeFile(join(directory, 'supervisor.yaml'), config)
 
-  const env = { LOG_DIR: directory, METRICS_PORT: String(await freePort(12_000)) }
+  const env = { LOG_DIR: directory, METRICS_PORT: String(await freePort()) }
   const supervisor = start('opampsupervisor', ['--config', join(directory, 'supervisor.yaml')], env)
   const writer = setInterval(() => {
     for (const [file, added] of Object.entries(lines()))

@@ -16,10 +16,18 @@ import { start, type Process } from './process'
 
 export const OFTEN = { intervals: [100] }
 
-/** Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts. */
-export async function freePort(from: number): Promise<number> {
+const usedPorts = new Set<number>()
+
+/**
+ * Stays below the ephemeral range, so that no outgoing connection takes the port while the server restarts, and above
+ * the range of `free_address` in the Rust tests, which run at the same time.
+ */
+export async function freePort(): Promise<number> {
   for (;;) {
-    const port = randomInt(from, from + 10_000)
+    const port = randomInt(22_000, 32_000)
+    if (usedPorts.has(port)) continue
+    usedPorts.add(port)
+
     const probe = createServer()
     const free = await new Promise((done) => {
       probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true)))
@@ -47,8 +55,8 @@ export class Server {
     const directory = await mkdtemp(join(tmpdir(), 'muster-console-'))
     return new Server(
       directory,
-      `127.0.0.1:${await freePort(12_000)}`,
-      `127.0.0.1:${await freePort(22_000)}`,
+      `127.0.0.1:${await freePort()}`,
+      `127.0.0.1:${await freePort()}`,
       requireTokens,
       agentInterval,
     )
@@ -91,7 +99,7 @@ export class Server {
     }
     let command = ['serve', ...state]
     if (clustered) {
-      const address = `127.0.0.1:${await freePort(12_000)}`
+      const address = `127.0.0.1:${await freePort()}`
       const node = ['node', '--cluster=test', '--id=1', `--listen=${address}`, `--founders=1=${address}`]
       this.others.push(start('muster', [...node, ...state, ...tokens]))
       command = ['gateway', '--cluster=test', `--nodes=${address}`]
