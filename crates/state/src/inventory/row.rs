@@ -748,10 +748,15 @@ mod tests {
             (Reported::Applied, store::Match::Unknown, true),
         ] {
             let hash = Digest::of("test", &[b"config"]);
+            let state = match status {
+                Reported::Applied => store::DeliveryState::Applied,
+                _ => store::DeliveryState::Applying,
+            };
             let agent = store::Agent {
                 link: Link::Lost.into(),
                 delivery: Some(store::Delivery {
                     hash: hash.as_bytes().to_vec(),
+                    state: state.into(),
                     effective: effective.into(),
                     ..store::Delivery::default()
                 }),
