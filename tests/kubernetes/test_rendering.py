@@ -147,6 +147,20 @@ def test_rendering_keeps_nodes_apart_and_adds_to_the_given_affinity(_: World) ->
     assert rules("cluster.spread.hosts=ScheduleAnyway,cluster.spread.zones=DoNotSchedule") == (["rack"], [None, 3])
 
 
+def test_rendering_keeps_gateways_with_claims_apart_and_adds_to_the_given_affinity(_: World) -> None:
+    preferred = "preferredDuringSchedulingIgnoredDuringExecution"
+    settings = f"gateway.affinity.podAntiAffinity.{preferred}[0].podAffinityTerm.topologyKey=rack"
+
+    def apart(persists: str, kind: str) -> list[str]:
+        values = f"{settings},gateway.persistence.enabled={persists}"
+        spec = pod("muster-collectors", values, kind, "muster-collectors-gateway")
+        return [it["podAffinityTerm"]["topologyKey"] for it in spec["affinity"]["podAntiAffinity"][preferred]]
+
+    assert apart("true", "StatefulSet") == ["rack", "kubernetes.io/hostname"]
+    # An upgrade must not replace gateways whose queues are in their pods.
+    assert apart("false", "Deployment") == ["rack"]
+
+
 def test_rendering_selects_hosts_that_can_run_the_image(_: World) -> None:
     for chart, settings, kind, name, architecture in [
         ("muster-collectors", "", "DaemonSet", "muster-collectors-agent", "amd64"),

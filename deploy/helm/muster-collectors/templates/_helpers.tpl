@@ -49,3 +49,17 @@ labels: {{- include "collectors.labels" . | nindent 2 }}
 {{- end }}
 {{- toYaml $context }}
 {{- end }}
+
+{{/*
+The role's affinity, with a preference for hosts without another of its pods. The scheduler ignores both spread
+constraints on nodes without a zone label, and two pods whose local claims share a host would block its drain for good.
+*/}}
+{{- define "collectors.affinityApart" -}}
+{{- $affinity := deepCopy ((index . 2).affinity | default dict) }}
+{{- $preferred := "preferredDuringSchedulingIgnoredDuringExecution" }}
+{{- $pods := dict "matchLabels" (include "collectors.selector" (slice . 0 2) | fromYaml) }}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods }}
+{{- $anti := $affinity.podAntiAffinity | default dict }}
+{{- $terms := append (get $anti $preferred | default list) (dict "weight" 100 "podAffinityTerm" $term) }}
+{{- toJson (set $affinity "podAntiAffinity" (set $anti $preferred $terms)) }}
+{{- end }}

@@ -80,7 +80,11 @@ spec:
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
       nodeSelector: {{- mergeOverwrite $platform ($values.nodeSelector | default dict) | toYaml | nindent 8 }}
-      {{- range $key, $value := pick $values "tolerations" "affinity" "priorityClassName" }}
+      {{- $placement := pick $values "tolerations" "affinity" "priorityClassName" }}
+      {{- if and $persists (eq $role "gateway") }}
+      {{- $_ := set $placement "affinity" (include "collectors.affinityApart" (list $ $role $values) | fromJson) }}
+      {{- end }}
+      {{- range $key, $value := $placement }}
       {{- if $value }}
       {{- toYaml (dict $key $value) | nindent 6 }}
       {{- end }}
