@@ -102,7 +102,7 @@ pub fn check(history: &History) -> Report {
         let total: Tally = tallies.iter().map(|(_, tally)| *tally).sum();
 
         let follows_loss = period.start < loss_is_listed_until;
-        if total.lost > 0 {
+        if total.lost + total.refused > 0 {
             loss_is_listed_until = change.drained + LOSS_IS_LISTED;
         }
 
@@ -191,7 +191,7 @@ struct Case<'a> {
     change: &'a Change,
     tallies: Vec<(&'a Stream, Tally)>,
     total: Tally,
-    /// Agents may still be listed for the records that an earlier change has lost.
+    /// Agents may still be listed for the records that an earlier change has lost, or that the backend refused during it.
     follows_loss: bool,
 }
 

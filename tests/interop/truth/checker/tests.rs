@@ -291,6 +291,8 @@ fn an_agent_may_be_listed_for_five_minutes_after_a_real_loss() {
 
     listed_from(309, missing()).has(&[]);
     listed_from(310, missing()).has(&[FalseAlarm]);
+    listed_from(309, refused(Refusal::Injected)).has(&[]);
+    listed_from(310, refused(Refusal::Injected)).has(&[FalseAlarm]);
     listed_from(20, arriving(&[6])).has(&[FalseAlarm]);
 }
 
