@@ -36,8 +36,8 @@ pub fn binary() -> PathBuf {
     path
 }
 
-/// A loopback address that nobody uses, below the ports that outgoing connections take and those of the console's
-/// tests, which start at 22,000.
+/// An unused loopback address. Its port is below 22,000, because the console's tests and outgoing connections use
+/// higher ports.
 pub fn free_address() -> SocketAddr {
     const FIRST: u16 = 10_000;
     const COUNT: u16 = 12_000;

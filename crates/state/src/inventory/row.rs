@@ -83,6 +83,13 @@ pub struct Delivery {
     pub accounting: Accounting,
 }
 
+impl Delivery {
+    /// Whether the agent's effective config contains this delivery.
+    pub fn is_effective(&self) -> bool {
+        matches!(self.effective, store::Match::Yes | store::Match::More)
+    }
+}
+
 /// One agent. It is boxed because uids mostly rise, which leaves the nodes of a B-tree half empty.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 #[serde(from = "WireRow", into = "WireRow")]
@@ -493,7 +500,7 @@ impl Row {
         self.delivery.as_ref().is_some_and(|d| {
             match self.can(AgentCapabilities::ReportsRemoteConfig) {
                 true => d.converged_ms != 0,
-                false => matches!(d.effective, store::Match::Yes | store::Match::More),
+                false => d.is_effective(),
             }
         })
     }
@@ -525,8 +532,8 @@ impl Row {
 
     /// Whether it is lost after it reported a stop without an error.
     ///
-    /// A Supervisor also reports a stop as it restarts its collector for a config. Silence after that one may be the work
-    /// of the new collector, or that collector may run unseen.
+    /// A Supervisor also reports a stop when it restarts its collector for a config. That stop does not count, because
+    /// the new collector may have killed the pod, or may still be running.
     pub fn has_stopped_cleanly(&self) -> bool {
         self.link == Link::Lost
             && self.has_reported_stop()
@@ -537,8 +544,7 @@ impl Row {
     /// Whether it is applying a config, and no collector has reported that config yet.
     fn is_between_collectors(&self) -> bool {
         let is_applying = matches!(self.reported, Some((_, Reported::Applying)));
-        let effective = self.delivery.as_ref().map(|delivery| delivery.effective);
-        is_applying && !matches!(effective, Some(store::Match::Yes | store::Match::More))
+        is_applying && !self.delivery.as_deref().is_some_and(Delivery::is_effective)
     }
 
     /// Whether it is lost, and its collector may still run: it reported no stop, and no agent has taken its place.

@@ -258,8 +258,7 @@ pub fn state_of(row: &Row, desired: &Desired, context: StateContext) -> AgentSta
         };
     }
     // As in a rollout, the effective config is proof enough for an agent that reports no config statuses.
-    let proves = !row.can(AgentCapabilities::ReportsRemoteConfig)
-        && matches!(delivery.effective, store::Match::Yes | store::Match::More);
+    let proves = !row.can(AgentCapabilities::ReportsRemoteConfig) && delivery.is_effective();
     let state = match delivery.state {
         State::Offered | State::NoAnswer if proves => State::Applied,
         state => state,
