@@ -12,8 +12,8 @@ export PATH := $(MUSTER_TOOLS)/bin:$(HOME)/.cargo/bin:$(PATH)
 export MUSTER_COLLECTOR := $(CARGO_TARGET_DIR)/otelcol-muster
 
 PREFIX ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
-# The releases whose API and stored data must keep working. A rolling upgrade starts from the last.
-RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228
+# The releases whose stored data must open. The last one's API keeps working, and a rolling upgrade starts from it.
+RELEASED := 66291bb 4d866a5 5798b93 4b617ce7 fadbeff9 a340e228 fe1f2a65
 # The server of every suite but `make test`.
 TEST_SERVER = $(or $(MUSTER_BIN),$(CARGO_TARGET_DIR)/testing/muster)
 

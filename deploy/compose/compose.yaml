@@ -2,7 +2,7 @@
 name: muster
 services:
   muster:
-    image: ${MUSTER_IMAGE:-muster:0.6.0}
+    image: ${MUSTER_IMAGE:-muster:0.7.0}
     pull_policy: never
     command: [serve, --opamp-listen=0.0.0.0:4320, --api-listen=0.0.0.0:4321, --insecure-public]
     read_only: true

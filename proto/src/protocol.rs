@@ -6,13 +6,13 @@
 use std::fmt;
 
 /// The oldest release that can share a cluster with this one.
-pub const PREVIOUS_RELEASE: &str = "0.5.0";
+pub const PREVIOUS_RELEASE: &str = "0.6.0";
 
 /// The version of [`PREVIOUS_RELEASE`].
-pub const LOWEST: u32 = 2;
+pub const LOWEST: u32 = 3;
 
 /// The version of this release.
-pub const HIGHEST: u32 = 3;
+pub const HIGHEST: u32 = 4;
 
 /// What one side speaks, and understands: all versions between two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,11 +92,11 @@ mod tests {
 
     #[test]
     fn a_release_before_the_previous_one_is_refused_with_both_ways_to_upgrade() {
-        for (lowest, highest) in [(0, 0), (1, 0), (1, 1)] {
+        for (lowest, highest) in [(0, 0), (1, 0), (1, 1), (1, 2)] {
             let refused = check("n2", Spoken::of(lowest, highest), "n1").unwrap_err();
             assert_eq!(
                 refused.to_string(),
-                "n2 runs a release before 0.5.0, where a rolling upgrade starts: upgrade the cluster to 0.5.0 first, or stop all \
+                "n2 runs a release before 0.6.0, where a rolling upgrade starts: upgrade the cluster to 0.6.0 first, or stop all \
                  nodes and gateways and upgrade them together"
             );
         }
@@ -104,17 +104,17 @@ mod tests {
 
     #[test]
     fn the_previous_release_and_the_next_one_are_understood() {
-        for (lowest, highest) in [(1, 2), (2, 2), (2, 3), (3, 4)] {
+        for (lowest, highest) in [(2, 3), (3, 3), (3, 4), (4, 5)] {
             assert_eq!(check("n2", Spoken::of(lowest, highest), "n1"), Ok(()));
         }
     }
 
     #[test]
     fn a_release_after_the_next_one_is_refused_with_what_to_do() {
-        let refused = check("n2", Spoken::of(4, 5), "n1").unwrap_err();
+        let refused = check("n2", Spoken::of(5, 6), "n1").unwrap_err();
         assert_eq!(
             refused.to_string(),
-            "n2 speaks versions 4 to 5 of the cluster's protocol and n1 versions 2 to 3: upgrade the older one first, one release at a time"
+            "n2 speaks versions 5 to 6 of the cluster's protocol and n1 versions 3 to 4: upgrade the older one first, one release at a time"
         );
     }
 

@@ -614,17 +614,17 @@ mod tests {
             ..Caller::default()
         };
         let previous = Caller {
-            protocol_highest: 2,
-            ..speaks(2, 1)
+            protocol_highest: 3,
+            ..speaks(2, 2)
         };
         assert!(check_protocol(&previous, NodeId(1)).is_ok());
 
         for (caller, expected) in [
-            (speaks(2, 0), "n2 runs a release before 0.5.0"),
-            (speaks(2, 1), "n2 runs a release before 0.5.0"),
+            (speaks(2, 0), "n2 runs a release before 0.6.0"),
+            (speaks(2, 1), "n2 runs a release before 0.6.0"),
             (
                 speaks(2, 7),
-                "n2 speaks version 7 of the cluster's protocol and n1 versions 2 to 3",
+                "n2 speaks version 7 of the cluster's protocol and n1 versions 3 to 4",
             ),
             (speaks(0, 7), "the node that wants to join"),
         ] {

@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 use super::*;
 
 const NAME: &str = "outdated";
-const ADVICE: &str = "runs a release before 0.5.0, where a rolling upgrade starts: upgrade the cluster to 0.5.0 first, or stop all";
+const ADVICE: &str = "runs a release before 0.6.0, where a rolling upgrade starts: upgrade the cluster to 0.6.0 first, or stop all";
 const NODE_TABLE: u32 = 31;
 /// A node without a record is admitted as one that has just joined.
 const NEW_NODE: u64 = 9;
