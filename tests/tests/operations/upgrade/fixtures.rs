@@ -10,7 +10,7 @@ use super::*;
 
 use super::storage;
 
-const IN_FORMAT_2: [&str; 3] = ["97fe0a18", "fadbeff9", "a340e228"];
+const IN_FORMAT_2: [&str; 4] = ["97fe0a18", "fadbeff9", "a340e228", "fe1f2a65"];
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures");
 
 /// Each list command, the key of its items, and their fields that neither time nor a restore changes.
@@ -348,6 +348,23 @@ fn the_data_and_the_backups_of_a340e228_open_with_their_addons_and_kafka_batches
         }
         assert_pods_have_their_own_configs(&cli);
         assert_only_kafka_is_named_and_repaired(&cli);
+    }
+}
+
+#[test]
+fn the_data_and_the_backups_of_fe1f2a65_open_with_every_manifest_unchanged() {
+    let commit = "fe1f2a65";
+    for server in [
+        opened(commit),
+        restored(commit, "single"),
+        restored(commit, "regions"),
+    ] {
+        assert_certificate_verifies(&server);
+        let cli = server.cli();
+        for manifest in ["sites", "pods", "durable", "addons", "options"] {
+            assert_unchanged(&cli, &format!("{manifest}.yaml"));
+        }
+        assert_pods_have_their_own_configs(&cli);
     }
 }
 
