@@ -46,6 +46,25 @@ pub fn names(agent: &impl Facts, own_name: &str) -> Vec<String> {
     names
 }
 
+/// The name that a pod of a Deployment or a StatefulSet shares with its replacement, which can run on another node.
+pub fn replica_name(agent: &(impl Facts + ?Sized)) -> Option<&str> {
+    let get = |key: &str| agent.get(key).filter(|it| !it.is_empty());
+    let pod = get("k8s.pod.name");
+    if get(DAEMON_SET).is_some() {
+        return None;
+    }
+    if get("k8s.statefulset.name").is_some() {
+        return pod;
+    }
+
+    // Only the hash of a ReplicaSet tells a Deployment's pod from a DaemonSet's.
+    let owner = pod.and_then(without_pod_suffix);
+    let derived = pod
+        .map(workload_of)
+        .filter(|it| owner.is_some_and(|owner| owner != *it));
+    get("k8s.deployment.name").or(derived)
+}
+
 /// Whether a listed name is the host, workload or pod that a person asks for. The cluster and the namespace may be left out.
 pub fn is_named(listed: &str, asked: &str) -> bool {
     let listed = format!("/{}", listed.to_lowercase());

@@ -3,7 +3,6 @@ kind: Family
 metadata: {name: kubernetes}
 spec:
   precedence: 100
-  identity: [workload.id]
   telemetry: {interval: 10s, errors: true, bytes: true}
   # Beside the agent's uid, so the queues last as long as the chart's `persistence` keeps that.
   durability: {directory: "${env:MUSTER_STORAGE_DIR}/durability"}

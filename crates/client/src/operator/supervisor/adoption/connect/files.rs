@@ -172,8 +172,8 @@ fn supervisor(
 /// What the family's `spec` needs for this kind of pods.
 fn family_settings(mode: Mode, state: State) -> Map {
     let mut spec = Map::new();
-    // The default identity is the node, which suits only a DaemonSet.
-    if mode != Mode::DaemonSet {
+    // A sidecar reports no workload, and its pod may belong to a Job.
+    if mode == Mode::Sidecar {
         let identity = [CLUSTER_ATTRIBUTE, RELEASE_ATTRIBUTE].map(Value::from);
         spec.insert("identity".to_owned(), Value::List(identity.into()));
     }
