@@ -40,8 +40,13 @@ config: |
       include_file_path: true
       # The runtime may cut a long line at a space.
       preserve_trailing_whitespaces: true
+      # A managed pod sets both variables, so that it reads what was written while it waited for its first config.
+      start_at: "${env:MUSTER_POD_LOGS_START_AT:-end}"
       operators:
         - {type: container, on_error: send_quiet}
+        - type: filter
+          id: before_first_pod
+          expr: "'${env:MUSTER_POD_LOGS_SINCE:-}' != '' && !timestamp.IsZero() && timestamp.Unix() + 10 < date('${env:MUSTER_POD_LOGS_SINCE:-}', '2006-01-02T15:04:05Z07:00').Unix()"
         # A line that no runtime wrote has no pod yet.
         - type: add
           if: resource['k8s.pod.name'] == nil

@@ -5,6 +5,7 @@ pub mod certificate;
 pub mod config_file;
 pub mod import;
 pub mod patch;
+pub mod pod_logs;
 pub mod recipe;
 pub mod render;
 pub mod reporting;

@@ -14,6 +14,7 @@ use otelconfig::value::{Path, Value};
 use proto::api::Manifest;
 
 use super::record::{self, Keys, Record};
+use crate::pod_logs;
 use crate::recipe::family_file::FamilyFile;
 
 /// What has happened to one entry since the last import.
@@ -69,6 +70,12 @@ pub fn compare<'m>(
     let role = find_role(&file, family, role)?;
     let own = file.config(&role)?;
     let imported = Record::read(file.first_text(&role)?);
+
+    // `muster connect` has made this edit before its import, so it is neither the family's change nor the source's.
+    let source = &match pod_logs::has_first_lines(&own) {
+        true => pod_logs::with_first_lines(source),
+        false => source.clone(),
+    };
 
     let visible = |config: &Value| match is_redacted {
         true => record::entries(&redact(config)),

@@ -12,6 +12,7 @@ use proto::api::Manifest;
 use super::family_file::{FamilyFile, family_in, list, put};
 use super::route::Route;
 use super::{Piece, insert, may_drop, route};
+use crate::pod_logs::with_first_lines;
 use crate::yaml_file::write;
 
 /// What a recipe decides of an add-on, apart from its name and config.
@@ -46,7 +47,7 @@ pub fn add(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> Result<Mani
     )
 }
 
-/// Whether the role has the piece as release 0.5.0 wrote it: from the recipe of that time, or with a copy of the pipeline.
+/// Whether the role has the piece as an earlier release wrote it: from the recipe of that time, or with a copy of the pipeline.
 pub fn has_earlier_form(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -> bool {
     let Ok(family) = family_in(manifest, to.family) else {
         return false;
@@ -79,10 +80,12 @@ pub fn has_earlier_form(manifest: &Manifest, piece: &Piece, to: Placement<'_>) -
         .pipelines()
         .filter(|it| !it.stage(Kind::Exporter).is_set());
 
-    addon.follows.is_empty()
-        && addon.selector.to_string() == to.selector
+    let is_copy = addon.follows.is_empty()
         && open.any(|it| has_copy(it.id))
-        && is_in(piece.earlier.as_deref().unwrap_or(piece), &config)
+        && is_in(piece.earlier.as_deref().unwrap_or(piece), &config);
+    let skips_first_lines = !is_in(piece, &config) && is_in(piece, &with_first_lines(&config));
+
+    addon.selector.to_string() == to.selector && (is_copy || skips_first_lines)
 }
 
 /// The manifest after an edit that gives its family no new error. `what` begins the sentence of such an error.

@@ -13,6 +13,9 @@ receivers:
     operators:
       - on_error: send_quiet
         type: container
+      - expr: "'${env:MUSTER_POD_LOGS_SINCE:-}' != '' && !timestamp.IsZero() && timestamp.Unix() + 10 < date('${env:MUSTER_POD_LOGS_SINCE:-}', '2006-01-02T15:04:05Z07:00').Unix()"
+        id: before_first_pod
+        type: filter
       - field: "resource[\"k8s.pod.name\"]"
         if: "resource['k8s.pod.name'] == nil"
         on_error: send_quiet
@@ -121,6 +124,7 @@ receivers:
         if: "attributes._line != nil"
         type: remove
     preserve_trailing_whitespaces: true
+    start_at: "${env:MUSTER_POD_LOGS_START_AT:-end}"
 service:
   pipelines:
     logs/pods:

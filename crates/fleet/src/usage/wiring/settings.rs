@@ -154,9 +154,10 @@ impl<'a> Settings<'a> {
         !pipelines.any(|it| it.ends(self.kind).any(|id| id == self.id))
     }
 
-    /// Whether a receiver without a stored position reads all that its files hold.
+    /// Whether a receiver without a stored position may read all that its files hold. A variable can stand for `beginning`.
     pub fn starts_at_beginning(&self) -> bool {
-        self.value.at(&["start_at"]).and_then(Value::as_str) == Some("beginning")
+        let start_at = self.value.at(&["start_at"]).and_then(Value::as_str);
+        start_at.is_some_and(|it| it != "end")
     }
 
     /// Of the file in which a receiver stores its position, which is named after its ID. 0 if it has none.

@@ -100,3 +100,24 @@ fn without_a_record_every_difference_is_a_conflict() {
     let chart = CHART.replace("batch: {}", "batch: {timeout: 1s}");
     assert_eq!(changes(&family, &chart), ["Conflict processors.batch"]);
 }
+
+#[test]
+fn the_edit_that_reads_a_new_nodes_pod_logs_outlasts_a_change_of_the_chart() {
+    let chart = CHART.replace(
+        "receivers:\n",
+        "receivers:\n  file_log: {include: [/a], operators: [{type: container}]}\n",
+    );
+    let connected = pod_logs::with_first_lines(&config(&chart));
+    let import = from_files(&[connected.to_string()], "", &[], 0).unwrap();
+    let family = Manifest {
+        yaml: manifest("otel", 10, "a = b", &import, &[]),
+        ..Manifest::default()
+    };
+    assert_eq!(changes(&family, &chart), [""; 0]);
+
+    let chart = chart.replace("[/a]", "[/b]");
+    assert_eq!(changes(&family, &chart), ["Changed receivers.file_log"]);
+    let family = merged(&family, &chart, Side::Family);
+    assert!(family.yaml.contains(pod_logs::SINCE_VARIABLE));
+    assert_eq!(changes(&family, &chart), [""; 0]);
+}

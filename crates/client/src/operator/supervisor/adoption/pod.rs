@@ -1,9 +1,11 @@
 //! What a collector's pod needs, whether the chart or the Operator creates it.
 
 use formats::patch;
+use formats::pod_logs::{SINCE_VARIABLE, START_AT_VARIABLE};
 use formats::render::image::base_name;
 use formats::reporting::pod::{Additions, attributes};
 use otelconfig::host::PORTS_ATTRIBUTE;
+use otelconfig::model::{Config, Kind, type_of};
 use otelconfig::value::{Map, Value};
 use serde_json::json;
 
@@ -21,6 +23,9 @@ pub(super) const PORTS: [u16; 3] = [readiness::HEALTH_PORT, 4317, 4318];
 
 /// The `emptyDir` that has the Supervisor, and the init container that fills it.
 const SUPERVISOR_VOLUME: &str = "muster-supervisor";
+
+/// The init container, volume and file that tell when the kubelet first saw a pod.
+const FIRST_SEEN: &str = "muster-first-seen";
 
 /// What the user chooses for a supervised pod.
 pub(super) struct Options {
@@ -152,6 +157,10 @@ pub(super) fn supervised(
             .push(json!({"name": state::VOLUME, "mountPath": state::MOUNT_PATH}));
     }
 
+    if !has_own_storage && needs_first_seen(collector, state) {
+        add_first_seen(&mut additions, workload, state, &image, &resources);
+    }
+
     // Without a safe start, a pod that has lost its state still collects.
     let needs_note = state != State::Pod || supervisor.safe_start && !has_own_storage;
     Ok(SupervisedPod {
@@ -215,6 +224,57 @@ fn add_supervisor(pod: &mut Additions, image: &str, resources: &serde_json::Valu
         },
     }));
     pod.mounts.push(mount);
+}
+
+/// Whether the pod can read pod logs, and can keep the time of [`add_first_seen`] for as long as its file positions.
+fn needs_first_seen(collector: &Collector, state: State) -> bool {
+    let workload = &collector.workload;
+    let mut extensions = Config::of(&collector.config).defined(Kind::Extension);
+    let has_own_positions = extensions.any(|id| type_of(id) == "file_storage");
+
+    workload.mode == Mode::DaemonSet
+        && workload.uses_host
+        && (state == State::HostPath || !has_own_positions)
+}
+
+/// An init container notes when the first pod with this state came to the node. See [`formats::pod_logs`].
+fn add_first_seen(
+    pod: &mut Additions,
+    workload: &Workload,
+    state: State,
+    image: &str,
+    resources: &serde_json::Value,
+) {
+    let (volume, directory) = match state {
+        State::HostPath => (state::VOLUME, state::MOUNT_PATH),
+        State::Claim | State::Pod => (SUPERVISOR_VOLUME, "/supervisor"),
+    };
+    let user = workload.user.filter(|_| state == State::HostPath);
+    let user = user.unwrap_or(state::UPSTREAM_USER);
+
+    let field = json!({"fieldPath": "metadata.annotations['kubernetes.io/config.seen']"});
+    let items = json!([{"path": FIRST_SEEN, "fieldRef": field}]);
+    pod.volumes
+        .push(json!({"name": FIRST_SEEN, "downwardAPI": {"items": items}}));
+    pod.init_containers.push(json!({
+        "name": FIRST_SEEN,
+        "image": image,
+        "command": ["cp", "-n", format!("/pod/{FIRST_SEEN}"), directory],
+        "volumeMounts": [{"name": FIRST_SEEN, "mountPath": "/pod"}, {"name": volume, "mountPath": directory}],
+        "resources": resources,
+        "securityContext": {
+            "runAsNonRoot": user != 0,
+            "runAsUser": user,
+            "allowPrivilegeEscalation": false,
+            "capabilities": {"drop": ["ALL"]},
+            "seccompProfile": {"type": "RuntimeDefault"},
+        },
+    }));
+
+    pod.env.extend([
+        json!({"name": START_AT_VARIABLE, "value": "beginning"}),
+        json!({"name": SINCE_VARIABLE, "value": format!("${{file:{directory}/{FIRST_SEEN}}}")}),
+    ]);
 }
 
 fn check_local_file(config: &Value) -> Result<(), Failure> {

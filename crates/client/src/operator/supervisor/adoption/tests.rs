@@ -204,11 +204,9 @@ fn a_pods_state_outlives_it_where_its_workload_allows_that() {
         let values = yaml(&format!("--for=helm{options}"), &own);
         let variables = agent(&values["extraEnvs"])["env"].take();
         assert_eq!(variables["MUSTER_STORAGE_DIR"], storage, "{options} {own}");
-        assert_eq!(
-            values["initContainers"][1]["command"][1].as_str(),
-            chown,
-            "{own}"
-        );
+        let command = &values["initContainers"][1]["command"];
+        let owner = command[1].as_str().filter(|_| command[0] == "chown");
+        assert_eq!(owner, chown, "{own}");
         assert_eq!(values["mode"] == "statefulset", options.contains("claim"));
     }
 }

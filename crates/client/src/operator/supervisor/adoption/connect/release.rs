@@ -3,6 +3,7 @@
 use formats::config_file::{ConfigFile, Form};
 use formats::import::{Import, from_files};
 use formats::patch::{self, list, text};
+use formats::pod_logs::with_first_lines;
 use formats::render::workloads;
 use formats::yaml_file::YamlFile;
 use otelconfig::import::remove_reporting;
@@ -224,8 +225,12 @@ impl Release {
     }
 
     pub fn import(&self) -> Result<Import, Failure> {
-        from_files(std::slice::from_ref(&self.text), &self.select, &[], 0)
-            .map_err(|why| unusable(&why))
+        let config = with_first_lines(self.file.config());
+        let text = match config == *self.file.config() {
+            true => self.text.clone(),
+            false => self.file.with(config).map_err(|why| unusable(&why))?,
+        };
+        from_files(&[text], &self.select, &[], 0).map_err(|why| unusable(&why))
     }
 
     /// The text of the values or the patch, and what it does.

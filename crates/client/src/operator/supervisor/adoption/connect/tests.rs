@@ -27,6 +27,9 @@ fn helm_status(values: &Json) -> String {
     config["extensions"] = json!({"health_check": {"endpoint": "${env:MY_POD_IP}:13133"}});
     config["service"]["extensions"] = json!(["health_check"]);
 
+    config["receivers"]["file_log"] = json!({"include": ["/var/log/pods/*/*/*.log"], "start_at": "end", "operators": [{"type": "container"}]});
+    config["service"]["pipelines"]["logs"]["receivers"] = json!(["otlp", "file_log"]);
+
     let config_map = json!({"kind": "ConfigMap", "metadata": {"name": "c"}, "data": {"relay": config.to_string()}});
     let container =
         json!({"image": IMAGE, "ports": [{"hostPort": 4318}], "volumeMounts": [{"name": "c"}]});
@@ -113,6 +116,23 @@ fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
     assert_eq!(
         command,
         "helm upgrade otel open-telemetry/opentelemetry-collector --version 0.170.0 -n obs --reset-then-reuse-values -f f --wait"
+    );
+}
+
+#[test]
+fn a_daemon_set_reads_pod_logs_from_the_time_of_its_first_pod() {
+    let own =
+        json!({"mode": "daemonset", "image": {"repository": "otel/opentelemetry-collector-k8s"}});
+    let status = helm_status(&own);
+    let (family, values, _) = connected(&status);
+
+    let config = manifest::written_config(&family.roles[0], None);
+    assert!(formats::pod_logs::has_first_lines(&config));
+    let since = values["extraEnvs"].as_array().unwrap().last().unwrap();
+    assert_eq!(since["value"], "${file:/muster-state/muster-first-seen}");
+    assert_eq!(
+        values["initContainers"][2]["command"],
+        json!(["cp", "-n", "/pod/muster-first-seen", "/muster-state"])
     );
 }
 
