@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 from common import Json, attempt, eventually, run
+from images import COMPLETE
 from network import HOST, PODS, ip
 
 NODES = ("node-a", "node-b", "node-c", "node-d")
@@ -35,7 +36,7 @@ disable_hugetlb_controller = true
 cni = {{ bin_dir = "{plugins}", conf_dir = "{directory}" }}
 """
 
-KUBELET = {
+KUBELET: Json = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
     "kind": "KubeletConfiguration",
     "containerRuntimeEndpoint": "unix:///run/containerd/containerd.sock",
@@ -86,11 +87,11 @@ def start(directory: Path, archives: Path) -> None:
 
 
 def join(directory: Path, letter: str, taint: Json) -> str:
-    """Adds a node for the pods that tolerate `taint`. Of the collectors' images, it has only the complete one."""
+    """Adds a node for the pods that tolerate `taint`. Of the collectors' images, it has only the complete ones."""
     name, archives = f"node-{letter}", directory / f"images-{letter}"
     archives.mkdir()
     for archive in (directory / "images").iterdir():
-        if archive.stem in ("complete", "pause-1"):
+        if archive.stem in ("complete", "pause-1") or archive.stem.endswith(COMPLETE):
             (archives / archive.name).symlink_to(archive)
 
     start_node(directory / name, ord(letter) - ord("a") + 1, archives, [taint])
@@ -121,12 +122,22 @@ def start_node(directory: Path, number: int, archives: Path, taints: list[Json])
     (directory / "containerd.toml").write_text(
         CONTAINERD.format(plugins=os.environ["CNI_PLUGINS"], directory=directory)
     )
-    (directory / "kubelet.config").write_text(json.dumps({**KUBELET, "registerWithTaints": taints}))
+    settings = KUBELET | certify(directory, address) | {"registerWithTaints": taints}
+    (directory / "kubelet.config").write_text(json.dumps(settings))
     isolate = [*in_network, str(Path(__file__).with_name("isolate")), "node", str(directory)]
     with (directory / "node.log").open("wb") as log:
         subprocess.Popen(
             [*isolate, "sh", "-ec", START, "-", archives, PODS, address], cwd=directory, stdout=log, stderr=log
         )
+
+
+def certify(directory: Path, address: str) -> Json:
+    """Has the cluster's CA sign the kubelet's certificate, so that collectors can verify it. Returns its settings."""
+    certificate, key, cluster = directory / "kubelet.crt", directory / "kubelet.key", directory.parent
+    subject = f"-subj /CN={directory.name} -addext subjectAltName=IP:{address} -addext basicConstraints=CA:FALSE"
+    authority = ("-CA", cluster / "api.crt", "-CAkey", cluster / "api.key")
+    run("openssl", "req", "-x509", "-nodes", *subject.split(), *authority, "-keyout", key, "-out", certificate)
+    return {"tlsCertFile": str(certificate), "tlsPrivateKeyFile": str(key)}
 
 
 def volume(path: Path, node: str) -> Json:

@@ -35,6 +35,7 @@ class Backend:
         self.seen: set[tuple[str, str]] = set()
         self._words = words
         self._is_down = False
+        self._delay = 0
         self._lock = threading.Lock()
         backend = self
 
@@ -57,6 +58,7 @@ class Backend:
     def _take(self, path: str, body: bytes) -> int:
         if self._is_down:
             return 503
+        time.sleep(self._delay)
         with self._lock:
             for source, number, address in NUMBERED.findall(body):
                 self.arrived[source.decode()][int(number)] += 1
@@ -70,6 +72,12 @@ class Backend:
         self._is_down = True
         yield
         self._is_down = False
+
+    @contextmanager
+    def slow(self) -> Iterator[None]:
+        self._delay = 4
+        yield
+        self._delay = 0
 
     def numbers(self, source: str) -> set[int]:
         with self._lock:

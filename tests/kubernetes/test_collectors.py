@@ -58,6 +58,7 @@ def test_agents_run_only_on_hosts_of_their_architecture_and_an_upgrade_keeps_it(
     muster = {"endpoint": "wss://a/v1/opamp", "tokenSecret": "missing"}
     namespace.install("muster-collectors", {"clusterName": "test", "muster": muster})
     runs_on("a", "b", "c")
+    assert_refused(namespace.attempt_upgrade("muster-collectors", "agent.podLogs=true"), "needs a host path")
     namespace.upgrade("muster-collectors", "image.architecture=any")
     runs_on("a", "arm", "b", "c")
     namespace.upgrade("muster-collectors", "image.architecture=")

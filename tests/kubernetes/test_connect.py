@@ -26,11 +26,11 @@ class Company:
         self.admin = self.muster.admin()
         self.endpoint = f"wss://muster.{self.muster.name}.svc:4320/v1/opamp"
         self.namespace = Namespace(world, name, "privileged")
-        self.backend = Backend("k8s.pod.start_time")
+        self.backend = Backend("k8s.pod.start_time", "k8s.node.memory.usage")
         self.commands: list[str] = []
         (self.namespace.directory / "muster").symlink_to(MUSTER)
 
-    def install(self, release: str, mode: str) -> Path:
+    def install(self, release: str, mode: str, placement: Json | None = None) -> Path:
         """Returns its values. otelcol-muster has no jaeger or zipkin receiver, and tests cannot share host ports."""
         exporters = {"exporters": ["otlp_http"]}
         ports = ("otlp", "otlp-http", "jaeger-compact", "jaeger-thrift", "jaeger-grpc", "zipkin")
@@ -56,7 +56,7 @@ class Company:
                 "include": [f"/var/log/pods/{self.namespace.name}_*/app/*.log"]
             }
         file = self.namespace.directory / f"{release}.json"
-        file.write_text(json.dumps(values))
+        file.write_text(json.dumps(values | (placement or {})))
         run("helm", "-n", self.namespace.name, "install", release, CHART, "-f", file, "--wait")
         return file
 
@@ -67,8 +67,9 @@ class Company:
         env = {**self.admin.env, "PATH": f"{directory}:{os.environ['PATH']}"}
         return run("bash", "-euo", "pipefail", "-c", f"cd {directory}; {line}", env=env)
 
-    def create_secret(self) -> None:
-        entries = f'--from-file={self.admin.env["MUSTER_CA_FILE"]} --from-literal=token="$(muster tokens create otel)"'
+    def create_secret(self, options: str = "") -> None:
+        token = f"$(muster tokens create otel {options})"
+        entries = f'--from-file={self.admin.env["MUSTER_CA_FILE"]} --from-literal=token="{token}"'
         self.type(f"kubectl -n {self.namespace.name} create secret generic muster {entries}")
 
     def connect(self, release: str, options: str = "") -> list[str]:

@@ -29,9 +29,8 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
     namespace = Namespace(world, "single")
     namespace.kubectl("create", "secret", "generic", "backup-key", f"--from-literal=key={secrets.token_hex(32)}")
     # The schedule is 29 February, so that only the Jobs created below run.
-    backup = {"enabled": True, "keep": 2, "keySecret": "backup-key", "schedule": "0 0 29 2 *"}
-    # As the manual says, `--wait` would wait for the backups' claim, which is bound by the first backup.
-    namespace.install("muster", {"backup": backup})
+    backup = {"keep": 2, "keySecret": "backup-key", "schedule": "0 0 29 2 *"}
+    namespace.install("muster", {"backup": backup}, "--wait")
     admin = namespace.admin()
     (pod,) = namespace.pods("muster", "server")
     # The proxy on the pod's node can learn of the Service's endpoint later than the one that `admin` uses.
@@ -69,8 +68,8 @@ def test_a_single_server_is_upgraded_backed_up_and_restored_as_a_cluster(world: 
 
     run("helm", "-n", namespace.name, "uninstall", "muster")
     namespace.kubectl("delete", "pvc", "data-muster-1", "--timeout=2m")
-    values = {"mode": "cluster", "cluster": {"initialMembers": 1}, "backup": backup, "restore": {"file": made[-1]}}
-    namespace.install("muster", values)
+    values = {"mode": "cluster", "cluster": {"initialMembers": 1}, "restore": {"file": made[-1]}}
+    namespace.install("muster", values | {"backup": backup | {"enabled": True}})
     namespace.kubectl("wait", "--for=condition=complete", "--timeout=2m", "job/muster-restore")
     upgrade_and_rebalance(namespace, "restore.file=")
     status = admin.wait_until_healthy()
@@ -124,7 +123,7 @@ def test_the_api_server_accepts_the_monitoring_objects(world: World) -> None:
 
     monitor = namespace.get("podmonitor", "muster")["spec"]
     selector = ",".join(f"{key}={value}" for key, value in monitor["selector"]["matchLabels"].items())
-    (pod,) = eventually("the pod", lambda: namespace.get("pods", "-l", selector)["items"])
+    (pod,) = eventually("the pod", lambda: namespace.get("pods", "-l", f"{selector},!job-name")["items"])
     ports = [port["name"] for port in pod["spec"]["containers"][0]["ports"]]
     assert monitor["podMetricsEndpoints"][0]["port"] in ports
 

@@ -13,6 +13,13 @@ REQUIRED = {
     "muster-collectors": "image.repository=a,clusterName=a,muster.endpoint=wss://a:1/v1/opamp,muster.tokenSecret=a",
 }
 
+# What `auto` cannot choose without a cluster.
+CHOSEN = {
+    "muster": "",
+    "muster-collectors": "gateway.networkPolicy.enabled=true,"
+    + ",".join(f"{role}.persistence.enabled=false" for role in ("agent", "gateway", "cluster")),
+}
+
 REFUSED = {
     "muster": [
         ("image.repository=", "image.repository is not set"),
@@ -53,6 +60,8 @@ REFUSED = {
         ("muster.tokenSecret=", "muster.tokenSecret is not set"),
         ("muster.endpoint=ws://a/v1/opamp,muster.caSecret=a", "without TLS"),
         ("agent.persistence.enabled=yes", "/agent/persistence/enabled"),
+        ("gateway.persistence.enabled=auto", "cannot choose for `auto`: set gateway.persistence.enabled."),
+        ("gateway.networkPolicy.enabled=auto", "cannot choose for `auto`: set gateway.networkPolicy.enabled."),
         ("gateway.podLogs=true", "'podLogs' not allowed"),
         ("agent.persistence.enabled=true,agent.updateStrategy.rollingUpdate.maxSurge=1", "would share their state"),
         ("agent.persistence.enabled=true,podSecurityContext.runAsUser=null", "set runAsUser"),
@@ -62,8 +71,8 @@ REFUSED = {
 
 
 def template(chart: str, settings: str, *options: str) -> subprocess.CompletedProcess[str]:
-    path = DEPLOY / "helm" / chart
-    return attempt("helm", "template", chart, path, "--set", f"{REQUIRED[chart]},{settings}", *options)
+    path, values = DEPLOY / "helm" / chart, (REQUIRED[chart], CHOSEN[chart], settings)
+    return attempt("helm", "template", chart, path, *(f"--set={it}" for it in values if it), *options)
 
 
 def example(name: str) -> str:
@@ -89,6 +98,53 @@ def test_rendering_refuses_bad_values_and_names_them(_: World) -> None:
         run("helm", "lint", "--strict", DEPLOY / "helm" / chart, "--set", REQUIRED[chart])
         for settings, reason in cases:
             assert_refused(template(chart, settings), reason)
+
+
+def test_rendering_restricts_the_ports_without_a_token(_: World) -> None:
+    own: Json = {"podSelector": {}}
+    shop = {"namespaceSelector": {"matchLabels": {"team": "shop"}}}
+    peer = "[0].namespaceSelector.matchLabels.team=shop"
+
+    def metrics_from(settings: str) -> object:
+        return render("muster", settings, "NetworkPolicy", "muster")["spec"]["ingress"][-1]["from"]
+
+    assert (metrics_from(""), metrics_from(f"networkPolicy.metricsFrom{peer}")) == ([own], [shop])
+    settings = f"gateway.networkPolicy.enabled=auto,gateway.networkPolicy.from{peer}"
+    policy = render("muster-collectors", settings, "NetworkPolicy", "muster-collectors-gateway")
+    assert policy["spec"]["ingress"] == [{"from": [own, shop]}]
+
+
+def test_rendering_backs_up_a_single_server_unless_the_storage_is_the_users(_: World) -> None:
+    claim = render("muster", "server.storage.className=fast", "PersistentVolumeClaim", "muster-backups")
+    assert claim["spec"]["storageClassName"] == "fast"
+    for settings, is_on in [
+        ("", True),
+        ("backup.enabled=false", False),
+        ("mode=cluster", False),
+        ("backup.existingClaim=a", False),
+        ("backup.s3.url=s3://a,backup.s3.credentialsSecret=a", False),
+    ]:
+        result = template("muster", settings)
+        assert result.returncode == 0 and ("kind: CronJob" in result.stdout) == is_on, settings
+
+
+def test_rendering_gives_the_queues_an_eighth_of_the_volume(_: World) -> None:
+    for role, settings, one, of_32 in [
+        ("agent", "", 256 << 20, 8 << 20),
+        ("gateway", "gateway.persistence.size=8G", 10**9, 10**9 // 32),
+        ("cluster", "cluster.persistence.size=16Mi", 2 << 20, 512 << 10),
+    ]:
+        config_map = render("muster-collectors", settings, "ConfigMap", f"muster-collectors-{role}")
+        variables = yaml.safe_load(config_map["data"]["supervisor.yaml"])["agent"]["env"]
+        assert (variables["MUSTER_QUEUE_BYTES_1"], variables["MUSTER_QUEUE_BYTES_32"]) == (str(one), str(of_32))
+
+
+def test_rendering_gives_agents_a_priority_class_that_evicts_nothing(_: World) -> None:
+    def class_of(settings: str) -> object:
+        return pod("muster-collectors", settings, "DaemonSet", "muster-collectors-agent").get("priorityClassName")
+
+    assert render("muster-collectors", "", "PriorityClass", str(class_of("")))["preemptionPolicy"] == "Never"
+    assert [class_of(f"agent.priorityClassName={it}") for it in ("own", "null")] == ["own", None]
 
 
 def test_rendering_passes_placement_flags_only_when_they_are_set(_: World) -> None:
@@ -222,6 +278,7 @@ def test_rendering_agrees_with_supervisor_config(_: World) -> None:
         config_map = render("muster-collectors", settings, "ConfigMap", "muster-collectors-agent")
         config = yaml.safe_load(config_map["data"]["supervisor.yaml"])
         del config["healthcheck"], config["agent"]["passthrough_logs"]
+        config["agent"]["env"] = {key: it for key, it in config["agent"]["env"].items() if "_QUEUE_" not in key}
         attributes = config["agent"]["description"]["non_identifying_attributes"]
         options = [f"--attribute={key}={value}" for key, value in attributes.items() if key != "muster.own_metrics"]
         options += [f"--version={version}", f"--endpoint={endpoint}", "--token-env=MUSTER_AGENT_TOKEN"]

@@ -168,7 +168,9 @@ def test_an_upgrade_from_the_released_charts_keeps_the_collectors_running(world:
     admin = namespace.admin()
     admin.run("apply", "-f", starter.family(namespace, backend, "released"))
     admin.run("rollout", "start", "kubernetes", "--without-agents", "--yes", "--wait")
-    placement = {"agent": {"nodeSelector": {"kubernetes.io/hostname": "node-a"}}, "cluster": {"enabled": False}}
+    placement: Json = {role: {"persistence": {"enabled": False}} for role in ("agent", "gateway")}
+    placement["agent"]["nodeSelector"] = {"kubernetes.io/hostname": "node-a"}
+    placement["cluster"] = {"enabled": False}
     namespace.install(CHART, merged(namespace.connect(admin), starter.VALUES | placement), "--wait")
 
     pods = namespace.pods(CHART, "agent", "gateway")
@@ -191,6 +193,11 @@ def test_an_upgrade_from_the_released_charts_keeps_the_collectors_running(world:
         assert namespace.pods(CHART, "agent", "gateway") == pods and all(pod.ready for pod in pods)
         assert application.sent - len(application.accepted) <= 1
 
+        # No port is closed to those who use it.
+        run("helm", "-n", namespace.name, "upgrade", "muster", namespace.charts / "muster", "--reset-then-reuse-values")
+        (policy,) = namespace.get("networkpolicies")["items"]
+        assert "from" not in policy["spec"]["ingress"][-1] and not namespace.get("cronjobs")["items"]
+
         admin.run("apply", "-f", starter.family(namespace, backend))
         admin.run("rollout", "start", "kubernetes", "--plan=first-install", "--yes", "--wait", "--timeout=6m")
     print(backend.assert_complete("upgrade", application.accepted))
@@ -209,6 +216,8 @@ def test_an_upgrade_from_the_released_charts_keeps_the_collectors_running(world:
 
     namespace.upgrade(CHART, "agent.persistence.enabled=true,gateway.persistence.enabled=true", "--wait")
     namespace.wait_for(f"statefulset/{CHART}-gateway")
+    # Pods that are replaced anyway get what the upgrade has held back.
+    assert "MUSTER_QUEUE_BYTES_1" in namespace.get("configmap", f"{CHART}-gateway")["data"]["supervisor.yaml"]
     with Application("persistent", lambda: namespace.pods(CHART, "agent")):
         backend.wait_for_more("persistent")
     assert not backend.numbers("lost")

@@ -169,7 +169,9 @@ def test_the_servers_image_runs(release, tmp_path):
         (
             "muster-collectors",
             "muster-collector",
-            "muster.endpoint=wss://muster.example/v1/opamp,muster.tokenSecret=t,clusterName=c",
+            "muster.endpoint=wss://muster.example/v1/opamp,muster.tokenSecret=t,clusterName=c,"
+            "agent.persistence.enabled=true,gateway.persistence.enabled=true,cluster.persistence.enabled=true,"
+            "gateway.networkPolicy.enabled=true",
         ),
     ],
 )

@@ -41,11 +41,15 @@ agent:
   podLogs: false
   # Lets the pods read their kubelet's metrics, which the starter family then collects.
   kubeletMetrics: false
+  # Set false if the kubelets sign their own certificates. The pod's token then goes to an unverified peer.
+  verifyKubelet: true
   # Keeps each pod's uid, config and queues on its node, below /var/lib/muster-collectors, so that they outlive the pod.
   persistence:
     # auto: an install has it if Helm sees that the cluster allows it, and an upgrade keeps what the release has.
-    # `helm template` and Argo CD see no cluster, so set true there. podLogs turns it on too.
+    # podLogs turns it on too. `helm template` and Argo CD see no cluster, and need true or false.
     enabled: auto
+    # The pod's share of the node's disk. Queues get an eighth, because their files grow larger than their content.
+    size: 2Gi
   # Default: with persistence, stop a node's old pod first, because two must not share their state.
   # Without it, start the new pod first, so that the node's senders are never refused.
   updateStrategy: {}
@@ -73,6 +77,7 @@ agent:
   nodeSelector: {}
   tolerations: [{operator: Exists, effect: NoSchedule}]
   affinity: {}
+  # Default: a class of the chart's, which is scheduled before applications and evicts none of them. null for no class.
   priorityClassName: ""
 
 # Receives from the other two roles and exports to your backend.
@@ -84,8 +89,14 @@ gateway:
     # auto: as for the agents. An install has it if the cluster has a default StorageClass, or className is set.
     enabled: auto
     className: ""
-    # The starter gives each exporter a queue of 1 GiB for each signal, whose file can be larger.
+    # Queues get an eighth, also without a claim.
     size: 10Gi
+  # Whatever reaches the gateways is exported with their credentials, so only this namespace may connect.
+  networkPolicy:
+    # auto: an install has it, and an upgrade keeps what the release has. `from` turns it on too.
+    enabled: auto
+    # More NetworkPolicy peers, such as [{namespaceSelector: {matchLabels: {team: shop}}}].
+    from: []
   fallbackConfig: ""
   ports:
     - {name: otlp-http, port: 4318}

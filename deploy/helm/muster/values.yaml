@@ -132,15 +132,19 @@ limits: {}
 # More objects to create with the release, such as a BackendConfig on GKE.
 extraObjects: []
 
-# The peer port accepts only this release's pods. Each list holds NetworkPolicy peers; an empty one allows everyone.
+# The peer port accepts only this release's pods. Each list holds NetworkPolicy peers.
 networkPolicy:
   enabled: true
+  # These two ports require tokens. Default: everyone.
   agentsFrom: []
   operatorsFrom: []
+  # This port has no token. Default: this namespace, and with monitoring.podMonitor the Prometheus Operator's pods.
+  # An upgrade leaves an open port open until you set this.
   metricsFrom: []
 
 backup:
-  enabled: false
+  # auto: on for a new single server, unless existingClaim or s3.url is set. An upgrade keeps what the release has.
+  enabled: auto
   schedule: "17 2 * * *"
   # The number of newest backups to keep.
   keep: 7
@@ -151,6 +155,7 @@ backup:
   storage:
     # With S3, this limits the temporary copy that a Job keeps on its host.
     size: 20Gi
+    # Default under `auto`: that of the server.
     className: ""
   s3:
     # s3://BUCKET/DIRECTORY, used by this release alone. Backups go there instead of to a claim.

@@ -5,8 +5,8 @@ receivers:
     collection_interval: 30s
     auth_type: serviceAccount
     endpoint: "https://${env:K8S_NODE_IP}:10250"
-    # Many kubelets sign their own certificates. Remove this if the cluster's CA signs yours.
-    insecure_skip_verify: true
+    # The chart sets this variable under agent.verifyKubelet=false.
+    insecure_skip_verify: "${env:KUBELET_INSECURE_SKIP_VERIFY:-false}"
 service:
   pipelines:
     metrics/kubelet: {receivers: [kubeletstats]}

@@ -50,6 +50,19 @@ labels: {{- include "collectors.labels" . | nindent 2 }}
 {{- toYaml $context }}
 {{- end }}
 
+{{/* Takes $. Whether the gateways have a NetworkPolicy. An upgrade adds none by itself, which could cut off senders. */}}
+{{- define "collectors.restrictsGateways" -}}
+{{- $this := list . "gateway" }}
+{{- $restricts := dig "networkPolicy" "enabled" "auto" .Values.gateway }}
+{{- if not (kindIs "bool" $restricts) }}
+  {{- $restricts = or
+    (dig "networkPolicy" "from" list .Values.gateway)
+    (not (include "collectors.running" $this | fromJson))
+    (lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace (include "collectors.name" $this)) }}
+{{- end }}
+{{- if and .Values.gateway.enabled $restricts }}true{{ end }}
+{{- end }}
+
 {{/*
 The role's affinity, with a preference for hosts without another of its pods. The scheduler ignores both spread
 constraints on nodes without a zone label, and two pods whose local claims share a host would block its drain for good.

@@ -68,3 +68,22 @@ gives "true" or nothing. Values are read with defaults, because `--reuse-values`
 {{- define "collectors.mayLookUp" -}}
 {{- range include "collectors.roles" . | fromJson }}{{ if .rules }}true{{ end }}{{ end }}
 {{- end }}
+
+{{/* Takes $. `helm template` and Argo CD answer every lookup with nothing, whereas a cluster returns at least an empty list. */}}
+{{- define "collectors.seesCluster" -}}
+{{- if lookup "v1" "ServiceAccount" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{/* The size of the role's claim, or its share of the node's disk. */}}
+{{- define "collectors.size" -}}
+{{- dig "persistence" "size" (eq (last .) "gateway" | ternary "10Gi" "2Gi") (get (first .).Values (last .)) }}
+{{- end }}
+
+{{/* JSON: the role's workload in the cluster, or an empty object. */}}
+{{- define "collectors.running" -}}
+{{- $running := dict }}
+{{- range $kind := eq (last .) "agent" | ternary (list "DaemonSet") (list "Deployment" "StatefulSet") }}
+{{- $running = lookup "apps/v1" $kind (first $).Release.Namespace (include "collectors.name" $) | default $running }}
+{{- end }}
+{{- toJson $running }}
+{{- end }}

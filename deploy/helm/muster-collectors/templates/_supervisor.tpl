@@ -9,7 +9,7 @@
 {{- $scheme := has $url.scheme (list "wss" "https") | ternary "https" "http" }}
 {{- $prefix := hasSuffix "/v1/opamp" $url.path | ternary (trimSuffix "/v1/opamp" $url.path) "" }}
 
-{{- /* workload.id stays the same when a pod is replaced, so one family identity suits all three roles. */}}
+{{- /* workload.id stays the same when a pod is replaced. The starter selects the chart's pods by it. */}}
 {{- $workload := printf "%s/%s/%s" $values.clusterName $root.Release.Namespace $name }}
 {{- $attributes := dict "role" $role "muster.own_metrics" "true" "workload.id" $workload "k8s.cluster.name" $values.clusterName }}
 {{- $attributes = merge $attributes (dict "k8s.namespace.name" $root.Release.Namespace "k8s.node.name" "${env:K8S_NODE_NAME}" "k8s.pod.name" "${env:K8S_POD_NAME}") }}
@@ -91,4 +91,17 @@ storage:
 healthcheck:
   # Not 13133, which the collector's health_check extension uses.
   endpoint: ":13134"
+{{- end }}
+
+{{/* JSON: the size of each of N queues, for every N that Muster's generated configs ask for. Takes (list $ ROLE). */}}
+{{- define "collectors.queueSizes" -}}
+{{- $size := include "collectors.size" . }}
+{{- $number := regexFind "^[0-9]+" $size }}
+{{- $units := dict "M" 1000000 "G" 1000000000 "T" 1000000000000 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $budget := div (mul $number (get $units (trimPrefix $number $size))) 8 }}
+{{- $variables := dict }}
+{{- range $queues := list 1 2 4 8 16 32 }}
+{{- $_ := set $variables (printf "MUSTER_QUEUE_BYTES_%d" $queues) (div $budget $queues | max 524288 | toString) }}
+{{- end }}
+{{- toJson $variables }}
 {{- end }}

@@ -22,6 +22,27 @@
 {{- fail (printf "%s.fallbackConfig needs Supervisor 0.158 or newer" $role) }}
 {{- end }}
 {{- end }}
+{{- if not (include "collectors.seesCluster" .) }}
+{{- $undecided := list }}
+{{- range $role, $values := include "collectors.roles" . | fromJson }}
+{{- if not (or (kindIs "bool" (dig "persistence" "enabled" "auto" $values)) (include "collectors.persists" (list $ $role))) }}
+{{- $undecided = append $undecided (printf "%s.persistence.enabled" $role) }}
+{{- end }}
+{{- end }}
+{{- $policy := .Values.gateway.networkPolicy | default dict }}
+{{- if and .Values.gateway.enabled (not (kindIs "bool" $policy.enabled)) (not $policy.from) }}
+{{- $undecided = append $undecided "gateway.networkPolicy.enabled" }}
+{{- end }}
+{{- with $undecided }}
+{{- fail (printf "Helm sees no cluster, so it cannot choose for `auto`: set %s. Use true for a new release, and false for what a running one lacks" (join ", " .)) }}
+{{- end }}
+{{- end }}
+{{- if and .Values.agent.enabled .Values.agent.podLogs (include "collectors.mayLookUp" .) }}
+{{- $standard := dig "metadata" "labels" "pod-security.kubernetes.io/enforce" "privileged" (lookup "v1" "Namespace" "" .Release.Namespace) }}
+{{- if ne $standard "privileged" }}
+{{- fail (printf "agent.podLogs needs a host path, and the namespace enforces the Pod Security Standard %s: use another namespace, or set agent.podLogs to false" $standard) }}
+{{- end }}
+{{- end }}
 {{- $agent := list . "agent" }}
 {{- if and .Values.agent.enabled (include "collectors.persists" $agent) }}
 {{- if include "collectors.surges" $agent }}

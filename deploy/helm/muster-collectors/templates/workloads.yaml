@@ -9,21 +9,50 @@
 {{- $kind := eq $role "agent" | ternary "DaemonSet" ($persists | ternary "StatefulSet" "Deployment") }}
 {{- /* An upgrade must not move a release that runs on Arm hosts to amd64. */}}
 {{- $architecture := "amd64" }}
-{{- range eq $role "agent" | ternary (list "DaemonSet") (list "Deployment" "StatefulSet") }}
-{{- with lookup "apps/v1" . $.Release.Namespace $name }}
+{{- $running := include "collectors.running" $this | fromJson }}
+{{- with $running }}
 {{- $architecture = dig "spec" "template" "spec" "nodeSelector" "kubernetes.io/arch" "any" . }}
-{{- end }}
 {{- end }}
 {{- /* Values may have mounted the logs before the chart could. */}}
 {{- $mountsLogs := $values.podLogs }}
+{{- $readsLogs := $values.podLogs }}
 {{- range $values.extraVolumeMounts }}
-{{- if eq (trimSuffix "/" .mountPath) "/var/log/pods" }}{{ $mountsLogs = false }}{{ end }}
+{{- if eq (trimSuffix "/" .mountPath) "/var/log/pods" }}{{ $mountsLogs = false }}{{ $readsLogs = true }}{{ end }}
 {{- end }}
 {{- $image := printf "%s:%s" $.Values.image.repository ($.Values.image.tag | default (include "collectors.version" $)) }}
 {{- $architecture = $.Values.image.architecture | default $architecture }}
 {{- $platform := dict "kubernetes.io/os" "linux" }}
 {{- if ne $architecture "any" }}
 {{- $_ := set $platform "kubernetes.io/arch" $architecture }}
+{{- end }}
+
+{{- /*
+Queue sizes, the time from which pod logs are read and the priority class change the pods. A release without them therefore
+gets them with the next change of its image or its Supervisor config, which replaces the pods anyway.
+*/}}
+{{- $keepsPods := false }}
+{{- with dig "spec" "template" dict $running }}
+{{- $hasConfig := eq (dig "metadata" "annotations" "checksum/supervisor" "" .) (sha256sum $config) }}
+{{- $keepsPods = and $hasConfig (eq (first .spec.containers).image $image) }}
+{{- end }}
+{{- $stampsLogs := and $readsLogs (not $keepsPods) }}
+{{- if not $keepsPods }}
+{{- $variables := include "collectors.queueSizes" $this | fromJson }}
+{{- $config = merge (fromYaml $config) (dict "agent" (dict "env" $variables)) | toYaml }}
+{{- end }}
+
+{{- /* A role without rules may be installed by someone who cannot create cluster-wide objects. */}}
+{{- if and (eq $role "agent") (not $keepsPods) $values.rules (eq (toJson $values.priorityClassName) `""`) }}
+{{- $_ := set $values "priorityClassName" (printf "muster-collectors.%s.%s" $.Release.Namespace $name) }}
+---
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: {{ $values.priorityClassName }}
+  labels: {{- include "collectors.labels" $this | nindent 4 }}
+description: Schedules a new node's collector before its applications, and evicts none of them.
+value: 1000000
+preemptionPolicy: Never
 {{- end }}
 ---
 apiVersion: v1
@@ -53,7 +82,7 @@ spec:
         storageClassName: {{ quote . }}
         {{- end }}
         resources:
-          requests: {storage: {{ dig "persistence" "size" (eq $role "gateway" | ternary "10Gi" "2Gi") $values }}}
+          requests: {storage: {{ include "collectors.size" $this }}}
   {{- else if eq $role "gateway" }}
   replicas: {{ $values.replicas }}
   strategy:
@@ -99,9 +128,12 @@ spec:
             matchLabels: {{- include "collectors.selector" $this | nindent 14 }}
         {{- end }}
       {{- end }}
-      {{- if and $persists (eq $role "agent") }}
-      # The kubelet creates a host path for root, and applies no fsGroup to it.
+      {{- $hasHostPath := and $persists (eq $role "agent") }}
+      {{- if or $hasHostPath $stampsLogs }}
       initContainers:
+      {{- end }}
+      {{- if $hasHostPath }}
+        # The kubelet creates a host path for root, and applies no fsGroup to it.
         - name: chown
           image: {{ quote $image }}
           imagePullPolicy: {{ $.Values.image.pullPolicy }}
@@ -115,6 +147,21 @@ spec:
           resources: {{- toYaml $values.resources | nindent 12 }}
           volumeMounts:
             - {name: state, mountPath: /var/lib/otelcol}
+      {{- end }}
+      {{- if $stampsLogs }}
+        # Notes when the first pod with this state came to the node. Pod logs are read from then on.
+        - name: first-seen
+          image: {{ quote $image }}
+          imagePullPolicy: {{ $.Values.image.pullPolicy }}
+          command: [/bin/busybox, cp, -n, /pod/first-seen, /var/lib/otelcol/]
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources: {{- toYaml $values.resources | nindent 12 }}
+          volumeMounts:
+            - {name: state, mountPath: /var/lib/otelcol}
+            - {name: first-seen, mountPath: /pod}
       {{- end }}
       containers:
         - name: collector
@@ -138,6 +185,13 @@ spec:
             {{- if $values.kubeletMetrics }}
             - name: K8S_NODE_IP
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+            {{- if not (dig "verifyKubelet" true $values) }}
+            - {name: KUBELET_INSECURE_SKIP_VERIFY, value: "true"}
+            {{- end }}
+            {{- end }}
+            {{- if $stampsLogs }}
+            - {name: MUSTER_POD_LOGS_START_AT, value: beginning}
+            - {name: MUSTER_POD_LOGS_SINCE, value: "${file:/var/lib/otelcol/first-seen}"}
             {{- end }}
             - {name: K8S_CLUSTER_NAME, value: {{ quote $.Values.clusterName }}}
             {{- if $.Values.gateway.enabled }}
@@ -198,6 +252,11 @@ spec:
         {{- end }}
         {{- if $mountsLogs }}
         - {name: pod-logs, hostPath: {path: /var/log/pods}}
+        {{- end }}
+        {{- if $stampsLogs }}
+        - name: first-seen
+          downwardAPI:
+            items: [{path: first-seen, fieldRef: {fieldPath: "metadata.annotations['kubernetes.io/config.seen']"}}]
         {{- end }}
         {{- with $.Values.muster.caSecret }}
         - name: muster-ca

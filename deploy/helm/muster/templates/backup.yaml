@@ -1,14 +1,53 @@
+{{- define "muster.bindBackups" -}}
+template:
+  metadata:
+    labels: {{- include "muster.labels" (list . "bind") | nindent 6 }}
+  spec:
+    {{- include "muster.pod" (list . .Values.jobs) | nindent 4 }}
+    restartPolicy: Never
+    containers:
+      - name: bind
+        {{- include "muster.container" (list . .Values.jobs) | nindent 8 }}
+        command: [/bin/ls, /backups]
+        volumeMounts: [{name: backups, mountPath: /backups}]
+    volumes:
+      - {name: backups, persistentVolumeClaim: {claimName: {{ include "muster.backupClaim" . | quote }}}}
+{{- end }}
+
 {{- $name := include "muster.name" . }}
 {{- $backup := .Values.backup }}
-{{- if and $backup.enabled (not $backup.existingClaim) (not $backup.s3.url) }}
+{{- $makesClaim := not (or $backup.existingClaim $backup.s3.url) }}
+{{- $isEnabled := $backup.enabled }}
+{{- $isAuto := eq (toString $isEnabled) "auto" }}
+{{- $claim := dict }}
+{{- if and $isEnabled $makesClaim }}
+{{- $claim = lookup "v1" "PersistentVolumeClaim" .Release.Namespace (include "muster.backupClaim" .) }}
+{{- end }}
+{{- if $isAuto }}
+{{- /* A claim or bucket of the user's may be named only for a restore, and backups would prune it. */}}
+{{- $isNew := not (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+{{- $isEnabled = and (eq .Values.mode "single") $makesClaim (or $isNew $claim) }}
+{{- end }}
+{{- if and $isEnabled $makesClaim }}
+{{- /* A claim's class cannot change. */}}
+{{- $class := dig "spec" "storageClassName" (ternary .Values.server.storage.className "" $isAuto) $claim }}
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   {{- include "muster.metadata" (list . "backup" (include "muster.backupClaim" .)) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
-spec: {{- include "muster.claimSpec" $backup.storage | nindent 2 }}
+spec: {{- include "muster.claimSpec" (dict "size" $backup.storage.size "className" ($backup.storage.className | default $class)) | nindent 2 }}
+{{- if ne (dig "status" "phase" "" $claim) "Bound" }}
+{{- $template := include "muster.bindBackups" . }}
+---
+# Many classes bind a claim only for its first pod. Without this one, `helm --wait` would wait for the first backup.
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "muster.metadata" (list . "bind" (printf "%s-bind-%s" $name (sha256sum $template | trunc 8))) | nindent 2 }}
+spec: {{- $template | nindent 2 }}
 {{- end }}
-{{- if and $backup.enabled (not .Values.restore.file) }}
+{{- end }}
+{{- if and $isEnabled (not .Values.restore.file) }}
 ---
 apiVersion: batch/v1
 kind: CronJob

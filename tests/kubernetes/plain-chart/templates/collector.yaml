@@ -54,7 +54,8 @@ spec:
       labels: {{ $labels }}
       annotations: {checksum: {{ toJson .Values.config | sha256sum }}}
     spec:
-      nodeSelector: {kubernetes.io/arch: amd64}
+      nodeSelector: {{ merge (dict "kubernetes.io/arch" "amd64") (.Values.nodeSelector | default dict) | toJson }}
+      tolerations: {{ toJson .Values.tolerations }}
       securityContext: {{ toJson .Values.podSecurityContext }}
       initContainers: {{ toJson .Values.initContainers }}
       containers:
