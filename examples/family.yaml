@@ -4,8 +4,6 @@ kind: Family
 metadata: {name: logs, owner: platform}
 spec:
   precedence: 100
-  telemetry: {interval: 10s, errors: true, bytes: true}
-  durability: {directory: "${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability"}
   roles:
     - name: agent
       selector: "role = agent"

@@ -113,7 +113,7 @@ CASES: list[tuple[str, list[object], list[object]]] = [
         [{"agent": {"batch": 90}}, {"agent": {"": "90%"}}, {"agent": {"batch": {"logs": "90%"}}}],
     ),
     ("Family.spec.telemetry.bytes", [True, False], ["yes"]),
-    ("Family.spec.durability", [False], [True, "/data", {}]),
+    ("Family.spec.durability", [False, True], ["/data", {}]),
     ("Family.spec.durability.directory", ["C:\\otel", "${env:DIR}/queues"], ["", "data", 1, "/" + "a" * 1024]),
     ("Family.spec.roles", [], [[], ABSENT, [{**ROLE, "name": f"r{n}"} for n in range(33)]]),
     ("Family.spec.roles.0", [{"name": "a", "selector": "a = b", "configFile": "collector.yaml"}], ["agent"]),

@@ -27,6 +27,7 @@ kind: Family
 metadata: {name: generated}
 spec:
   precedence: 7777
+  telemetry: false
   roles:
     - name: gateway
       selector: role = gateway

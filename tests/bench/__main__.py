@@ -18,9 +18,9 @@ from . import (
     changes,
     connections,
     consoles,
+    defaults,
     delivery,
     deployed,
-    durability,
     evidence,
     fleet,
     growth,
@@ -49,7 +49,7 @@ OTHERS = [
     *(queries.reconcile, queries.preview, queries.query, queries.search, queries.flows, consoles.consoles),
     *(masking.masking, patterns.recall, printed.printed, patterns.near_matches),
     *(sensitive.counts, sensitive.leaks, evidence.evidence_year, evidence.quarter, evidence.evidence_flood),
-    *(balance.balance, durability.durability, updater.updater),
+    *(balance.balance, defaults.defaults, updater.updater),
 ]
 STEPS = {step.__name__.replace("_", "-"): step for step in HEADLINE + OTHERS}
 

@@ -50,7 +50,7 @@ service:
 
 
 def family(**role: object) -> str:
-    spec = {"precedence": 1, "roles": [{"name": "agent", "selector": "role = agent", **role}]}
+    spec = {"precedence": 1, "telemetry": False, "roles": [{"name": "agent", "selector": "role = agent", **role}]}
     return f"{manifests.HEAD}kind: Family\nmetadata: {{name: logs}}\nspec: {json.dumps(spec)}\n"
 
 

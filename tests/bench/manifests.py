@@ -38,7 +38,9 @@ CANARY_FIRST = plan("canary-first", "1", "100%")
 
 
 def family(name: str, config: str, selector: str = "role = agent", precedence: int = 1, **settings: object) -> str:
-    spec = {"precedence": precedence, **settings, "roles": [{"name": "agent", "selector": selector, "config": config}]}
+    """Simulated agents send no own metrics unless `telemetry` asks for them. `None` leaves a setting to its default."""
+    given = {key: it for key, it in {"telemetry": False, **settings}.items() if it is not None}
+    spec = {"precedence": precedence, **given, "roles": [{"name": "agent", "selector": selector, "config": config}]}
     return f"{HEAD}kind: Family\nmetadata: {{name: {name}}}\nspec: {json.dumps(spec)}\n"
 
 

@@ -68,12 +68,14 @@ def free_address() -> str:
         return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
-def wait_until_listening(address: str) -> None:
-    def is_open() -> bool:
-        with socket.create_connection(("127.0.0.1", int(address.rpartition(":")[2]))):
-            return True
+def is_listening(address: str) -> bool:
+    """For `wait_for`, which takes a refused connection for "not yet"."""
+    with socket.create_connection(("127.0.0.1", int(address.rpartition(":")[2]))):
+        return True
 
-    wait_for(f"a listener on {address}", is_open, every_s=0.05, within_s=60)
+
+def wait_until_listening(address: str) -> None:
+    wait_for(f"a listener on {address}", lambda: is_listening(address), every_s=0.05, within_s=60)
 
 
 class Programs:

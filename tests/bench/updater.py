@@ -55,7 +55,7 @@ def family(listener: str, collector: dict[str, object], timeout_s: int) -> str:
         "service": {"pipelines": {"logs": {"receivers": ["otlp"], "exporters": ["otlp_http"]}}},
     }
     role = {"name": "agent", "selector": "*", "config": json.dumps(config), "collector": collector}
-    spec = json.dumps({"precedence": 1, "roles": [role]})
+    spec = json.dumps({"precedence": 1, "telemetry": False, "roles": [role]})
     return f"{manifests.HEAD}kind: Family\nmetadata: {{name: hosts}}\nspec: {spec}\n"
 
 

@@ -101,7 +101,7 @@ async fn slow_every_dashboard_query_has_data_from_a_cluster() {
     let file = home.path().join("edge.yaml");
     crowd.store(&file, "one").await;
     let stored = std::fs::read_to_string(&file).unwrap();
-    let measured = stored.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1);
+    let measured = system_tests::manifest::with_telemetry(&stored, "{interval: 1s}");
     crowd.cli.apply(&cluster.write("measured.yaml", &measured));
     let budget = "apiVersion: muster/v1\nkind: Budget\nmetadata: {name: fleet}\nspec: {label: role, size: 50%}\n";
     crowd.cli.apply(&cluster.write("budget.yaml", budget));

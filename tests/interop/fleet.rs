@@ -281,6 +281,7 @@ kind: Family
 metadata: {{name: {FAMILY}, owner: platform-security}}
 spec:
   precedence: 100
+  telemetry: false
   roles:
     - name: gateway
       selector: role = gateway

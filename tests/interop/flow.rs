@@ -129,8 +129,8 @@ service:
 ",
             other = self.backend
         );
-        let manifest = family(FAMILY, 1, &[role("agent", "role = agent", &config)])
-            + "  telemetry: {interval: 2s}\n";
+        let manifest = family(FAMILY, 1, &[role("agent", "role = agent", &config)]);
+        let manifest = system_tests::manifest::with_telemetry(&manifest, "{interval: 2s}");
         self.cli.apply(&self.server.write("family.yaml", &manifest));
     }
 

@@ -125,7 +125,12 @@ impl Site {
         assert_eq!(applied.code, 0, "{applied:#?}");
     }
 
+    /// Most Supervisors here turn own metrics off, so the family does too unless it names `telemetry`.
     pub fn try_store(&self, name: &str, spec: &Value) -> Output {
+        let mut spec = spec.clone();
+        let fields = spec.as_object_mut().unwrap();
+        fields.entry("telemetry").or_insert(false.into());
+
         let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": name}, "spec": spec});
         self.cli.run(&[
             "apply",

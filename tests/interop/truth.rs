@@ -39,6 +39,7 @@ mod world;
 
 mod adoption;
 mod cases;
+mod defaults;
 mod edits;
 mod evidence;
 mod flows;

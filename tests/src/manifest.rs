@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+const NO_TELEMETRY: &str = "  telemetry: false\n";
+
 /// A whole collector config that differs from others in `marker` only.
 pub fn config(marker: &str) -> String {
     format!(
@@ -31,10 +33,10 @@ pub fn role<'a>(name: &'a str, selector: &'a str, config: &'a str) -> Role<'a> {
     }
 }
 
-/// `kind: Family`.
+/// `kind: Family`. Simulated agents send no own metrics unless a test asks for them, so it turns `telemetry` off.
 pub fn family(name: &str, precedence: i64, roles: &[Role<'_>]) -> String {
     let mut out = format!(
-        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: {name}, owner: tests}}\nspec:\n  precedence: {precedence}\n  roles:\n"
+        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: {name}, owner: tests}}\nspec:\n  precedence: {precedence}\n{NO_TELEMETRY}  roles:\n"
     );
     for role in roles {
         let after = role.after.join(", ");
@@ -48,6 +50,18 @@ pub fn family(name: &str, precedence: i64, roles: &[Role<'_>]) -> String {
         }
     }
     out
+}
+
+/// A result of [`family`] with this value for `telemetry`.
+pub fn with_telemetry(family: &str, value: &str) -> String {
+    assert!(family.contains(NO_TELEMETRY), "{family}");
+    family.replacen(NO_TELEMETRY, &format!("  telemetry: {value}\n"), 1)
+}
+
+/// A result of [`family`] that leaves `telemetry` to the defaults.
+pub fn with_defaults(family: &str) -> String {
+    assert!(family.contains(NO_TELEMETRY), "{family}");
+    family.replacen(NO_TELEMETRY, "", 1)
 }
 
 /// `kind: Plan`; each wave is its size, soak and further keys in flow style: `size: 1, soak: 1s`. `on_stop` may be empty.

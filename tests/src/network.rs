@@ -44,7 +44,7 @@ pub fn in_own_network<F: Future<Output = ()>>(inside: F) {
     };
     let unshare = || {
         let mut command = Command::new("unshare");
-        command.args(user).arg("--net");
+        command.args(user).args(["--net", "--mount"]);
         command
     };
     let allowed = unshare().arg("true").status().is_ok_and(|s| s.success());

@@ -6,6 +6,7 @@ spec:
   onStop: hold
 `
 
+/** Simulated agents send no own metrics unless `spec` asks for them, so `telemetry` is otherwise off. */
 export const family = ({
   name = 'logs',
   role = 'agent',
@@ -19,6 +20,7 @@ kind: Family
 metadata: {name: ${name}}
 spec:
   precedence: ${precedence}
+  ${spec.includes('telemetry') ? '' : 'telemetry: false'}
   ${spec}
   roles:
     - name: ${role}

@@ -15,7 +15,6 @@ import { Empty } from '../ui/Notice'
 import { Card } from '../ui/Page'
 import { Tabs, useTab } from '../ui/Tabs'
 import { StepChart, type Series } from './StepChart'
-import { TelemetryHint } from './TelemetryHint'
 
 const PERIODS = { hour: 'Hour', day: 'Day' }
 const PERIOD_MS = { hour: 3_600_000n, day: 86_400_000n }
@@ -52,11 +51,7 @@ export function ThroughputChart({ family, destination }: { family?: string; dest
   return (
     <Card title={title} aside={<PeriodTabs />} flush>
       <Loaded query={query}>
-        {() => (
-          <Empty title={`Nothing was measured in the last ${period}`}>
-            <TelemetryHint />
-          </Empty>
-        )}
+        {() => <Empty title={`Nothing was measured in the last ${period}`} />}
       </Loaded>
     </Card>
   )

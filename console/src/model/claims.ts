@@ -23,6 +23,8 @@ export function claimPath({ subject, state, family, rollout }: Claim): string | 
       return '/connect'
     case ClaimSubject.COVERAGE:
       return '/coverage?kind=missing'
+    case ClaimSubject.DEFAULTS:
+      return '/families'
     case ClaimSubject.USAGE:
       return paths.usage()
     case ClaimSubject.FLOWS:

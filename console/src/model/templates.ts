@@ -20,11 +20,6 @@ metadata:
   name: ${team ? `${team}-family\n  owner: ${JSON.stringify(team)}` : 'my-family'}
 spec:
   precedence: ${precedence}
-  # Collectors send their own metrics and errors, for usage charts and the flow check.
-  telemetry: {interval: 10s, errors: true, bytes: true}
-  # Queues and file positions survive a restart. Needs the file_storage extension.
-  durability:
-    directory: \${env:MUSTER_STORAGE_DIR:-/var/lib/otelcol/supervisor}/durability
   roles:
     - name: agent
       selector: ${JSON.stringify(ofTeam(selector || 'role = agent', team))}

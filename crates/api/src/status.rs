@@ -4,6 +4,7 @@ pub(crate) mod answers;
 
 use std::time::Duration;
 
+use control::revisions::defaults;
 use fleet::governance::grants::{Teams, team_term};
 use proto::api;
 use tonic::Status;
@@ -105,6 +106,13 @@ impl Api {
                 claim.family = family.unwrap_or_default().to_owned();
             }
         }
+
+        let documents = self.node.control.read().clone();
+        let lacking = documents.families.keys().filter(|name| {
+            teams::owns_family(&documents, own, name) && defaults::are_due(&documents, name)
+        });
+        claims.extend(answers::lacking_defaults(lacking.count() as u64));
+        claims.sort_by_key(|it| it.level);
         Ok(claims)
     }
 

@@ -9,6 +9,7 @@ pub(crate) mod backlog;
 mod baseline;
 pub(crate) mod canary;
 mod changes;
+mod defaults;
 mod findings;
 mod groups;
 mod kept;
@@ -244,9 +245,13 @@ impl<'a> Inputs<'a> {
         let revision = documents.revision(name, request.revision);
         let requested = &revision.ok_or_else(unknown)?.value;
         // A revision that must be composed again gets its own number only when its rollout starts.
+        let target = match request.with_defaults && !request.baseline {
+            true => crate::revisions::compose::with_all_defaults(&documents, requested),
+            false => crate::revisions::baseline::target(&documents, requested, request.baseline),
+        };
         let revision = Arc::new(store::Revision {
             number: requested.number,
-            ..crate::revisions::baseline::target(&documents, requested, request.baseline)?
+            ..target?
         });
         let precedence = documents.precedence(&revision);
         let (mut candidates, unknown_builds) = cx

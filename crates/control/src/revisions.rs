@@ -13,6 +13,7 @@ pub mod authority;
 pub(crate) mod baseline;
 pub mod checks;
 pub mod compose;
+pub mod defaults;
 pub mod drops;
 pub mod history;
 pub mod leak_tests;

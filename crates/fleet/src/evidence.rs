@@ -4,7 +4,8 @@
 //! Members of later waves are sampled too, as the control group. Everything here is a function of those and of what each
 //! agent has exported since.
 //!
-//! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing.
+//! Missing evidence delays a check only for a few intervals. It then passes, and its [`Report`] says what was missing. Only
+//! a flow check that has heard from no member asks.
 
 mod compare;
 mod difference;
@@ -28,6 +29,9 @@ use crate::rollout::CheckResult;
 use crate::usage::Usage;
 use crate::usage::balance::Balance;
 use crate::usage::episodes::{Episode, Episodes, Fault};
+
+/// Stands among a role's accepted differences once an operator lets its waves pass without metrics.
+pub const WITHOUT_METRICS: &str = "without metrics";
 
 /// Members of a wave that are sampled.
 pub const MEMBERS_MAX: usize = 64;
@@ -134,6 +138,8 @@ pub struct Wave {
     pub accepted: BTreeSet<String>,
     /// Otherwise a difference that would ask is only stated, as under an urgent plan.
     pub may_ask: bool,
+    /// It asks if no updated member sends metrics.
+    pub needs_metrics: bool,
     pub senders: Senders,
     /// Since when this controller has watched the wave. Samples from before may have been lost in a restart.
     pub watched_ms: u64,

@@ -246,6 +246,39 @@ fn missing_samples_delay_a_check_for_a_limited_time_and_are_named() {
 }
 
 #[test]
+fn a_check_that_hears_from_no_member_asks_unless_that_is_accepted_or_it_may_not() {
+    let blind = Wave {
+        needs_metrics: true,
+        may_ask: true,
+        ..canary(WELL, &[])
+    };
+    assert!(flow(&blind).asks && waits(&flow(&blind)));
+
+    let accepted = [fleet::evidence::WITHOUT_METRICS.to_owned()].into();
+    let members = vec![member(WELL, &[]), member(WELL, &[WELL; 4])];
+    for passing in [
+        Wave {
+            accepted,
+            ..blind.clone()
+        },
+        Wave {
+            members,
+            ..blind.clone()
+        },
+        Wave {
+            may_ask: false,
+            ..blind.clone()
+        },
+        Wave {
+            needs_metrics: false,
+            ..blind.clone()
+        },
+    ] {
+        assert_eq!(flow(&passing).answer, CheckResult::Pass, "{passing:?}");
+    }
+}
+
+#[test]
 fn the_old_process_counts_neither_as_the_new_one_nor_as_the_next_baseline() {
     let mut late = member(WELL, &[]);
     late.usage = process(0, &[WELL; 11]);

@@ -23,7 +23,7 @@ use crate::yaml_file::write;
 
 const OVERLAYS_LEFT_OUT: &str = "generated masking and other recognised parts of overlays are left out: check in the preview that the family gets its overlays";
 
-const OPTIONS_LEFT_OUT: &str = "spec.telemetry has only its interval, `errors` and `bytes`: copy any other options from the agent's family";
+const OPTIONS_LEFT_OUT: &str = "spec.telemetry has only its interval and `bytes`: copy any other options from the agent's family";
 
 pub const DEFAULT_NAME: &str = "imported";
 
@@ -110,12 +110,10 @@ pub fn imported(
     // Muster adds its own metrics reader to configs. Turn it back into the family's `telemetry` setting.
     let of_family = detail.delivered.iter().any(|it| it.name == FILE);
     if of_family || has_counter || agent.attributes.contains_key(OWN_READER_ATTRIBUTE) {
-        import.telemetry = telemetry::take(&mut import.config);
+        import.telemetry = telemetry::take(&mut import.config).filter(|_| of_family);
     }
-    if of_family && import.telemetry.is_some() {
+    if import.telemetry.is_some() {
         import.warnings.push(OPTIONS_LEFT_OUT.to_owned());
-    } else {
-        telemetry::turn_on(&mut import, peers.iter().chain([&agent]));
     }
     replace_local_files(&mut import, peers.iter().map(|it| (it, &delivered)));
     let config = &import.config;

@@ -10,7 +10,7 @@ use fleet::desired_state::OwnerChange;
 use otelconfig::census::Census;
 use otelconfig::family::{ConfigMap, Role};
 use otelconfig::policy::{FleetPolicy, check_destinations};
-use otelconfig::restart::{self, Risk, RiskKind};
+use otelconfig::restart::{self, Risk};
 use otelconfig::search::Allowlist;
 use otelconfig::validate::{self, Policy, Severity, check_policies};
 use otelconfig::value::Value;
@@ -105,13 +105,13 @@ pub fn by_itself(family: &FamilySpec) -> Vec<Finding> {
     findings
 }
 
-/// Warns of settings in the configs of a family with `telemetry` that keep own metrics from the flow check, or send
-/// data with the log.
+/// Warns of settings in a family's configs that keep own metrics from the flow check, or send data with the log.
 pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
-    let Some(telemetry) = &family.settings.telemetry else {
-        return vec![];
-    };
     let of_role = |role: &Role| {
+        let Some(telemetry) = crate::defaults::own_metrics_of(&family.settings, role) else {
+            return vec![];
+        };
+
         let files = role.config.values();
         let bodies = files.filter_map(|file| proto::yaml::parse(&file.body).ok());
         let found = bodies.flat_map(|body| {
@@ -131,17 +131,10 @@ pub fn blind_spots(family: &FamilySpec) -> Vec<Finding> {
 
 /// Warns of the components at which every restart can lose or repeat records. Previews use the agents' configs instead.
 pub fn restart_risks(family: &FamilySpec) -> Vec<Finding> {
-    let warning = |risk: Risk| {
-        let fix = match (risk.kind, &family.settings.durability) {
-            (RiskKind::Skips | RiskKind::Repeats, None) => {
-                ": set spec.durability, or give it a `storage`"
-            }
-            _ => "",
-        };
-        validate::Finding::warning(risk.path, risk.text + fix)
-    };
+    let warning = |risk: Risk| validate::Finding::warning(risk.path, risk.text);
     let of_role = |role: &Role| {
-        let merged = Merged::of(&role.config)?;
+        let defaults = crate::defaults::defaults(&family.settings, role, None);
+        let merged = Merged::of(&defaults.over(&role.config, defaults.used()))?;
         let found = by_row(&role.config, family.variables.as_ref(), |values| {
             let config = merged.with(values);
             let risks = restart::risks(&config, &config).into_iter();

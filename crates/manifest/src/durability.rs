@@ -1,9 +1,10 @@
 //! `spec.durability` of a family, and the config file that it adds to each role.
 
 use otelconfig::addon::{self, File};
-use otelconfig::durability::{Durability, Edition, FILE, HEADER, for_addon, is_file};
+use otelconfig::durability::{Durability, Edition, FILE, for_addon, is_file};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::value::{Map, Value};
+use state::control::Declined;
 use state::partition::merged_config;
 
 use super::FamilySpec;
@@ -14,15 +15,15 @@ use super::reader::Reader;
 const AT: &str = "spec.durability";
 const DIRECTORY_BYTES_MAX: usize = 1024;
 
-/// `None` if it is off.
+/// `None` unless the family chooses a directory.
 pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Durability> {
     let options = match spec.get("durability")? {
-        Value::Bool(false) => return None,
+        Value::Bool(_) => return None,
         Value::Map(options) => options,
         other => {
             reader.mistake(
                 AT,
-                format!("is {}: use `{{directory: PATH}}` or `false`", other.kind()),
+                format!("is {}: use `false`, or `{{directory: PATH}}`", other.kind()),
             );
             return None;
         }
@@ -56,16 +57,15 @@ fn check_directory(path: &str) -> Result<(), String> {
     }
 }
 
-pub(super) fn write(durability: &Durability) -> Value {
-    Value::Map(map([("directory", text(&durability.directory))]))
+/// `None` for the default.
+pub(super) fn write(durability: Option<&Durability>, declined: Declined) -> Option<Value> {
+    let chosen = durability.map(|it| Value::Map(map([("directory", text(&it.directory))])));
+    chosen.or(declined.durability.then_some(Value::Bool(false)))
 }
 
 /// Adds the generated file to a role's config.
 pub(super) fn inject(durability: &Durability, role: &mut Role, reader: &mut Reader) {
-    let addons = addon::take(&mut role.config);
-    let added = add_file(durability, role);
-    role.config.extend(addons);
-    if let Err(why) = added.and_then(|()| add_to_addons(role)) {
+    if let Err(why) = add_files(durability, role, Durability::generate) {
         reader.mistake(
             AT,
             format!(
@@ -76,7 +76,28 @@ pub(super) fn inject(durability: &Durability, role: &mut Role, reader: &mut Read
     }
 }
 
-fn add_file(durability: &Durability, role: &mut Role) -> Result<(), String> {
+/// The files for a role and its add-ons. There are none if its config cannot take them.
+pub(super) fn default_files(durability: &Durability, role: &Role) -> ConfigMap {
+    let generators: [Generate; 2] = [Durability::generate, Durability::generate_unbatched];
+    let generated = generators.into_iter().find_map(|generate| {
+        let mut role = role.clone();
+        add_files(durability, &mut role, generate).ok()?;
+        role.config.retain(|key, _| is_file(key));
+        Some(role.config)
+    });
+    generated.unwrap_or_default()
+}
+
+type Generate = fn(&Durability, &str, &Value) -> Result<Map, otelconfig::durability::Error>;
+
+fn add_files(durability: &Durability, role: &mut Role, generate: Generate) -> Result<(), String> {
+    let addons = addon::take(&mut role.config);
+    let added = add_file(durability, role, generate);
+    role.config.extend(addons);
+    added.and_then(|()| add_to_addons(role, durability.edition()))
+}
+
+fn add_file(durability: &Durability, role: &mut Role, generate: Generate) -> Result<(), String> {
     if role.config.contains_key(FILE) {
         return Err(format!(
             "the file name `{FILE}` is reserved: rename that file"
@@ -91,16 +112,19 @@ fn add_file(durability: &Durability, role: &mut Role) -> Result<(), String> {
     else {
         return Ok(());
     };
-    let generated = durability.generate(&role.name, &Value::Map(own.clone()));
+    let generated = generate(durability, &role.name, &Value::Map(own.clone()));
     let generated = generated.map_err(|error| error.to_string())?;
-    role.config.insert(FILE.to_owned(), file(generated.clone()));
+    role.config.insert(
+        FILE.to_owned(),
+        file(generated.clone(), durability.edition()),
+    );
     let merged = merged_config(&role.config).unwrap_or_default();
     otelconfig::overlay::verify(&own, &generated, &merged).map_err(|_| {
         format!("a file that is merged after `{FILE}` replaces its settings: give that file a name that sorts earlier")
     })
 }
 
-fn add_to_addons(role: &mut Role) -> Result<(), String> {
+fn add_to_addons(role: &mut Role, edition: Edition) -> Result<(), String> {
     for name in role.addons.iter().map(|it| it.name.as_str()) {
         let of_role = role
             .config
@@ -112,35 +136,44 @@ fn add_to_addons(role: &mut Role) -> Result<(), String> {
         let (Some(config), Some(of_role), Some(own)) = (config, of_role, own) else {
             continue;
         };
-        let generated = for_addon(&config, &of_role, &own)
+        let generated = for_addon(&config, &of_role, &own, edition)
             .map_err(|error| format!("in add-on {name}, {error}"))?;
         if !generated.is_empty() {
             role.config
-                .insert(File::Durability.of(name), file(generated));
+                .insert(File::Durability.of(name), file(generated, edition));
         }
     }
     Ok(())
 }
 
 /// Hashes cover this file, including its header.
-fn file(generated: Map) -> ConfigFile {
+fn file(generated: Map, edition: Edition) -> ConfigFile {
     ConfigFile {
-        body: format!("{HEADER}{}", proto::yaml::to_yaml(&Value::Map(generated))),
+        body: format!(
+            "{}{}",
+            edition.header(),
+            proto::yaml::to_yaml(&Value::Map(generated))
+        ),
         content_type: CONTENT_TYPE.to_owned(),
     }
 }
 
 impl FamilySpec {
     /// Takes the generated files of `stored` if nothing else differs, so that upgrading Muster changes no family.
-    pub fn keep_generated(&mut self, stored: &FamilySpec) {
+    ///
+    /// Until a family `has_defaults`, declining one changes nothing either, and its revisions may not have recorded that.
+    pub fn keep_generated(&mut self, stored: &FamilySpec, has_defaults: bool) {
         let mut kept = self.clone();
+        if !has_defaults && stored.settings.declined == Declined::default() {
+            kept.settings.declined = Declined::default();
+        }
         for (role, old) in kept.roles.iter_mut().zip(&stored.roles) {
             role.config.retain(|key, _| !is_file(key));
             let generated = old.config.iter().filter(|(key, _)| is_file(key));
             role.config
                 .extend(generated.map(|(key, file)| (key.clone(), file.clone())));
         }
-        if self.settings.durability.is_some() && kept.revision_hash() == stored.revision_hash() {
+        if kept.revision_hash() == stored.revision_hash() {
             *self = kept;
         }
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
+use otelconfig::ability::Extras;
 use otelconfig::components;
 use otelconfig::family::{self, Role};
 use otelconfig::validate::Policy;
@@ -14,8 +15,8 @@ use super::config_files::body;
 use super::reader::Reader;
 use super::scalar::{integer, selector, version};
 use super::{
-    ConfigPaths, FamilySpec, addons, collector, drops, durability, local_config, rules, telemetry,
-    variables,
+    ConfigPaths, FamilySpec, addons, collector, defaults, drops, durability, local_config, rules,
+    telemetry, variables,
 };
 use state::control::Settings;
 
@@ -240,6 +241,7 @@ fn settings(family: &str, spec: &Map, reader: &mut Reader) -> Settings {
         telemetry: telemetry::read(spec, reader).map(Box::new),
         durability: durability::read(spec, reader),
         may_drop: drops::of_family(spec, reader),
+        declined: defaults::declined(spec),
     }
 }
 
@@ -337,6 +339,7 @@ fn role(
         baseline: baseline.unwrap_or_default(),
         collector,
         addons: vec![],
+        extras: Extras::default(),
     };
     addons::read(map, at, files, &mut role, reader);
     Some(role)

@@ -101,6 +101,7 @@ fn settings(settings: &Settings) -> String {
         telemetry: own_metrics,
         durability,
         may_drop,
+        declined,
     } = settings;
     let owner_change = match owner_change {
         OwnerChange::Ask => "owner change ask",
@@ -123,6 +124,12 @@ fn settings(settings: &Settings) -> String {
             .as_ref()
             .map(|it| format!("durability {}", it.directory)),
         shares(&may_drop.0).map(|it| format!("may drop {it}")),
+        declined.telemetry.then(|| "no telemetry".to_owned()),
+        declined.errors.then(|| "no errors".to_owned()),
+        declined
+            .short_interval
+            .then(|| "no short interval".to_owned()),
+        declined.durability.then(|| "no durability".to_owned()),
     ])
 }
 

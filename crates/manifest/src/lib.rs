@@ -7,6 +7,7 @@ mod changes;
 pub mod checks;
 mod collector;
 mod config_files;
+pub mod defaults;
 mod drops;
 mod durability;
 mod exceptions;
@@ -158,6 +159,7 @@ pub fn spec_of(family: &store::Family, revision: &store::Revision) -> FamilySpec
             role.config
                 .retain(|key, _| !otelconfig::overlay::is_file(key));
             role.baseline.remove(otelconfig::overlay::FILE);
+            role.extras = Default::default();
         }
         role
     };

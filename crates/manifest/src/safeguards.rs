@@ -38,8 +38,9 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
                 versions,
                 missing,
                 telemetry,
-                durability,
+                durability: _,
                 may_drop: _,
+                declined,
             },
     } = before;
     let now = &after.settings;
@@ -82,12 +83,12 @@ pub fn weakened(before: &FamilySpec, after: &FamilySpec) -> Vec<String> {
             versions_text(versions)
         ));
     }
-    if telemetry.is_some() && now.telemetry.is_none() {
+    if !declined.telemetry && now.declined.telemetry {
         found.push(
             "telemetry is turned off: rollouts no longer check that data still flows".to_owned(),
         );
     }
-    if durability.is_some() && now.durability.is_none() {
+    if !declined.durability && now.declined.durability {
         found.push(
             "durability is turned off: a restart loses queued records and file positions"
                 .to_owned(),

@@ -7,6 +7,8 @@ use otelconfig::value::Value;
 
 use state::control::Settings;
 
+const DEFAULT: &str = "default";
+
 /// What follows when somebody else claims an agent.
 pub fn owner_change_name(policy: OwnerChange) -> &'static str {
     match policy {
@@ -57,41 +59,38 @@ fn parts(settings: &Settings) -> [(&'static str, String); 7] {
         durability,
         // A share that rises has its own warning.
         may_drop: _,
+        declined,
     } = settings;
     let versions = match versions_text(versions) {
         any if any.is_empty() => "any".to_owned(),
         some => some,
     };
     let identity = match identity.as_slice() {
-        [] => "default".to_owned(),
+        [] => DEFAULT.to_owned(),
         keys => format!("{keys:?}"),
     };
-    let telemetry = telemetry.as_deref().map(super::telemetry::write);
-    let durability = durability.as_ref().map(super::durability::write);
+    let telemetry = super::telemetry::write(telemetry.as_deref(), *declined);
+    let durability = super::durability::write(durability.as_ref(), *declined);
     [
         ("owner change", owner_change_name(*owner_change).to_owned()),
         ("drift", drift_name(*drift).to_owned()),
         ("missing components", missing_name(*missing).to_owned()),
         ("versions", versions),
         ("identity", identity),
-        (
-            "telemetry",
-            telemetry.unwrap_or(Value::Bool(false)).to_string(),
-        ),
-        (
-            "durability",
-            durability.unwrap_or(Value::Bool(false)).to_string(),
-        ),
+        ("telemetry", or_default(telemetry)),
+        ("durability", or_default(durability)),
     ]
+}
+
+fn or_default(value: Option<Value>) -> String {
+    value.map_or(DEFAULT.to_owned(), |it| it.to_string())
 }
 
 /// Lists the settings on one line. `identity`, `telemetry` and `durability` appear only if they are set.
 pub fn settings_text(settings: &Settings) -> String {
     let parts = parts(settings)
         .into_iter()
-        .filter(|(key, _)| *key != "identity" || !settings.identity.is_empty())
-        .filter(|(key, _)| *key != "telemetry" || settings.telemetry.is_some())
-        .filter(|(key, _)| *key != "durability" || settings.durability.is_some());
+        .filter(|(_, value)| value != DEFAULT);
     let parts: Vec<_> = parts.map(|(key, value)| format!("{key} {value}")).collect();
     parts.join(", ")
 }
@@ -125,6 +124,7 @@ mod tests {
             telemetry: None,
             durability: None,
             may_drop: Default::default(),
+            declined: Default::default(),
         };
         assert_eq!(
             settings_text(&all),

@@ -1,13 +1,14 @@
 //! `spec.telemetry` of a family, and the config file that it adds to each role.
 
 use otelconfig::drops::Shares;
-use otelconfig::family::{ConfigFile, Role};
+use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::telemetry::{DEFAULT_INTERVAL_MS, FILE, INTERVALS_MS, Telemetry};
 use otelconfig::value::{Map, Value};
 
 use super::config_files::CONTENT_TYPE;
 use super::reader::{Reader, join};
 use super::{drops, duration_text};
+use state::control::Declined;
 use state::partition::merged_config;
 
 const AT: &str = "spec.telemetry";
@@ -15,7 +16,7 @@ const AT: &str = "spec.telemetry";
 /// Longest URL, path or variable name.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// None: it is off.
+/// `None` unless the family asks for it. Without that, the agents that can send own metrics still do.
 pub(super) fn read(spec: &Map, reader: &mut Reader) -> Option<Telemetry> {
     let map = match spec.get("telemetry")? {
         Value::Bool(on) => return on.then(Telemetry::default),
@@ -153,6 +154,20 @@ pub(super) fn inject(
     }
 }
 
+/// The reader's file for a role's own files. There is none if the role's config cannot take the reader.
+pub(super) fn default_files(telemetry: &Telemetry, may_drop: &Shares, role: &Role) -> ConfigMap {
+    let without_errors = Telemetry {
+        errors: false,
+        ..telemetry.clone()
+    };
+    let generated = [telemetry, &without_errors].into_iter().find_map(|it| {
+        let mut role = role.clone();
+        add_file(&for_role(it, may_drop, &role), &mut role).ok()?;
+        role.config.remove_entry(FILE)
+    });
+    generated.into_iter().collect()
+}
+
 /// A role that declares what a component drops also counts bytes where it can, so that the saving can be stated.
 fn for_role(telemetry: &Telemetry, may_drop: &Shares, role: &Role) -> Telemetry {
     if telemetry.no_bytes || may_drop.of_components(&role.name).is_empty() {
@@ -207,8 +222,11 @@ fn add_file(telemetry: &Telemetry, role: &mut Role) -> Result<(), String> {
     }
 }
 
-/// The value of `spec.telemetry`, without defaults.
-pub(super) fn write(telemetry: &Telemetry) -> Value {
+/// The value of `spec.telemetry`, without defaults. `None` if nothing has to be written.
+pub(super) fn write(telemetry: Option<&Telemetry>, declined: Declined) -> Option<Value> {
+    let Some(telemetry) = telemetry else {
+        return declined.telemetry.then_some(Value::Bool(false));
+    };
     let Telemetry {
         interval_ms,
         endpoint,
@@ -221,8 +239,8 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
         bytes,
         no_bytes,
     } = telemetry;
-    let interval =
-        (*interval_ms != Telemetry::default().interval_ms).then(|| duration_text(*interval_ms));
+    let has_interval = *interval_ms != DEFAULT_INTERVAL_MS || declined.short_interval;
+    let interval = has_interval.then(|| duration_text(*interval_ms));
     let texts = [
         ("interval", &interval),
         ("endpoint", endpoint),
@@ -234,11 +252,12 @@ pub(super) fn write(telemetry: &Telemetry) -> Value {
     let given =
         |(key, text): (&str, &Option<String>)| Some((key.to_owned(), Value::from(text.clone()?)));
     let mut fields: Map = texts.into_iter().filter_map(given).collect();
-    fields.extend(errors.then(|| ("errors".to_owned(), Value::Bool(true))));
+    fields
+        .extend((*errors || declined.errors).then(|| ("errors".to_owned(), Value::Bool(*errors))));
     fields.extend((*bytes || *no_bytes).then(|| ("bytes".to_owned(), Value::Bool(*bytes))));
     fields.extend(drops::write(may_drop));
-    match fields.is_empty() {
+    Some(match fields.is_empty() {
         true => Value::Bool(true),
         false => Value::Map(fields),
-    }
+    })
 }

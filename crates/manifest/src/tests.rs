@@ -182,6 +182,7 @@ fn a_familys_settings_and_approvals_are_read() {
         telemetry: None,
         durability: None,
         may_drop: Default::default(),
+        declined: Default::default(),
     };
     assert_eq!((spec.approvals, spec.settings), (2, expected));
     let plain = family(FAMILY);

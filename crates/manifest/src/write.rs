@@ -148,17 +148,13 @@ fn settings_fields(settings: &Settings) -> Map {
         telemetry,
         durability,
         may_drop,
+        declined,
     } = settings;
     let mut fields = Map::from_iter(super::drops::write(&may_drop.0));
-    if let Some(telemetry) = telemetry {
-        fields.insert("telemetry".to_owned(), super::telemetry::write(telemetry));
-    }
-    if let Some(durability) = durability {
-        fields.insert(
-            "durability".to_owned(),
-            super::durability::write(durability),
-        );
-    }
+    let telemetry = super::telemetry::write(telemetry.as_deref(), *declined);
+    fields.extend(telemetry.map(|it| ("telemetry".to_owned(), it)));
+    let durability = super::durability::write(durability.as_ref(), *declined);
+    fields.extend(durability.map(|it| ("durability".to_owned(), it)));
     if *owner_change == OwnerChange::Auto {
         fields.insert("ownerChange".to_owned(), text("auto"));
     }
@@ -199,6 +195,7 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         collector,
         feature_gates,
         addons,
+        extras: _,
     } = role;
     let config = &addon::with(&super::collector::unmarked(role), &[]);
     let mut fields = map([

@@ -147,6 +147,7 @@ mod tests {
             baseline: ConfigMap::new(),
             collector: None,
             feature_gates: vec![],
+            extras: Default::default(),
             addons: vec![],
         }
     }

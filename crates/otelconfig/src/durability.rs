@@ -1,9 +1,10 @@
-//! The storage, persistent queues and file positions that `spec.durability` adds to a config.
+//! The storage, persistent queues and file positions that durability adds to a config.
 //!
 //! They go into a config file of their own, [`FILE`]. Delivery hashes cover it, so an unchanged manifest keeps the file
 //! of its stored revision until an operator refreshes it.
 
 mod batching;
+mod budget;
 mod coupling;
 mod edition;
 mod exporters;
@@ -17,7 +18,7 @@ use crate::value::{Map, Value};
 
 pub(crate) use batching::batches_in_queues;
 pub(crate) use coupling::coupled;
-pub use edition::{Edition, HEADER, why_missized, why_outdated};
+pub use edition::{Edition, why_missized, why_outdated};
 pub(crate) use unprotected::unprotected;
 
 /// It sorts after ordinary names and before the file of overlays, which builds on its lists of processors.
@@ -29,7 +30,13 @@ pub const STORAGE: &str = "file_storage/muster";
 /// Older collectors cannot batch by bytes in every persistent queue.
 pub const FIRST_RELEASE: (u64, u64) = (0, 130);
 
-/// `spec.durability` of a family.
+/// Begins a reference to the Supervisor's own storage, with or without a default. Muster's Supervisor config sets it.
+const SUPERVISOR_STORAGE: &str = "${env:MUSTER_STORAGE_DIR";
+
+/// A Supervisor has one collector, so this needs no subdirectory, and queues outlive a change of role or family.
+const DEFAULT_DIRECTORY: &str = "${env:MUSTER_STORAGE_DIR}/queues";
+
+/// Where a family's collectors keep their queues and file positions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Durability {
     /// On the agent's host. It can contain references.
@@ -48,9 +55,29 @@ pub enum Error {
     SharedQueue(String),
 }
 
+impl Default for Durability {
+    fn default() -> Self {
+        Durability {
+            directory: DEFAULT_DIRECTORY.to_owned(),
+        }
+    }
+}
+
 impl Durability {
+    /// Queues that could fill the Supervisor's volume stay within its budget.
+    pub fn edition(&self) -> Edition {
+        match self.directory.starts_with(SUPERVISOR_STORAGE) {
+            true => Edition::Budgeted,
+            false => Edition::Second,
+        }
+    }
+
     /// Each role has a subdirectory, because a collector locks its files and two roles may share a host.
     fn directory_of(&self, role: &str) -> String {
+        if self.directory == DEFAULT_DIRECTORY {
+            return self.directory.clone();
+        }
+
         let separator = if self.directory.contains('\\') {
             '\\'
         } else {
@@ -62,11 +89,33 @@ impl Durability {
 
     /// The content of [`FILE`] for a role whose own files merge to `config`.
     pub fn generate(&self, role: &str, config: &Value) -> Result<Map, Error> {
-        let mut additions = Additions::new(config);
-        additions.add_storage(self.directory_of(role).into())?;
-        additions.protect_components(Edition::Second);
+        let mut additions = self.protect(role, config)?;
         batching::move_into_queues(&mut additions, |_, _| true);
         Ok(additions.added)
+    }
+
+    /// As [`Self::generate`], but `batch` processors stay, so that any add-on can share the role's queues.
+    pub fn generate_unbatched(&self, role: &str, config: &Value) -> Result<Map, Error> {
+        Ok(self.protect(role, config)?.added)
+    }
+
+    fn protect<'c>(&self, role: &str, config: &'c Value) -> Result<Additions<'c>, Error> {
+        let mut additions = Additions::new(config);
+        additions.add_storage(self.directory_of(role).into())?;
+        additions.protect_components(self.edition());
+        Ok(additions)
+    }
+
+    /// The setting from which a role's [`FILE`] was generated, if its directory is below the Supervisor's storage.
+    pub fn below_supervisor(role: &str, generated: &Value) -> Option<Durability> {
+        let directory = text(generated, &["extensions", STORAGE, "directory"])?;
+        let parent = match directory {
+            DEFAULT_DIRECTORY => directory,
+            _ => directory.strip_suffix(role)?.strip_suffix(['/', '\\'])?,
+        };
+        parent.starts_with(SUPERVISOR_STORAGE).then(|| Durability {
+            directory: parent.to_owned(),
+        })
     }
 }
 
@@ -76,7 +125,12 @@ pub fn is_file(key: &str) -> bool {
 }
 
 /// The settings for one add-on. `config` merges the role's files and the add-on's, and `of_role` is the role's [`FILE`].
-pub fn for_addon(config: &Value, of_role: &Value, addon: &Value) -> Result<Map, Error> {
+pub fn for_addon(
+    config: &Value,
+    of_role: &Value,
+    addon: &Value,
+    edition: Edition,
+) -> Result<Map, Error> {
     let unbatched = batching::must_not_batch(config, addon);
     if let Some(id) = unbatched
         .into_iter()
@@ -85,7 +139,7 @@ pub fn for_addon(config: &Value, of_role: &Value, addon: &Value) -> Result<Map, 
         return Err(Error::SharedQueue(id.to_owned()));
     }
     let (mut additions, own) = (Additions::new(config), Config::of(addon));
-    additions.protect_components(Edition::Second);
+    additions.protect_components(edition);
     // The role and other add-ons share the role's queues, so this one cannot make them batch.
     batching::move_into_queues(&mut additions, |pipeline, exporter| {
         own.pipeline(pipeline).is_some()

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
+use crate::ability::Extras;
 use crate::addon::{self, Addon, Hashes};
 use crate::collector::Collector;
 use primitives::digest::Digest;
@@ -45,6 +46,9 @@ pub struct Role {
     /// In order of name.
     #[serde(default)]
     pub addons: Vec<Addon>,
+    /// What the server has composed for the agents that can run it. A manifest has none, and peers need none.
+    #[serde(skip)]
+    pub extras: Extras,
 }
 
 /// A gate's ID, with `-` in front to turn it off.
@@ -305,6 +309,10 @@ pub fn revision_hash(precedence: i64, roles: &[Role], policies: &[String]) -> Di
         let selects = |it: &Addon| format!("add-on {} for {}", it.name, it.selector).into_bytes();
         parts.extend(role.addons.iter().map(selects));
         parts.extend(role.addons.iter().flat_map(followed));
+        parts.extend(role.extras.0.iter().map(|(needed, files)| {
+            let hash = files_hash(files.iter()).to_hex();
+            format!("abilities {} get {hash}", needed.bits()).into_bytes()
+        }));
     }
     parts.extend(policies.iter().map(|policy| policy.as_bytes().to_vec()));
     let parts: Vec<&[u8]> = parts.iter().map(Vec::as_slice).collect();

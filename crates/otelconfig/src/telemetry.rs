@@ -45,6 +45,8 @@ pub const FILE: &str = "~muster-telemetry.yaml";
 pub const ENDPOINT_VARIABLE: &str = "MUSTER_METRICS_ENDPOINT";
 pub const AUTHORIZATION_VARIABLE: &str = "MUSTER_METRICS_AUTHORIZATION";
 pub const CA_FILE_VARIABLE: &str = "MUSTER_METRICS_CA_FILE";
+pub const CERT_FILE_VARIABLE: &str = "MUSTER_METRICS_CERT_FILE";
+pub const KEY_FILE_VARIABLE: &str = "MUSTER_METRICS_KEY_FILE";
 
 /// Reported by agents whose Supervisor config sets those variables.
 pub const READY_ATTRIBUTE: &str = "muster.own_metrics";
@@ -59,9 +61,10 @@ const NO_ENDPOINT: &str = "http://127.0.0.1:0/muster-endpoint-not-set";
 /// A collector exports once more when it stops. Without this limit a slow server would use up the apply timeout.
 const EXPORT_TIMEOUT_MS: i64 = 3_000;
 
+/// That of a reader which a manifest asks for without an interval, on an agent that cannot run the defaults.
 pub const DEFAULT_INTERVAL_MS: u64 = 60_000;
 
-/// What new manifests state. Gates wait for exports, so they pass sooner than with the default.
+/// That of the defaults. Gates wait for exports, so they pass sooner than with a longer one.
 pub const RECOMMENDED_INTERVAL_MS: u64 = 10_000;
 
 /// Gates wait up to six intervals for samples, which has to end before an undecided gate pauses its rollout.
@@ -158,6 +161,11 @@ pub fn lists_readers(config: &Value) -> bool {
     readers.is_some_and(|it| !it.is_null())
 }
 
+/// Whether the text of a generated [`FILE`] also sends the collector's log. It parses nothing.
+pub fn has_log_exporter(generated: &str) -> bool {
+    generated.contains("disable_stacktrace:")
+}
+
 /// Takes the reader that [`Telemetry::overlay`] appends out of a merged config, and returns its interval.
 pub fn remove_reader(config: &mut Value) -> Option<u64> {
     let Value::List(readers) = config.at_mut(&METRICS)?.at_mut(&["readers"])? else {
@@ -229,6 +237,16 @@ impl Telemetry {
             false => map([("metrics", metrics)]),
         };
         Ok(nested(&METRICS[..2], telemetry))
+    }
+
+    /// Takes the client certificate from the host, unless the family names one.
+    #[must_use]
+    pub fn with_hosts_certificate(mut self) -> Self {
+        self.cert_file
+            .get_or_insert_with(|| from_host(CERT_FILE_VARIABLE, "null"));
+        self.key_file
+            .get_or_insert_with(|| from_host(KEY_FILE_VARIABLE, "null"));
+        self
     }
 
     fn metrics_endpoint(&self) -> String {
@@ -334,7 +352,7 @@ fn nested(keys: &[&str], value: Value) -> Value {
 impl fmt::Display for Silence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Silence::NoReader => "its config has no reader for own metrics: set `telemetry: true` in its family",
+            Silence::NoReader => "its config has no reader for own metrics: its family turns `telemetry` off or lacks the defaults, or its Supervisor's config is not from `muster supervisor-config`",
             Silence::LevelNone => "service.telemetry.metrics.level is `none` in its config or its collector's arguments: use `basic` or higher",
             Silence::EndpointNotSet => "its Supervisor config does not set MUSTER_METRICS_ENDPOINT: generate it again with `muster supervisor-config`, or set `telemetry.endpoint` in its family",
             Silence::OwnInstanceId => "its config replaces the agent's uid in service.instance.id, so Muster ignores its metrics: remove that from service.telemetry.resource",

@@ -103,12 +103,10 @@ fn add(group: &mut CollectorError, more: CollectorError) {
 }
 
 impl Node {
-    /// Whether this revision has `telemetry.errors`.
+    /// Whether the collectors of this revision send their errors.
     pub fn collects_errors(&self, family: &str, revision: u64) -> bool {
         let revision = self.control.read().revisions.peek(family, revision);
-        let settings = revision.as_ref().and_then(|it| it.settings.as_ref());
-        let telemetry = settings.and_then(|it| it.telemetry.as_ref());
-        telemetry.is_some_and(|it| it.errors)
+        revision.is_some_and(|it| state::control::collects_errors(&it))
     }
 
     /// Errors before warnings, and most agents first.

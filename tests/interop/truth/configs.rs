@@ -111,8 +111,8 @@ impl Shape {
         }
         let telemetry = self
             .interval
-            .map_or(json!(true), |it| json!({"interval": format!("{it}s")}));
-        let mut spec = json!({"precedence": 1, "telemetry": telemetry, "roles": roles});
+            .map_or(json!({"interval": "1m"}), |it| json!({"interval": format!("{it}s")}));
+        let mut spec = json!({"precedence": 1, "telemetry": telemetry, "durability": false, "roles": roles});
         if self.durable {
             spec["durability"] = json!({"directory": "${env:VOLUME}"});
         }

@@ -25,7 +25,7 @@
 
 mod change;
 mod deployment;
-mod family;
+pub mod family;
 mod harm;
 mod table;
 mod verdict;

@@ -79,6 +79,7 @@ kind: Family
 metadata: {{name: {family}}}
 spec:
   precedence: {precedence}
+  telemetry: false
   approvals: {approvals}
   ownerChange: {policy}
   roles: [{{name: agent, selector: {selector:?}, config: {config:?}, baseline: {baseline:?}}}]

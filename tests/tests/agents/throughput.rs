@@ -10,7 +10,7 @@ use system_tests::wait::{SOON, eventually, holds};
 async fn measured(name: &str) -> Scene {
     let scene = Scene::of(3).await;
     let manifest = family(name, 10, &[role("agent", "role = agent", &config("a"))]);
-    let manifest = manifest.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1);
+    let manifest = system_tests::manifest::with_telemetry(&manifest, "{interval: 1s}");
     scene.apply(&[manifest, plan("all", &["size: 1", "size: 100%"], "")].join("---\n"));
 
     let rollout = scene.api.start(name, "all").await.unwrap().id;

@@ -122,11 +122,11 @@ async fn a_noisy_neighbour_and_a_dead_exporter_stand_out() {
         scene.fleet.agent(agent).uid().to_string()
     });
     let before = cli.ok(&["agents", "get", &uid(0)]);
-    assert!(before.contains("set `telemetry: true`"), "{before}");
+    assert!(before.contains("has no reader for own metrics"), "{before}");
 
     let script = |behaviour| muster_loadtest::Script::new([behaviour]);
     let edge = family("edge", 10, &[role("agent", "role = agent", &config("a"))]);
-    let edge = edge.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1);
+    let edge = system_tests::manifest::with_telemetry(&edge, "{interval: 1s}");
     scene.apply(&[edge, plan("all", &["size: 1", "size: 100%"], "")].join("---\n"));
     let rollout = scene.api.start("edge", "all").await.unwrap().id;
     let noisy = Behaviour::Noisy { cpu: 1, memory: 6 };
@@ -522,8 +522,9 @@ async fn agents_whose_errors_are_not_collected_are_counted() {
         (false, "errors are not collected from 3 agents"),
         (true, "no agent reports an error"),
     ] {
-        scene.apply(&format!(
-            "{edge}  telemetry: {{interval: 1s, errors: {errors}}}\n"
+        scene.apply(&system_tests::manifest::with_telemetry(
+            &edge,
+            &format!("{{interval: 1s, errors: {errors}}}"),
         ));
         scene.state(&scene.start("all").await, "completed").await;
         let shown = scene.cli.ok(&["agents", "errors"]);

@@ -32,7 +32,8 @@ json!({"name": app, "selector": format!("app = {app}"), "config": config.replace
 }));
     let role =
         json!({"name": "agent", "selector": "role = agent", "config": CONFIG, "addons": addons});
-    let spec = json!({"precedence": 1, "ownerChange": owner_change, "roles": [role]});
+    let spec =
+        json!({"precedence": 1, "telemetry": false, "ownerChange": owner_change, "roles": [role]});
     let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
     scene.apply(&family.to_string());
 }

@@ -2,6 +2,7 @@
 
 mod addons;
 mod connect;
+mod defaults;
 mod recipes;
 mod review;
 mod variables;

@@ -28,7 +28,7 @@ async fn scene() -> Scene {
     label(&scene, 0);
     scene.apply(&plans().join("---\n"));
     let role = json!({"name": "agent", "selector": "role = agent", "config": CONFIG});
-    let spec = json!({"precedence": 1, "ownerChange": "ask", "roles": [role]});
+    let spec = json!({"precedence": 1, "telemetry": false, "ownerChange": "ask", "roles": [role]});
     let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
     scene.apply(&family.to_string());
     scene.complete("edge").await;

@@ -28,7 +28,7 @@ fn a_new_row_neither_removes_a_listener_nor_adds_a_shared_one() {
     let kinds_after = |values| {
         let config = config("a").replace("127.0.0.1:4318", "0.0.0.0:${var:port}");
         let spec = json!({
-            "precedence": 1,
+            "precedence": 1, "telemetry": false,
             "variables": {"by": "site", "values": values},
             "roles": [{"name": "agent", "selector": "*", "config": config}],
         });
@@ -93,7 +93,7 @@ async fn a_values_file_never_sends_agents_to_the_default_without_a_word() {
     let config = config("a").replace("127.0.0.1:4318", "${var:host}:4318");
     let variables = json!({"by": "role", "valuesFile": "rows.csv", "default": {"host": "x"}});
     let roles = json!([{"name": "agent", "selector": "role", "config": config}]);
-    let spec = json!({"precedence": 1, "variables": variables, "roles": roles});
+    let spec = json!({"precedence": 1, "telemetry": false, "variables": variables, "roles": roles});
     let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
     let file = scene.server.write("edge.yaml", &family.to_string());
     for (rows, succeeds, expected) in [

@@ -35,7 +35,7 @@ fn store(scene: &Scene, a: &str, b: &str) {
         .collect();
     std::fs::write(scene.server.write("sites.csv", ""), bytes).unwrap();
     let spec = json!({
-        "precedence": 1,
+        "precedence": 1, "telemetry": false,
         "variables": {"by": "role", "valuesFile": "sites.csv"},
         "roles": [{"name": "agent", "selector": "role", "config": CONFIG}],
     });
@@ -232,7 +232,7 @@ fn a_viewer_sees_no_secret_of_a_row_and_an_export_applies_unchanged() {
     );
     for edition in 1..=2 {
         let spec = json!({
-            "precedence": 1,
+            "precedence": 1, "telemetry": false,
             "variables": {"by": "site", "values": {"007": {"who": format!("{secret}-{edition}")}}},
             "roles": [{"name": "agent", "selector": "role", "config": config}],
         });
@@ -270,7 +270,7 @@ fn a_viewer_sees_no_secret_of_a_row_and_an_export_applies_unchanged() {
 async fn labelled_scene() -> Scene {
     let scene = Scene::of(2).await;
     let variables = json!({"by": "label:site", "values": {"a": {"host": "a"}}, "default": {"host": "elsewhere"}});
-    let spec = json!({"precedence": 1, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
+    let spec = json!({"precedence": 1, "telemetry": false, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
     let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
     scene
         .cli
@@ -309,7 +309,7 @@ async fn a_table_that_is_keyed_by_the_wrong_column_does_not_start() {
         .write("sites.csv", "region,site,host\neu,a,a2\nus,b,b2\n");
     let store = |key_column: &str| {
         let variables = json!({"by": "role", "valuesFile": "sites.csv", "keyColumn": key_column, "default": {"host": "d"}});
-        let spec = json!({"precedence": 1, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
+        let spec = json!({"precedence": 1, "telemetry": false, "variables": variables, "roles": [{"name": "agent", "selector": "role", "config": CONFIG}]});
         let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": spec});
         scene.apply(&family.to_string());
     };

@@ -346,8 +346,8 @@ async fn slow_a_new_outlier_and_a_missing_host_are_announced() {
     let scene = Scene::at(12, &["--webhook-hosts", &receiver.host]).await;
     let noisy = Script::new([Behaviour::Noisy { cpu: 1, memory: 6 }]);
     scene.fleet.agent(3).follow(noisy).await;
-    let edge = family("edge", 10, &[role("agent", "role = agent", &config("one"))])
-        + "  telemetry: {interval: 1s}\n";
+    let edge = family("edge", 10, &[role("agent", "role = agent", &config("one"))]);
+    let edge = system_tests::manifest::with_telemetry(&edge, "{interval: 1s}");
     scene.apply(&[edge, plan("quick", &["size: 1", "size: 100%"], "")].join("---\n"));
     receiver.add(&scene.cli, "outliers", &["--events", "outlier.found"]);
     scene.complete("edge").await;
@@ -387,8 +387,8 @@ async fn slow_a_new_outlier_and_a_missing_host_are_announced() {
 async fn a_role_that_loses_data_is_counted_listed_and_announced_once() {
     let receiver = Receiver::start(200).await;
     let scene = Scene::at(3, &["--webhook-hosts", &receiver.host]).await;
-    let edge = family("edge", 10, &[role("agent", "role = agent", &config("one"))])
-        + "  telemetry: {interval: 1s}\n";
+    let edge = family("edge", 10, &[role("agent", "role = agent", &config("one"))]);
+    let edge = system_tests::manifest::with_telemetry(&edge, "{interval: 1s}");
     scene.apply(&[edge, plan("quick", &["size: 1", "size: 100%"], "")].join("---\n"));
     scene.complete("edge").await;
     receiver.add(&scene.cli, "losses", &["--events", "data.lost"]);

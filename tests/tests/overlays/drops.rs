@@ -6,8 +6,8 @@ use system_tests::scene::BROKEN;
 use super::*;
 
 fn edge(config: &str, more: &str) -> String {
-    team("agent", &config.replace("debug/", "otlphttp/"))
-        + &format!("  telemetry: {{interval: 1s, {more}}}\n")
+    let edge = team("agent", &config.replace("debug/", "otlphttp/"));
+    system_tests::manifest::with_telemetry(&edge, &format!("{{interval: 1s, {more}}}"))
 }
 
 /// One agent that sends its own metrics, and drops all data under [`filter`].

@@ -22,7 +22,7 @@ fn sensitive(action: &str, more: &str) -> String {
 
 fn web(marker: &str) -> String {
     let family = family("web", 1, &[role("agent", "role = agent", &config(marker))]);
-    family.replacen("spec:\n", "spec:\n  telemetry: {interval: 1s}\n", 1)
+    system_tests::manifest::with_telemetry(&family, "{interval: 1s}")
 }
 
 /// The family `web` with three agents.

@@ -79,12 +79,15 @@ async fn a_file_without_storage_is_named_until_the_family_has_durability() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_abandoned_queue_that_metrics_cover_is_named_only_in_the_preview() {
-    let measured = "  durability: {directory: /var/lib/otelcol}\n  telemetry: {interval: 1s}\n";
+    let measured = |name| {
+        let durable = tailing(name, "  durability: {directory: /var/lib/otelcol}\n");
+        system_tests::manifest::with_telemetry(&durable, "{interval: 1s}")
+    };
     let scene = three_families().await;
-    scene.apply(&tailing("otlp", measured));
+    scene.apply(&measured("otlp"));
     complete(&scene, "web").await;
 
-    scene.apply(&tailing("otlp/new", measured));
+    scene.apply(&measured("otlp/new"));
     assert_eq!(
         risks(&scene, "preview web")[0],
         "agent abandoned queue otlp"

@@ -11,8 +11,8 @@ use system_tests::wait::{SOON, eventually, holds};
 fn edge(exporter: &str, processor: &str, telemetry: &str) -> String {
     let config = config(exporter).replace("debug/", "otlphttp/");
     let config = config.replace("batch", &format!("batch/{processor}"));
-    family("edge", 10, &[role("agent", "role = agent", &config)])
-        + &format!("  telemetry: {telemetry}\n")
+    let edge = family("edge", 10, &[role("agent", "role = agent", &config)]);
+    system_tests::manifest::with_telemetry(&edge, telemetry)
 }
 
 fn draining(name: &str, timeout: &str) -> String {

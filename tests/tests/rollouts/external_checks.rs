@@ -200,7 +200,7 @@ async fn a_check_without_a_source_of_evidence_is_inconclusive_and_says_so() {
     let flow = checks.iter().find(|c| c.check == "flow").unwrap();
     assert_eq!(
         flow.answer,
-        "inconclusive: The flow check needs `telemetry: true` in the family"
+        "inconclusive: The flow check needs own metrics, which this revision does not send"
     );
     assert!(
         checks

@@ -9,8 +9,8 @@ use system_tests::server::Server;
 use system_tests::wait::{SOON, eventually, holds};
 
 fn edge(config: &str, telemetry: &str) -> String {
-    family("edge", 10, &[role("agent", "role = agent", config)])
-        + &format!("  telemetry: {telemetry}\n")
+    let edge = family("edge", 10, &[role("agent", "role = agent", config)]);
+    system_tests::manifest::with_telemetry(&edge, telemetry)
 }
 
 fn canary(rollout: &Rollout) -> WaveEvidence {

@@ -2,7 +2,6 @@ import { useState } from 'react'
 import { Link } from 'react-router'
 import { AgentActions } from '../../components/AgentActions'
 import { Unreadable } from '../../components/Unreadable'
-import { TelemetryHint } from '../../components/TelemetryHint'
 import { count, plural } from '../../model/format'
 import { distinctName } from '../../model/names'
 import type { AgentFilter } from '../../paths'
@@ -91,7 +90,7 @@ export function AgentList({ filter }: { filter: AgentFilter }) {
                 empty={
                   unranked > 0n ? (
                     <Empty title="None of these agents sends its own metrics">
-                      <TelemetryHint /> Or <Link to={url.href({ sort: '' })}>sort by name</Link>.
+                      <Link to={url.href({ sort: '' })}>Sort by name</Link>
                     </Empty>
                   ) : filter.bucket ? (
                     <Empty title="No member has this status now">

@@ -38,10 +38,11 @@ const COLUMNS: Column<Family>[] = [
   {
     header: 'Family',
     sortKey: 'name',
-    cell: ({ name, source, outdated }) => (
+    cell: ({ name, source, outdated, lacksDefaults }) => (
       <>
         <FamilyLink name={name} /> {source && <Badge tone="muted" label="Git" />}{' '}
-        {outdated && <Badge tone="warn" label="needs repair" />}
+        {outdated && <Badge tone="warn" label="needs repair" />}{' '}
+        {lacksDefaults && <Badge tone="warn" label="lacks defaults" />}
       </>
     ),
   },

@@ -25,6 +25,7 @@ import { Tabs, useTab } from '../../ui/Tabs'
 import { CanaryPreview } from './CanaryPreview'
 import { FamilySettings } from './FamilySettings'
 import { FamilySidebar } from './FamilySidebar'
+import { DefaultsNotice } from './DefaultsNotice'
 import { OutdatedNotice } from './OutdatedNotice'
 import { RevisionDiff } from './RevisionDiff'
 import { RevisionView } from './RevisionView'
@@ -68,6 +69,7 @@ export default function FamilyPage() {
               <FailureNotice family={name} revision={shown} />
               <HealthNotice family={family} />
               {family.outdated && <OutdatedNotice family={family} />}
+              {family.lacksDefaults && <DefaultsNotice family={family} />}
               {skipped && (
                 <Notice tone="warn">
                   This is what runs now. The later revision <RevisionLink family={name} number={skipped.number} /> was{' '}

@@ -87,14 +87,7 @@ function Telemetry({ family: { name, stable }, revision }: { family: Family; rev
   const inherits = interval === 0n && stable > 0n && revision.overlays.length === 0
   const running = useApi(rpc.getFamily, { name, revision: stable }, { poll: POLL.never, enabled: inherits })
   const composed = (inherits && running.data?.revision) || revision
-  if (interval === 0n && !overlayAddsTelemetry(composed)) {
-    return (
-      <>
-        Off. For usage charts and the flow check, set <code>telemetry: true</code> under <code>spec</code> and roll out
-        the new revision.
-      </>
-    )
-  }
+  if (interval === 0n && !overlayAddsTelemetry(composed)) return 'Off'
   return (
     <>
       On, {interval > 0n ? `every ${duration(interval)}` : 'through an overlay'}. See the{' '}

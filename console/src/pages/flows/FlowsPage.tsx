@@ -3,7 +3,6 @@ import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
 import { FamilyFilter } from '../../components/FamilyFilter'
 import { SelectorFilter } from '../../components/SelectorFilter'
-import { TelemetryHint } from '../../components/TelemetryHint'
 import { ThroughputChart } from '../../components/ThroughputChart'
 import { Unreadable } from '../../components/Unreadable'
 import { FlowNodeKind, type FlowMap } from '../../gen/muster/v1/usage_pb'
@@ -120,7 +119,7 @@ function Omissions({ map, href }: Props) {
     <>
       {measured < agents && (
         <p className="muted">
-          The rates of {count(agents - measured)} of {plural(agents, 'connected agent')} are unknown. <TelemetryHint />
+          The rates of {count(agents - measured)} of {plural(agents, 'connected agent')} are unknown.
         </p>
       )}
       {flowsOf(map).some(lacksBytes) && (

@@ -3,7 +3,6 @@ import { rpc } from '../../api/client'
 import { POLL, useApi } from '../../api/query'
 import { CollectorErrors } from '../../components/CollectorErrors'
 import { RolloutTable } from '../../components/RolloutTable'
-import { ErrorsHint } from '../../components/TelemetryHint'
 import { plural, printable } from '../../model/format'
 import { paths } from '../../paths'
 import { Loaded } from '../../ui/Loaded'
@@ -26,8 +25,7 @@ export function Errors() {
           const logged = collectorErrors.filter(({ warning }) => !warning)
           const unknown =
             notCollected > 0n && `Collectors' errors are not collected from ${plural(notCollected, 'agent')}`
-          if (groups.length + logged.length === 0)
-            return <Empty title={unknown || 'No agent reports an error'}>{unknown && <ErrorsHint />}</Empty>
+          if (groups.length + logged.length === 0) return <Empty title={unknown || 'No agent reports an error'} />
           return (
             <>
               <ul className="list">
@@ -45,9 +43,7 @@ export function Errors() {
                 ))}
                 {unknown && (
                   <li className="item muted">
-                    <span>
-                      {unknown}. <ErrorsHint />
-                    </span>
+                    <span>{unknown}</span>
                   </li>
                 )}
               </ul>

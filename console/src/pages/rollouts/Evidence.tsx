@@ -1,6 +1,5 @@
 import { AgentLink } from '../../components/AgentLinks'
 import { CollectorErrors } from '../../components/CollectorErrors'
-import { ErrorsHint } from '../../components/TelemetryHint'
 import type { AgentEvidence, CheckEvidence } from '../../gen/muster/v1/rollouts_pb'
 import { describeSymptom, sampleSegments } from '../../model/evidence'
 import { count, plural } from '../../model/format'
@@ -24,11 +23,7 @@ export function Evidence({ evidence }: { evidence: CheckEvidence }) {
         <Example key={example.uid} example={example} />
       ))}
       {errors.length > 0 && <CollectorErrors errors={errors} />}
-      {errorsNotCollected && (
-        <p className="muted">
-          Collectors' errors are not collected. <ErrorsHint />
-        </p>
-      )}
+      {errorsNotCollected && <p className="muted">Collectors' errors are not collected.</p>}
       {accepted && <p className="muted">An operator resumed the rollout despite this failure.</p>}
     </div>
   )

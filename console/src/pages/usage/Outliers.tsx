@@ -1,7 +1,6 @@
 import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
-import { TelemetryHint } from '../../components/TelemetryHint'
 import { Unreadable } from '../../components/Unreadable'
 import { UsageMetric, type UsageOutlier } from '../../gen/muster/v1/usage_pb'
 import { count, plural } from '../../model/format'
@@ -47,7 +46,7 @@ function NoOutliers({ compared, notCompared }: { compared: bigint; notCompared: 
   if (compared > 0n) return <Empty title="No outliers">Every compared agent uses about as much as its peers.</Empty>
   return (
     <Empty title="No agents to compare">
-      {notCompared > 0n ? 'They have too little history or too few peers.' : <TelemetryHint />}
+      {notCompared > 0n ? 'They have too little history or too few peers.' : 'No agent sends its own metrics.'}
     </Empty>
   )
 }

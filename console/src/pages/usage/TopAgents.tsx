@@ -2,7 +2,6 @@ import { Link } from 'react-router'
 import { rpc } from '../../api/client'
 import { fleetPoll, useApi } from '../../api/query'
 import { Owner } from '../../components/links'
-import { TelemetryHint } from '../../components/TelemetryHint'
 import { UsageCell } from '../../components/UsageCell'
 import { Unreadable } from '../../components/Unreadable'
 import type { AgentUsage } from '../../gen/muster/v1/usage_pb'
@@ -68,9 +67,7 @@ export function TopAgents({ request }: { request: UsageRequest }) {
                 withoutUsage === 0n && (request.selector || request.family) ? (
                   <Empty title="No agents match">Change or clear the filters.</Empty>
                 ) : (
-                  <Empty title="No agent sends its own metrics">
-                    <TelemetryHint />
-                  </Empty>
+                  <Empty title="No agent sends its own metrics" />
                 )
               }
             />

@@ -174,6 +174,7 @@ pub async fn family(node: &Node) {
         baseline: BTreeMap::new(),
         collector: None,
         feature_gates: vec![],
+        extras: Default::default(),
         addons: vec![],
     };
     let revision = |number: u64| store::Revision {

@@ -9,6 +9,7 @@ use fleet::drift::{Drift, Subject, drift};
 use fleet::offer::State;
 use fleet::reasons::AgentCondition;
 use fleet::waves::group_of;
+use otelconfig::ability::Abilities;
 use otelconfig::consistency::{Content, Difference, Layer, content};
 use otelconfig::family::{ConfigMap, delivery_hash};
 use otelconfig::redact::redact;
@@ -17,6 +18,7 @@ use partition::control::config_map;
 use partition::control::variables::Template;
 use partition::{delivered_config, merged_config, unstable_keys};
 use primitives::digest::Digest;
+use primitives::selector::Facts;
 use proto::{api, store};
 use state::inventory::{Delivery, Row};
 
@@ -170,7 +172,10 @@ fn config_for(row: &Row, revision: &store::Revision, role: &store::Role) -> Conf
             .filter(selects)
             .map(|it| it.name.as_str()),
     );
-    let written = config_map(&otelconfig::addon::with(&role.config, &addons));
+    let build = row.build.as_ref().and_then(|it| it.available());
+    let abilities = Abilities::of(row, row.get("service.version"), build);
+    let written = state::control::extras(role).over(&config_map(&role.config), abilities);
+    let written = otelconfig::addon::with(&written, &addons);
     let rendered = revision.variables.as_ref().and_then(|variables| {
         let key = group_of(&variables.by, row);
         let own = variables

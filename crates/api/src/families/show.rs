@@ -144,15 +144,23 @@ impl Api {
                 .settings
                 .as_ref()
                 .map_or_else(String::new, |own| settings_text(&settings(Some(own)))),
-            telemetry_interval_ms: settings(stored.settings.as_ref())
-                .telemetry
-                .map_or(0, |telemetry| telemetry.interval_ms),
-            durability_directory: (stored.settings.as_ref())
-                .map_or_else(String::new, |it| it.durability_directory.clone()),
+            telemetry_interval_ms: telemetry_interval_ms(stored),
+            durability_directory: control::revisions::defaults::durability(stored)
+                .map(|it| it.directory)
+                .unwrap_or_default(),
             variables: stored.variables.as_ref().map(manifest::variables::to_api),
             failure: None,
         }
     }
+}
+
+/// 0 unless the family itself has own metrics.
+fn telemetry_interval_ms(revision: &store::Revision) -> u64 {
+    let mut names = revision.roles.iter().map(|it| it.name.as_str());
+    let measured = names.find(|it| state::control::expects_metrics(revision, it));
+    measured
+        .and_then(|it| state::control::role_metrics_interval_ms(revision, it))
+        .unwrap_or(0)
 }
 
 fn stored_view(documents: &Documents, stored: &store::Family) -> api::Family {
@@ -163,9 +171,8 @@ fn stored_view(documents: &Documents, stored: &store::Family) -> api::Family {
         .ok()
         .filter(|it| lookup::is_open(it));
     let owner_change = settings.owner_change.effective(required);
-    let outdated = documents
-        .stable_revision(&stored.name)
-        .and_then(checks::why_outdated);
+    let stable = documents.stable_revision(&stored.name);
+    let outdated = stable.and_then(checks::why_outdated);
     api::Family {
         name: stored.name.clone(),
         owner: stored.owner.clone(),
@@ -182,6 +189,7 @@ fn stored_view(documents: &Documents, stored: &store::Family) -> api::Family {
         version_policy: versions_text(&settings.versions),
         missing_components: missing_name(settings.missing).to_owned(),
         outdated: outdated.unwrap_or_default().to_owned(),
+        lacks_defaults: control::revisions::defaults::are_due(documents, &stored.name),
         ..api::Family::default()
     }
 }

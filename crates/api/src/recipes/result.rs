@@ -139,8 +139,7 @@ impl Api {
             Some(it) if it.cause.is_empty() => format!("{} reports: {}", it.component, it.message),
             Some(it) => format!("{} reports: {}", it.component, it.cause),
             None if !self.node.collects_errors(&rollout.family, rollout.to) => {
-                "To see the collectors' reason, set `telemetry: {errors: true}` in the family"
-                    .to_owned()
+                "The family does not collect its collectors' errors".to_owned()
             }
             None if kind == Kind::Receiver => {
                 "The collectors report no error: check that the source exists and has new records"
@@ -175,7 +174,7 @@ fn headline(kind: Kind, seen: &Throughput, has_metrics: bool) -> String {
         _ if seen.agents == 0 => "none of its agents is connected".to_owned(),
         _ if seen.measured == 0 && has_metrics => format!("no metrics yet from {all}"),
         _ if seen.measured == 0 => {
-            "not measured. To see its records, set `telemetry: true` in the family".to_owned()
+            "not measured, because the family turns `telemetry` off".to_owned()
         }
         Kind::Processor if seen.active == 0 => format!("drops nothing on {measured}"),
         Kind::Processor => {

@@ -201,6 +201,16 @@ pub fn is_flowing(summary: &api::FleetSummary, map: &api::FlowMap) -> Vec<Claim>
     worst_first(claims)
 }
 
+/// `None` if no family lacks them.
+pub fn lacking_defaults(families: u64) -> Option<Claim> {
+    let subject = match families {
+        1 => "1 family lacks".to_owned(),
+        _ => format!("{} families lack", thousands(families)),
+    };
+    let text = format!("{subject} the defaults that prevent data loss");
+    (families > 0).then(|| claim(Info, ClaimSubject::Defaults, text))
+}
+
 /// The family that has every agent with this kind of delivery trouble, if there is one.
 pub fn only_family<'t>(totals: &'t BTreeMap<Subject, Totals>, state: &str) -> Option<&'t str> {
     let kind = DeliveryFilter::named(state)? as usize;

@@ -14,6 +14,7 @@ use crate::output::{DeleteOptions, Output, confirm, notice, unreadable_warnings,
 use crate::render::text::clean;
 use crate::render::{applied, families as render, family};
 
+mod defaults;
 mod import;
 pub mod reimport;
 
@@ -105,6 +106,8 @@ pub enum Command {
         #[arg(long, value_name = "N", value_parser = revision, default_value = "0", hide_default_value = true)]
         revision: u64,
     },
+    /// Roll out own metrics, errors and durability to the families that lack them
+    UpdateDefaults(defaults::UpdateArgs),
     /// Clear a family's stable revision; its agents keep their current config
     #[command(after_help = DEACTIVATE_EXAMPLES)]
     Deactivate {
@@ -127,6 +130,7 @@ pub async fn run(command: Command, client: &Client, out: Output) -> Result<(), F
     match command {
         Command::Import(args) => import::run(args, client, out).await,
         Command::Reimport(args) => reimport::of_stored(args, client, out).await,
+        Command::UpdateDefaults(args) => defaults::update(args, client, out).await,
         Command::Export { family, revision } => {
             export::one(Kind::Family.named(family), revision, client, out).await
         }

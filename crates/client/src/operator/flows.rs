@@ -11,7 +11,7 @@ use crate::output::{Output, notice, warn_unreadable};
 use crate::render::{flows as render, throughput};
 
 const EXAMPLES: &str = "\
-Rates are records per second, and need `telemetry: true` in the family. `?` is an unknown rate, and
+Rates are records per second. `?` is an unknown rate, and
 `+` marks one that lacks some agents. BYTES/S needs `telemetry: {bytes: true}`.
 
 Examples:

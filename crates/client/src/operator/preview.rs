@@ -74,6 +74,7 @@ pub async fn run(args: PreviewArgs, client: &Client, out: Output) -> Result<(), 
         plan: args.plan,
         back: args.back || args.baseline,
         baseline: args.baseline,
+        with_defaults: false,
         supersede: args.supersede.map_or("", Supersede::name).to_owned(),
     };
     let preview = create(&request, client).await?;

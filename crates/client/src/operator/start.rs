@@ -244,6 +244,7 @@ async fn confirm_preview(
         plan: request.plan.clone(),
         back: request.back,
         baseline: request.baseline,
+        with_defaults: request.with_defaults,
         supersede: request.supersede.clone(),
     };
     let preview = preview::create(&preview, client).await?;

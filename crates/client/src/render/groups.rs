@@ -156,7 +156,7 @@ total     1,203       1,203         2
         assert_eq!(shown(0), "no agent reports an error\n");
         assert_eq!(
             shown(3),
-            "collectors' errors are not collected from 3 agents; set `telemetry: {errors: true}` in the family\n"
+            "collectors' errors are not collected from 3 agents\n"
         );
     }
 }

@@ -5,8 +5,6 @@ use proto::api::{CheckEvidence, CollectorError};
 use crate::render::text::{clean, plural, timestamp};
 use crate::render::{Style, Tone};
 
-const TURN_ON: &str = "set `telemetry: {errors: true}` in the family";
-
 /// For example `exporter otlphttp, HTTP 401, since 2026-01-31T14:02:00Z, 12 records, the last 40s ago`.
 fn summary(error: &CollectorError, style: &Style) -> String {
     let parts = [
@@ -68,7 +66,7 @@ pub fn of_agents(errors: &[CollectorError], style: &Style) -> String {
 /// What the agents that failed a check have logged, or why that is unknown.
 pub fn of_check(evidence: &CheckEvidence, style: &Style) -> String {
     match evidence.errors_not_collected {
-        true => format!("collectors' errors are not collected; {TURN_ON}\n"),
+        true => "collectors' errors are not collected\n".to_owned(),
         false => of_agents(&evidence.errors, style),
     }
 }
@@ -79,7 +77,7 @@ pub fn not_collected(agents: u64) -> String {
         return String::new();
     }
     let agents = plural(agents, "agent");
-    format!("collectors' errors are not collected from {agents}; {TURN_ON}\n")
+    format!("collectors' errors are not collected from {agents}\n")
 }
 
 #[cfg(test)]

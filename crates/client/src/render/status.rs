@@ -84,6 +84,7 @@ fn command(claim: &api::Claim) -> Option<String> {
         }
         ClaimSubject::Connect => "supervisor-config --help",
         ClaimSubject::Coverage => "coverage",
+        ClaimSubject::Defaults => "families update-defaults",
         ClaimSubject::Usage | ClaimSubject::Flows => "flows",
         ClaimSubject::Leaks => "leaks",
         ClaimSubject::Compliance => "compliance",

@@ -368,9 +368,15 @@ impl Evidence {
     }
 }
 
-/// Its hashes are without add-ons. Each agent's line has the hash with its own.
+/// Its hashes are without add-ons and extras. Each agent's line has the hash with its own.
 fn certified_role(role: &SnapshotRole) -> Role {
-    let hash = |row| role.delivery_at(row, otelconfig::addon::Set::NONE).to_hex();
+    let hash = |row| {
+        let plain = fleet::desired_state::Combination {
+            row,
+            ..Default::default()
+        };
+        role.delivery_of(plain).to_hex()
+    };
     let rows = role.rows().into_iter().flat_map(|rows| rows.all());
     Role {
         delivery_hash: match role.rows() {

@@ -16,6 +16,7 @@ use super::pins;
 use super::transaction::Transaction;
 use super::usage::Usage;
 use crate::documents::lookup;
+use crate::revisions::defaults;
 
 pub(super) fn object_of(manifest: &Manifest) -> Object {
     match manifest {
@@ -278,9 +279,14 @@ pub(super) fn audit(
 pub(super) fn keep_generated(documents: &Documents, manifests: &mut [Manifest]) {
     for manifest in manifests {
         match manifest {
-            Manifest::Family(spec) if spec.settings.durability.is_some() => {
+            Manifest::Family(spec) => {
                 if let Some((family, latest)) = with_latest(documents, &spec.name) {
-                    spec.keep_generated(&spec_of(family, latest));
+                    let mut current = documents
+                        .stable_revision(&spec.name)
+                        .into_iter()
+                        .chain([latest]);
+                    let has_defaults = current.any(|it| it.roles.iter().any(defaults::has));
+                    spec.keep_generated(&spec_of(family, latest), has_defaults);
                 }
             }
             Manifest::Overlay { spec, .. } => {

@@ -95,6 +95,7 @@ pub(super) fn trials(documents: &Documents, manifests: &[Manifest]) -> Vec<Famil
                     )?,
                     baseline: Default::default(),
                     addons: vec![],
+                    extras: Default::default(),
                     ..role
                 })
             };

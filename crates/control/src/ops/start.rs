@@ -151,6 +151,7 @@ fn fill_from_preview(
     }
     request.back |= previewed.back;
     request.baseline |= previewed.baseline;
+    request.with_defaults |= previewed.with_defaults;
     Ok(())
 }
 
@@ -175,6 +176,7 @@ fn resolve(
         plan: request.plan.clone(),
         back: request.back,
         baseline: request.baseline,
+        with_defaults: request.with_defaults,
         supersede: request.supersede.clone(),
     };
     resolve_rollback(documents, &mut wanted)?;
@@ -231,6 +233,10 @@ fn expired(request: &StartRolloutRequest) -> Refused {
 
 /// Revision 0 is left out, which previews the latest.
 fn preview_command(request: &StartRolloutRequest, revision: u64) -> String {
+    if request.with_defaults {
+        return format!("muster families update-defaults {}", request.family);
+    }
+
     let mut command = match request.family.as_str() {
         "" => "muster preview FAMILY".to_owned(),
         family => format!("muster preview {family}"),
@@ -384,8 +390,12 @@ impl Start<'_> {
         requested: &store::Revision,
     ) -> Result<store::Revision> {
         let documents = tx.documents;
-        let revision =
-            crate::revisions::baseline::target(documents, requested, self.request.baseline);
+        let revision = match self.request.with_defaults && !self.request.baseline {
+            true => crate::revisions::compose::with_all_defaults(documents, requested),
+            false => {
+                crate::revisions::baseline::target(documents, requested, self.request.baseline)
+            }
+        };
         let revision = revision.map_err(preview::Error::from)?;
         if revision.hash != self.preview.revision.hash {
             return Err(Conflict::Family(revision.family).into());

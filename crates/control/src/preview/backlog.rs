@@ -195,7 +195,7 @@ fn warnings(
         }),
         (all.unseen > 0).then(|| {
             format!(
-                "a restart drops what is queued in memory, and there are no queue metrics of {}: `telemetry` sends them, and `durability` keeps the queues",
+                "a restart drops what is queued in memory, and there are no queue metrics of {}",
                 plural(all.unseen, "agent")
             )
         }),

@@ -4,9 +4,10 @@
 //! shows real values only if they are the same for all its agents.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use fleet::desired_state::Combinations;
+use fleet::desired_state::{Combination, Combinations};
+use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{self, Set};
 use otelconfig::consistency::{Difference, Origin, Sort, content};
 use otelconfig::diff::{Change, Kind, diff, masked_effects, redact_changes};
@@ -37,7 +38,14 @@ pub(super) struct Written {
     addons: Option<Arc<Combinations>>,
     /// With add-ons, the parsed files, so that no combination parses them again.
     parsed: BTreeMap<String, Value>,
+    extras: Extras,
+    /// The config for each set of abilities that changes it, made on first use.
+    able: BTreeMap<Abilities, OnceLock<Option<Arc<Written>>>>,
+    /// The add-ons and abilities that it has been narrowed to.
+    choice: Choice,
 }
+
+type Choice = (Set, Abilities);
 
 /// What some members run now.
 pub(super) enum Before {
@@ -55,6 +63,7 @@ pub(super) struct Cohort {
     /// See [`partition::Candidate::row`].
     pub row: Option<u32>,
     pub addons: Set,
+    pub abilities: Abilities,
     pub agents: u64,
     /// Those that would be sent a config.
     pub changed: u64,
@@ -78,8 +87,8 @@ pub(super) struct RoleChanges<'a> {
     to: Option<Arc<Written>>,
     /// `to` with its references in place.
     template: Value,
-    /// By the name of the old config and the variables whose values change.
-    compared: BTreeMap<(String, Vec<String>), Digest>,
+    /// By the name of the old config and the variables whose values change, and by the files of both sides.
+    compared: BTreeMap<(Shape, [Choice; 2]), Digest>,
     groups: BTreeMap<Digest, Group>,
     mode: LocalConfig,
     /// By the name of the old config and the files that are compared.
@@ -88,6 +97,8 @@ pub(super) struct RoleChanges<'a> {
     /// How many distinct sets of add-ons its members get.
     pub combinations: usize,
 }
+
+type Shape = (String, Vec<String>);
 
 struct Group {
     against: String,
@@ -113,34 +124,70 @@ impl Written {
             rendered,
             addons: None,
             parsed: BTreeMap::new(),
+            extras: Extras::default(),
+            able: BTreeMap::new(),
+            choice: Choice::default(),
         })
     }
 
-    /// A role's config with all its add-ons.
+    /// A role's config with all its add-ons, and without extras.
     pub fn of_role(name: String, revision: &store::Revision, role: &store::Role) -> Option<Self> {
         let config = config_map(&role.config);
-        let mut written = Written::new(name, &config, variables::rendered(revision, role))?;
-        written.addons = addons::combinations(revision, role);
-        for (key, file) in config.into_iter().filter(|_| !role.addons.is_empty()) {
-            written
-                .parsed
-                .insert(key, proto::yaml::parse(&file.body).ok()?);
-        }
+        let written = Written::new(name, &config, variables::rendered(revision, role))?;
+        let mut written = written.with_combinations(addons::combinations(revision, role))?;
+
+        written.extras = partition::control::extras(role);
+        let sets = written.extras.used().subsets().skip(1);
+        written.able = sets.map(|it| (it, OnceLock::new())).collect();
         Some(written)
+    }
+
+    fn with_combinations(mut self, all: Option<Arc<Combinations>>) -> Option<Self> {
+        if all.as_ref().is_some_and(|it| !it.addons.is_empty()) {
+            for (key, file) in &self.files {
+                let parsed = proto::yaml::parse(&file.body).ok()?;
+                self.parsed.insert(key.clone(), parsed);
+            }
+        }
+        self.addons = all;
+        Some(self)
     }
 
     /// The delivery hash of a member. `None` if all get the config as it is written.
     pub fn delivery(&self, member: &partition::Candidate) -> Option<Digest> {
         let row = member.row.unwrap_or(0) as usize;
         match &self.addons {
-            Some(all) => Some(all.hashes.get(row)?.delivery(member.addons)),
+            Some(all) => Some(all.delivery(Combination {
+                row,
+                addons: member.addons,
+                abilities: member.abilities,
+            })),
             None => Some(self.rendered.as_ref()?.rows.all().get(row)?.1),
         }
+    }
+
+    /// The config with the extras for these abilities, and with only these add-ons. `None` if that is this one.
+    fn narrowed(&self, names: &[&str], abilities: Abilities) -> Option<Arc<Written>> {
+        let able = self.with_extras(abilities & self.extras.used());
+        let chosen = able.as_deref().unwrap_or(self).with(names);
+        chosen.map(Arc::new).or(able)
+    }
+
+    fn with_extras(&self, abilities: Abilities) -> Option<Arc<Written>> {
+        let build = || {
+            let files = self.extras.over(&self.files, abilities);
+            let mut written = Written::new(self.name.clone(), &files, self.rendered.clone())?;
+            written.choice.1 = abilities;
+            written.with_combinations(self.addons.clone()).map(Arc::new)
+        };
+        self.able.get(&abilities)?.get_or_init(build).clone()
     }
 
     /// The config with only these add-ons. `None` if it has none to choose from.
     fn with(&self, names: &[&str]) -> Option<Written> {
         self.parsed.first_key_value()?;
+        let all = &self.addons.as_ref()?.addons;
+        let addons = Set::of(all.iter().map(|it| names.contains(&it.name.as_str())));
         Some(Written {
             name: self.name.clone(),
             files: addon::with(&self.files, names),
@@ -148,13 +195,17 @@ impl Written {
             rendered: self.rendered.clone(),
             addons: self.addons.clone(),
             parsed: BTreeMap::new(),
+            extras: Extras::default(),
+            able: BTreeMap::new(),
+            choice: (addons, self.choice.1),
         })
     }
 
-    /// As [`Self::with`], for the add-ons in a delivery.
-    fn delivered_as(&self, hash: Option<Digest>) -> Option<Written> {
+    /// As [`Self::narrowed`], for the add-ons and extras in a delivery.
+    fn delivered_as(&self, hash: Option<Digest>) -> Option<Arc<Written>> {
         let all = self.addons.as_ref()?;
-        self.with(&all.names(all.find(hash?)?.1))
+        let found = all.find(hash?)?;
+        self.narrowed(&all.names(found.addons), found.abilities)
     }
 
     pub fn local_config(&self) -> LocalConfig {
@@ -165,7 +216,7 @@ impl Written {
         let rendered = self.rendered.as_ref()?;
         match hash {
             Some(hash) => rendered.values(match &self.addons {
-                Some(all) => all.find(hash)?.0.whole(),
+                Some(all) => all.whole(all.find(hash)?.row),
                 None => hash,
             }),
             None => rendered.variables.values(key?),
@@ -175,7 +226,7 @@ impl Written {
     /// The merged config with this delivery hash.
     pub fn document(&self, hash: Option<Digest>) -> Value {
         let own = self.delivered_as(hash);
-        own.as_ref()
+        own.as_deref()
             .unwrap_or(self)
             .merged
             .with(self.values(hash, None))
@@ -185,12 +236,7 @@ impl Written {
 impl Before {
     /// The key into [`RoleChanges::compared`] for agents that get the row `key` with these `values`. `None` for an
     /// effective config, which is always compared.
-    fn shape(
-        &self,
-        against: &str,
-        key: Option<&str>,
-        values: Option<&Values>,
-    ) -> Option<(String, Vec<String>)> {
+    fn shape(&self, against: &str, key: Option<&str>, values: Option<&Values>) -> Option<Shape> {
         match self {
             Before::Written(written, hash) => Some((
                 written.name.clone(),
@@ -227,22 +273,22 @@ impl<'a> RoleChanges<'a> {
         let whole = self.whole.clone();
         let addons = whole.as_ref().and_then(|it| it.addons.as_ref());
         let names = addons.map_or(vec![], |it| it.names(cohort.addons));
-        if let Some(to) = whole.as_ref().and_then(|it| it.with(&names)) {
-            self.template = to.document(None);
-            self.to = Some(Arc::new(to));
+        let narrow =
+            |it: &Arc<Written>| it.narrowed(&names, cohort.abilities).unwrap_or(it.clone());
+        let to = whole.as_ref().map(narrow);
+        if to.as_ref().map(Arc::as_ptr) != self.to.as_ref().map(Arc::as_ptr) {
+            self.template = to.as_ref().map_or_else(nothing, |it| it.document(None));
+            self.to = to;
         }
+
         let narrowed = match before {
-            // An agent that is about to join has no hash, and gets the add-ons that select it.
-            Before::Written(old, hash) => old
-                .delivered_as(*hash)
-                .or_else(|| old.with(&names))
-                .map(|it| Before::Written(Arc::new(it), *hash)),
+            // An agent that is about to join has no hash, and gets the add-ons and extras that suit it.
+            Before::Written(old, None) => Some(Before::Written(narrow(old), None)),
+            Before::Written(old, hash) => {
+                old.delivered_as(*hash).map(|it| Before::Written(it, *hash))
+            }
             _ => None,
         };
-        // Cohorts with other add-ons compare other files.
-        if addons.is_some() || narrowed.is_some() {
-            self.compared.clear();
-        }
         self.compare(cohort, narrowed.as_ref().unwrap_or(before), against, all);
     }
 
@@ -276,10 +322,15 @@ impl<'a> RoleChanges<'a> {
             before,
             Before::Reported(_) | Before::Unknown { reported: true }
         );
-        let shape = before.shape(&against, key, values);
+        let old_choice = match before {
+            Before::Written(written, _) => written.choice,
+            _ => Choice::default(),
+        };
+        let choices = [old_choice, (cohort.addons, cohort.abilities)];
+        let shape = before.shape(&against, key, values).map(|it| (it, choices));
         let known = shape.as_ref().and_then(|it| self.compared.get(it)).copied();
         let digest = known.unwrap_or_else(|| {
-            let names = shape.as_ref().map_or(&[][..], |(_, names)| names);
+            let names = shape.as_ref().map_or(&[][..], |((_, names), _)| names);
             let written = self.as_written(before, names, &new);
             // Taken before redaction, so that changes of different secrets stay different groups.
             let digest = group_digest(self.role, &text(&written.0, reported));
@@ -313,7 +364,7 @@ impl<'a> RoleChanges<'a> {
         values: Option<&Values>,
         against: &str,
     ) -> Option<(Value, String)> {
-        let had_addons = matches!(before, Before::Written(old, _) if old.addons.is_some());
+        let had_addons = matches!(before, Before::Written(old, _) if old.addons.as_ref().is_some_and(|it| !it.addons.is_empty()));
         let is_shared =
             self.combinations > COMBINATIONS_MAX && cohort.addons != Set::NONE && !had_addons;
         let whole = self.whole.as_ref().filter(|_| is_shared)?;

@@ -49,6 +49,7 @@ impl Inputs<'_> {
         if own_metrics.is_some() || state::control::metrics_interval_ms(&self.revision).is_none() {
             findings.extend(telemetry::warning_for(cx, own_metrics, plan, &members));
         }
+        findings.extend(self.missed_defaults());
         findings.extend(self.refusing_members());
     }
 
@@ -138,6 +139,13 @@ impl Inputs<'_> {
         let (current, new) = (&self.current_settings, &self.new_settings);
         // Turning one of these on adds a safeguard, so the list of changed settings is enough.
         let mut before = effective(current);
+        before.declined = new.declined;
+        before
+            .telemetry
+            .take_if(|_| new.telemetry.is_none() && !new.declined.telemetry);
+        before
+            .durability
+            .take_if(|_| new.durability.is_none() && !new.declined.durability);
         before.telemetry = before.telemetry.or_else(|| new.telemetry.clone());
         if let (Some(before), Some(new)) = (&mut before.telemetry, &new.telemetry) {
             before.errors |= new.errors;

@@ -79,7 +79,14 @@ fn delivered(documents: &Documents, own: &str) -> BTreeMap<Digest, Delivered> {
                 .iter()
                 .flat_map(|it| it.rows.all())
                 .map(|(_, hash)| *hash);
-            for hash in rows.chain([files::delivery(&role.config)]) {
+            let combined = is_recent(family, *number)
+                .then(|| partition::control::addons::combinations(&revision.value, role))
+                .flatten();
+            let with_extras = combined.iter().flat_map(|it| it.plain());
+            for hash in rows
+                .chain(with_extras)
+                .chain([files::delivery(&role.config)])
+            {
                 let origin = (family.clone(), role.name.clone(), *number, String::new());
                 all.insert(hash, (Some(hash), origin));
             }
@@ -280,12 +287,19 @@ impl<'a> Comparer<'a> {
         for (position, (partition, member)) in members.enumerate() {
             let base = self.base(partition, member)?;
             let key = (
-                (member.row, member.addons, member.overlap, member.extended),
+                (
+                    member.row,
+                    member.addons,
+                    member.abilities,
+                    member.overlap,
+                    member.extended,
+                ),
                 base,
             );
             let cohort = cohorts.entry(key).or_insert_with(|| Cohort {
                 row: member.row,
                 addons: member.addons,
+                abilities: member.abilities,
                 unchanged: member.unchanged,
                 overlap: member.overlap,
                 extended: member.extended,
@@ -404,7 +418,7 @@ impl<'a> Comparer<'a> {
         revisions.find_map(|(number, roles)| {
             let role = roles
                 .iter()
-                .find(|it| !it.addons().is_empty() && it.delivers(hash))?;
+                .find(|it| it.combinations().is_some() && it.delivers(hash))?;
             Some((
                 Some(hash),
                 (

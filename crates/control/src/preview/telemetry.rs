@@ -59,7 +59,7 @@ pub(super) fn warning_for(
     let message = match telemetry {
         None => {
             format!(
-                "check {} of the plan needs the collectors' own metrics: set `telemetry: true` in the family",
+                "check {} of the plan needs the collectors' own metrics, which this revision does not send",
                 own_metrics_check(plan)?
             )
         }

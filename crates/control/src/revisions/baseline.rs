@@ -14,7 +14,7 @@ use partition::control::{Documents, is_draft};
 use partition::ledger::now_ms;
 use proto::store::{self, RevisionState};
 
-use super::compose::{compose_spec, deliverable, revision_of};
+use super::compose::{compose_baseline, deliverable, revision_of};
 use crate::documents::lookup;
 
 /// What a rollout of the revision, or of its baselines, delivers. The result may not be stored yet.
@@ -56,7 +56,7 @@ fn revision(
     (spec.variables, spec.settings.telemetry) = (None, None);
     spec.settings.durability = None;
     spec.settings.may_drop.0.clear();
-    let (composed, composition) = compose_spec(documents, &spec)?;
+    let (composed, composition) = compose_baseline(documents, &spec)?;
     let newest = lookup::revisions(documents, &source.family).next_back();
     let baseline_of = original_number(source);
     Ok(store::Revision {

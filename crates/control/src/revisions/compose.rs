@@ -1,7 +1,9 @@
-//! Composes overlays into a family's revisions.
+//! Composes the [defaults](super::defaults) and overlays into a family's revisions.
 //!
 //! A family keeps the overlays of its stable revision, and only an overlay's rollout changes those. A revision that has
 //! other overlays, because it is older, is composed again under a new number when its rollout starts.
+
+use std::collections::BTreeSet;
 
 use manifest::{ComposeError, FamilySpec, exempt_roles, spec_of};
 use otelconfig::family::Role;
@@ -18,7 +20,7 @@ use primitives::digest::Digest;
 use proto::api::{self, FindingKind};
 use proto::store::{self, OverlayUse, RevisionState};
 
-use super::checks;
+use super::{checks, defaults};
 
 /// The overlays that the family's next revision must have, by name. `roles` are those of that revision.
 fn required(documents: &Documents, family: &str, owner: &str, roles: &[Role]) -> Vec<OverlayUse> {
@@ -42,15 +44,34 @@ fn use_of(overlay: &Overlay, version: u64, roles: &[Role]) -> OverlayUse {
     }
 }
 
-/// A manifest with the overlays that its family must have, and the record of them. The record is `None` without overlays.
+/// A manifest with the defaults and the overlays that its family must have, and the record of them. The record is `None`
+/// if nothing was added.
 pub fn compose_spec(
     documents: &Documents,
     spec: &FamilySpec,
 ) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
+    add_overlays(documents, spec, &defaults::of_manifest(documents, spec))
+}
+
+/// As [`compose_spec`] without the defaults, since a baseline leaves the collector to its local files.
+pub(super) fn compose_baseline(
+    documents: &Documents,
+    spec: &FamilySpec,
+) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
+    add_overlays(documents, spec, spec)
+}
+
+fn add_overlays(
+    documents: &Documents,
+    authored: &FamilySpec,
+    spec: &FamilySpec,
+) -> Result<(FamilySpec, Option<store::Composition>), ComposeError> {
     let overlays = required(documents, &spec.name, &spec.owner, &spec.roles);
     let composed = composed(documents, spec, &overlays, None)?;
-    let composition = (!overlays.is_empty()).then(|| store::Composition {
-        authored_hash: spec.revision_hash().as_bytes().to_vec(),
+
+    let is_extended = !overlays.is_empty() || spec.roles != authored.roles;
+    let composition = is_extended.then(|| store::Composition {
+        authored_hash: authored.revision_hash().as_bytes().to_vec(),
         original: 0,
         overlays,
     });
@@ -76,8 +97,13 @@ fn composed(
         .iter()
         .map(|(overlay, exempt)| (overlay, exempt.as_slice()))
         .collect();
+
+    let mut roles = manifest::compose(&spec.name, &spec.roles, &loaded)?;
+    if !defaults::are_supported(documents) {
+        roles.iter_mut().for_each(|it| it.extras.0.clear());
+    }
     Ok(FamilySpec {
-        roles: manifest::compose(&spec.name, &spec.roles, &loaded)?,
+        roles,
         ..spec.clone()
     })
 }
@@ -97,22 +123,45 @@ pub fn hash(composed: &FamilySpec, overlays: &[OverlayUse]) -> Digest {
     )
 }
 
-/// What a rollout of this revision delivers: itself, or its content with the overlays that its family has now. The result
-/// may not be stored yet.
+/// What a rollout of this revision delivers: itself, or its content with the overlays and defaults that its family has now.
+/// The result may not be stored yet.
 pub fn deliverable(
     documents: &Documents,
     revision: &store::Revision,
 ) -> Result<store::Revision, ComposeError> {
-    if revision.overlay.is_some() || documents.overlays.is_empty() {
+    let stable = documents.stable_revision(&revision.family);
+    let present = stable.map(defaults::having).unwrap_or_default();
+    with_defaults_in(
+        documents,
+        revision,
+        &(&defaults::lacking(revision) & &present),
+    )
+}
+
+/// As [`deliverable`], with the defaults in every role.
+pub fn with_all_defaults(
+    documents: &Documents,
+    revision: &store::Revision,
+) -> Result<store::Revision, ComposeError> {
+    with_defaults_in(documents, revision, &defaults::lacking(revision))
+}
+
+fn with_defaults_in(
+    documents: &Documents,
+    revision: &store::Revision,
+    gains: &BTreeSet<&str>,
+) -> Result<store::Revision, ComposeError> {
+    if revision.overlay.is_some() || documents.overlays.is_empty() && gains.is_empty() {
         return Ok(revision.clone());
     }
+
     let family = documents.families.get(&revision.family);
     let owner = family.map_or("", |it| &it.value.owner);
     let overlays = match arriving(documents, &revision.family) {
         Some(composed) => uses(composed).to_vec(),
         None => required(documents, &revision.family, owner, &roles(revision)),
     };
-    with_overlays(documents, revision, overlays, None)
+    with_overlays(documents, revision, overlays, None, gains)
 }
 
 /// The revision that an overlay's rollout is delivering to this family. The family's own rollout can only start after it.
@@ -154,31 +203,34 @@ pub fn with_version(
         stable,
         overlays,
         version.map(|(_, overlay)| overlay),
+        &BTreeSet::new(),
     )
 }
 
+/// The roles of `gains` also get the defaults.
 fn with_overlays(
     documents: &Documents,
     revision: &store::Revision,
     overlays: Vec<OverlayUse>,
     unstored: Option<&Overlay>,
+    gains: &BTreeSet<&str>,
 ) -> Result<store::Revision, ComposeError> {
     let name = &revision.family;
     let original = documents.original(revision);
     let mut stored = documents
         .revisions
         .matching(name, |it| it.original == original.number);
-    if let Some(same) = stored.find(|it| uses(&it.value) == overlays) {
+    let with_defaults = &defaults::having(revision) | gains;
+    let is_same =
+        |it: &store::Revision| uses(it) == overlays && defaults::having(it) == with_defaults;
+    if let Some(same) = stored.find(|it| is_same(&it.value)) {
         return Ok(store::Revision::clone(&same.value));
     }
 
     let family = documents.families.get(name).map(|doc| doc.value.clone());
-    let composed = composed(
-        documents,
-        &spec_of(&family.unwrap_or_default(), original),
-        &overlays,
-        unstored,
-    )?;
+    let spec = spec_of(&family.unwrap_or_default(), original);
+    let spec = defaults::of_revision(documents, spec, revision, gains);
+    let composed = composed(documents, &spec, &overlays, unstored)?;
 
     let state = match is_draft(original) {
         true => RevisionState::Draft,

@@ -15,7 +15,7 @@ mod view;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use fleet::evidence::Senders;
+use fleet::evidence::{Senders, WITHOUT_METRICS};
 use fleet::rollout::{Check, Finding, Rollout, State};
 use prost::Message;
 use proto::{api, store};
@@ -55,8 +55,12 @@ pub(crate) fn accept_differences(stored: &mut store::Rollout) {
 
 /// The IDs of the differences that are accepted in this wave, or that have stopped it.
 fn accepted_or_stopping(sample: &store::WaveSample) -> impl Iterator<Item = String> + use<> {
-    let comparison = recorded(sample).and_then(|it| it.comparison);
-    let mut ids = BTreeSet::from_iter(comparison.iter().flat_map(comparison::stopping));
+    let shown = recorded(sample).unwrap_or_default();
+    let mut ids = BTreeSet::from_iter(shown.comparison.iter().flat_map(comparison::stopping));
+    if ids.is_empty() && shown.flow.is_some_and(|it| it.asks) {
+        ids.insert(WITHOUT_METRICS.to_owned());
+    }
+
     ids.extend(sample.accepted_differences.iter().cloned());
     ids.into_iter()
 }
@@ -93,7 +97,11 @@ fn has_failed(check: Option<api::CheckEvidence>) -> bool {
 pub(crate) fn regressed_roles(stored: &store::Rollout) -> impl Iterator<Item = &str> {
     let has_regressed = |sample: &&store::WaveSample| {
         let shown = recorded(sample).unwrap_or_default();
-        !sample.flow_accepted && sample.accepted_differences.is_empty() && has_failed(shown.flow)
+        let has_no_difference = sample
+            .accepted_differences
+            .iter()
+            .all(|it| it == WITHOUT_METRICS);
+        !sample.flow_accepted && has_no_difference && has_failed(shown.flow)
             || !sample.resources_accepted && has_failed(shown.resources)
             || !sample.leaks_accepted && has_failed(shown.leaks)
     };

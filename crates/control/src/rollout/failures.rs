@@ -3,6 +3,7 @@
 use fleet::bucket::Counts;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{AcceptedFailures, Observed};
+use otelconfig::ability::Abilities;
 use otelconfig::value::Value;
 use partition::control::files;
 use partition::control::{Documents, config_map, snapshot_roles};
@@ -244,7 +245,11 @@ fn content(role: &store::Role) -> Digest {
     let clears = u8::from(role.config.contains_key(otelconfig::merge::CLEARING_FILE));
     let hash =
         |value: Value| Digest::of("muster.content.v1", &[&value.canonical_bytes(), &[clears]]);
-    CACHE.get_or(written, 1, || {
+    let own = CACHE.get_or(written, 1, || {
         merged_config(&config_map(&role.config)).map_or(written, hash)
-    })
+    });
+
+    // A config that has failed because of a default is another config without it.
+    let defaults = Abilities::DEFAULTS.map(|it| u8::from(role.extras.contains_key(&it.bits())));
+    Digest::of("muster.content.defaults.v1", &[own.as_bytes(), &defaults])
 }

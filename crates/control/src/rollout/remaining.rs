@@ -154,7 +154,7 @@ fn deliveries(revisions: &[store::Revision]) -> BTreeSet<Digest> {
     let roles = revisions.iter().flat_map(snapshot_roles);
     let hashes = roles.flat_map(|role| match role.delivery {
         Deliveries::One(hash) => vec![hash],
-        Deliveries::WithAddons(_) => vec![],
+        Deliveries::WithAddons(all) => all.plain().collect(),
         Deliveries::ByRow(rows) => rows.all().iter().map(|(_, hash)| *hash).collect(),
     });
     hashes.collect()

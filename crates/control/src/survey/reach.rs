@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use fleet::desired_state::{Condition, Earlier, Snapshot};
 use fleet::governance::pin;
 use fleet::protection::foresee;
+use otelconfig::ability::Abilities;
 use otelconfig::addon::{self, Addon};
 use otelconfig::components::{Available, Used, unmet};
 use otelconfig::family::delivery_hash;
@@ -219,6 +220,9 @@ struct Target {
     /// The same for the readers of its own metrics.
     #[serde(default)]
     replaces_readers: bool,
+    /// The agents that can send own metrics already have the family's reader.
+    #[serde(default)]
+    has_default_reader: bool,
     /// Why the role's counts would be missing or partial on every agent.
     #[serde(default)]
     doubt: Option<String>,
@@ -297,6 +301,7 @@ impl Target {
             closes: forms.iter().flat_map(|it| it.gaps(&before)).collect(),
             replaces: &with_processors(&after) - &with_processors(&before),
             replaces_readers: lists_readers(&after) && !lists_readers(&before),
+            has_default_reader: role.extras.contains_key(&Abilities::OWN_METRICS.bits()),
             doubt: uncounted
                 .and_then(|mut it| it.pop())
                 .or(silence.filter(|_| overlay.sensitive.is_some())),
@@ -455,12 +460,14 @@ fn count_loss<'a>(
         }
         _ => None,
     });
-    let readers = (target.replaces_readers && !readers.breaches().is_empty()).then(|| {
-        format!(
-            "the {} reader in service.telemetry.metrics",
-            short(readers.detail())
-        )
-    });
+    let has_ours = target.has_default_reader && row.get(READY_ATTRIBUTE).is_some();
+    let readers =
+        (target.replaces_readers && !has_ours && !readers.breaches().is_empty()).then(|| {
+            format!(
+                "the {} reader in service.telemetry.metrics",
+                short(readers.detail())
+            )
+        });
     if let Some(lost) = processors.or(readers) {
         reach.losing += 1;
         if reach.loss.is_empty() {

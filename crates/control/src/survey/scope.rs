@@ -253,7 +253,8 @@ fn with_all_addons(snapshot: &Snapshot, family: &str, delivery: Digest) -> Vec<D
         .into_iter()
         .flat_map(|it| it.revisions.values().flatten());
     roles
-        .filter_map(|it| Some(it.combinations()?.find(delivery)?.0.whole()))
+        .filter_map(|it| it.combinations())
+        .filter_map(|all| Some(all.whole(all.find(delivery)?.row)))
         .collect()
 }
 

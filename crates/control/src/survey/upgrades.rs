@@ -319,7 +319,7 @@ impl CountByRole {
 
             // A role is checked once, with all its add-ons.
             let delivery = stable.and_then(|it| match it.combinations() {
-                Some(all) => Some(all.of_agent(row)?.whole()),
+                Some(all) => Some(all.whole(all.row_of(row)?)),
                 None => it.delivery_for(row),
             });
             let is_supervised = verdicts.of(row).iter().any(|it| !it.breaches().is_empty());

@@ -14,7 +14,7 @@ pub enum Deliveries {
     One(Digest),
     /// Snapshots share the table, so comparing two of them usually compares pointers.
     ByRow(Arc<Rows>),
-    /// With or without variables.
+    /// It has add-ons or extras, with or without variables.
     WithAddons(Arc<super::Combinations>),
 }
 

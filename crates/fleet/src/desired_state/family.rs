@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{
-    Approvals, Combinations, Condition, Deliveries, Epoch, Owner, RevisionNumber, Rows,
-    SnapshotRollout,
+    Approvals, Combination, Combinations, Condition, Deliveries, Epoch, Owner, RevisionNumber,
+    Rows, SnapshotRollout,
 };
 use otelconfig::addon::{Addon, Set};
 use otelconfig::collector::{Collector, Installed, Need};
@@ -103,22 +103,25 @@ pub fn matching<'r>(roles: &'r [SnapshotRole], facts: &impl Facts) -> Vec<&'r st
 }
 
 impl SnapshotRole {
-    /// Hash of the config map that an agent gets. `None` if the variables have neither a row for it nor a default.
+    /// Hash of the config map that an agent gets without extras. `None` if the variables have neither a row for it nor a default.
     pub fn delivery_for(&self, facts: &(impl Facts + ?Sized)) -> Option<Digest> {
         let row = self.rows().map_or(Some(0), |it| it.position(facts))?;
-        Some(self.delivery_at(row, Set::selecting(self.addons(), facts)))
+        Some(self.delivery_of(Combination {
+            row,
+            addons: Set::selecting(self.addons(), facts),
+            ..Combination::default()
+        }))
     }
 
-    /// `row` is a position in [`Rows::all`], or 0 if the role uses no variable.
-    pub fn delivery_at(&self, row: usize, addons: Set) -> Digest {
+    pub fn delivery_of(&self, combination: Combination) -> Digest {
         match &self.delivery {
             Deliveries::One(hash) => *hash,
-            Deliveries::ByRow(rows) => rows.all()[row].1,
-            Deliveries::WithAddons(all) => all.hashes[row].delivery(addons),
+            Deliveries::ByRow(rows) => rows.all()[combination.row].1,
+            Deliveries::WithAddons(all) => all.delivery(combination),
         }
     }
 
-    /// `None` if the role has no add-on.
+    /// `None` if the role has neither add-ons nor extras.
     pub fn combinations(&self) -> Option<&Combinations> {
         match &self.delivery {
             Deliveries::WithAddons(all) => Some(all),

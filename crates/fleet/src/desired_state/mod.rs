@@ -7,6 +7,7 @@
 mod desired;
 mod rules;
 
+mod abilities;
 mod agent;
 mod approvals;
 mod combinations;
@@ -24,7 +25,7 @@ mod snapshot;
 
 pub use agent::{Ownership, PreviousOwner, Subject};
 pub use approvals::Approvals;
-pub use combinations::Combinations;
+pub use combinations::{Combination, Combinations};
 pub use decision::{Condition, Desired, Reason};
 pub use deliveries::{Deliveries, Rows, key};
 pub use desired::{desired, desired_borrowed, desired_for_member};

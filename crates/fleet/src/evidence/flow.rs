@@ -13,9 +13,11 @@ use super::compare::{Comparison, Rules};
 use super::losing::{Assessment, KnownLosses, commonly_known};
 use super::{
     Agent, Difference, DifferenceKind, DifferenceResult, ITEMS_MIN, Mean, Progress, Report, Status,
-    Symptom, Wave, chance_of, count, first_sample_ms, items, seconds, senders,
+    Symptom, WITHOUT_METRICS, Wave, chance_of, count, first_sample_ms, items, seconds, senders,
 };
-use crate::reasons::{describe_control_group, describe_finding, describe_regression};
+use crate::reasons::{
+    describe_blindness, describe_control_group, describe_finding, describe_regression,
+};
 use crate::rollout::CheckResult;
 use crate::usage::Usage;
 use crate::usage::balance::Balance;
@@ -92,7 +94,26 @@ pub fn flow(wave: &Wave) -> Report {
     let report = stops
         .min_by_key(|it| !matches!(it.answer, CheckResult::Fail(_)))
         .unwrap_or(report);
-    senders::judge(wave, report)
+    ask_if_blind(wave, senders::judge(wave, report))
+}
+
+/// A check that has heard from no updated member cannot tell a change that works from one that loses everything.
+fn ask_if_blind(wave: &Wave, mut report: Report) -> Report {
+    let is_running = |it: &&Agent| matches!(it.progress, Progress::Running { .. });
+    let updated = count(wave.members.iter().filter(is_running));
+    let is_blind = updated > 0 && wave.members.iter().all(|it| it.updated().is_empty());
+
+    let may_ask = wave.needs_metrics && wave.may_ask && !wave.has_passed;
+    if !is_blind
+        || !may_ask
+        || wave.accepted.contains(WITHOUT_METRICS)
+        || report.answer != CheckResult::Pass
+    {
+        return report;
+    }
+
+    report.asks = true;
+    report.with(CheckResult::Inconclusive, describe_blindness(updated))
 }
 
 /// How many of the judged members must have a problem.

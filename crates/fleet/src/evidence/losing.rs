@@ -190,6 +190,19 @@ impl Agent {
     }
 }
 
+/// A receiver refuses records while a queue of their signal is full. That is part of the exporter's backlog, and is judged
+/// with it.
+fn is_back_pressure(episode: &Episode, all: &[Episode]) -> bool {
+    let explains = |full: &Episode| {
+        full.fault.is_waiting()
+            && full.failed > 0.0
+            && full.signal() == episode.signal()
+            && full.from_ms <= episode.seen_ms
+            && episode.to_ms <= full.to_ms
+    };
+    episode.fault == Fault::Refuses && all.iter().any(explains)
+}
+
 /// Each dropped record is lost, whereas a sender can retry one that was refused.
 fn is_confirmed(episode: &Episode) -> bool {
     let has_lasted = |seconds: f64| episode.lasted_seconds >= seconds;
@@ -219,7 +232,8 @@ impl Assessment {
         let since_ms = usage.first().map_or(u64::MAX, |it| {
             it.from_ms.min(it.started_ms.max(agent.applied_ms()))
         });
-        for episode in episodes.current.iter().filter(|it| it.to_ms > since_ms) {
+        let recent = episodes.current.iter().filter(|it| it.to_ms > since_ms);
+        for episode in recent.filter(|it| !is_back_pressure(it, &episodes.current)) {
             let before = agent.known_share(episode, known);
             let is_known =
                 before.is_some_and(|it| episode.share() <= SHARE_FACTOR * it + SHARE_RISE);

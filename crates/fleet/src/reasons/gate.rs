@@ -59,6 +59,14 @@ pub fn describe_samples(tally: &Tally, expects_samples: bool) -> String {
         .unwrap_or("No agent to measure".to_owned())
 }
 
+/// Why a wave with this many updated agents asks although nothing has failed.
+pub fn describe_blindness(updated: u32) -> String {
+    format!(
+        "No metrics arrive from {}, so Muster cannot tell whether data still flows",
+        plural(updated.into(), "updated agent")
+    )
+}
+
 /// What happens to the data, and what the component does.
 fn fault(loss: &Episode) -> (&'static str, String) {
     let (component, percent) = (loss.component(), (loss.share() * 100.0).ceil());

@@ -128,7 +128,7 @@ pub enum Waiting {
     // Checks.
     #[error("Waiting for metrics from {}", count(agents))]
     Metrics { agents: u64 },
-    #[error("The {name} check needs `telemetry: true` in the family")]
+    #[error("The {name} check needs own metrics, which this revision does not send")]
     TelemetryOff { name: String },
     #[error(
         "Data flow got worse on {} after the update, but also on {peers} of {total} other agents. The rollout waits, as the config may not be the cause",

@@ -20,7 +20,7 @@ struct Collector {
 
 impl Collector {
     /// Starts a process. Each string has one letter for each minute of the receiver, the logs and the metrics: `+` passes
-    /// its data, `x` fails it, `%` fails a hundredth, `q` queues it, `b` passes some and queues much, and `.` is idle.
+    /// its data, `x` fails it, `%` fails a hundredth, `q` queues it, `b` passes some and queues much, `f` finds its queue full, and `.` is idle.
     fn run(&mut self, minutes: [&str; 3]) -> &mut Self {
         let start_ms = self.totals.time_ms + 2_000;
         self.totals = Totals {
@@ -58,6 +58,7 @@ impl Collector {
                     b'x' => (0, 100, u64::from(it.key.kind == Kind::Exporter)),
                     b'%' => (99, 1, 0),
                     b'q' => (0, 0, it.queue_size + 1),
+                    b'f' => (0, 100, 1000),
                     b'b' => (60, 0, 40),
                     _ => (0, 0, 0),
                 };
@@ -182,6 +183,20 @@ fn lists_and_gates_agree_with_and_without_a_baseline() {
             );
         }
     }
+}
+
+#[test]
+fn refusals_behind_a_queue_that_has_filled_in_an_earlier_outage_fail_no_canary() {
+    let outage = ["++++", "qqqq", "++++"];
+    let report = canary(outage, ["xxxx", "ffff", "++++"]);
+    assert_eq!(
+        (&report.answer, report.tally.was_losing),
+        (&CheckResult::Pass, 1),
+        "{report:?}"
+    );
+
+    // Without the earlier outage, the update is the cause.
+    assert!(failure(&canary(HEALTHY, ["xxxx", "ffff", "++++"])).is_some());
 }
 
 #[test]

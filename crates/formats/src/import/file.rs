@@ -10,7 +10,7 @@ use primitives::wording::plural;
 use proto::api;
 
 use super::record::Record;
-use super::{replace_local_files, source, telemetry};
+use super::{replace_local_files, source};
 use crate::config_file::{ConfigFile, Form};
 
 const FILES_MAX: usize = 9;
@@ -65,7 +65,6 @@ pub fn from_files(
         .unzip();
     compare(&mut import, &merged(&deployed)?, &agents, selected);
     replace_local_files(&mut import, agents.iter().zip(&delivered));
-    telemetry::turn_on(&mut import, agents.iter());
     Ok(import)
 }
 

@@ -72,7 +72,7 @@ fn an_unchanged_manifest_keeps_the_file_and_the_hash_of_release_0_4() {
     let mut same = family("{directory: /data}").unwrap();
     assert!(!is_outdated(&same));
     let stored = as_in_release_0_4(same.clone());
-    same.keep_generated(&stored);
+    same.keep_generated(&stored, false);
     assert_eq!(
         same.revision_hash().to_hex(),
         "c7d048fc2d2f5ca2d43ef51c7413d19e7029a795b9273aee7ad249a033bb8947"
@@ -80,7 +80,7 @@ fn an_unchanged_manifest_keeps_the_file_and_the_hash_of_release_0_4() {
     assert!(is_outdated(&same));
 
     let mut edited = family("{directory: /data}, approvals: 1").unwrap();
-    edited.keep_generated(&stored);
+    edited.keep_generated(&stored, false);
     assert!(!is_outdated(&edited));
 }
 

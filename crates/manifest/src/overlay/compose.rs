@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{self, Addon, File, Follows};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
 use otelconfig::host::LocalConfig;
@@ -48,6 +49,11 @@ pub fn compose(
         let form = overlay.for_family(family);
         form.map(|it| (form_hash(&it), it))
     }));
+    let native_forms = Vec::from_iter(overlays.iter().map(|(overlay, _)| {
+        let form = overlay.for_native_builds(family);
+        form.map(|it| (form_hash(&it), it))
+    }));
+
     let mut roles = roles.to_vec();
     for role in &mut roles {
         let error = |overlay: &Overlay, field, cause| ComposeError {
@@ -57,11 +63,15 @@ pub fn compose(
             field,
             cause: Box::new(cause),
         };
-        let mut applying = vec![];
-        for ((overlay, exempt), form) in overlays.iter().zip(&forms) {
+        let (mut applying, mut natively) = (vec![], vec![]);
+        for (((overlay, exempt), form), native) in overlays.iter().zip(&forms).zip(&native_forms) {
             match form {
                 _ if exempt.contains(&role.name) => {}
-                Ok((hash, form)) => applying.push((&**form, *hash)),
+                Ok(form) => {
+                    let native = native.as_ref().unwrap_or(form);
+                    applying.push((&*form.1, form.0));
+                    natively.push((&*native.1, native.0));
+                }
                 Err(what) => {
                     return Err(error(
                         overlay,
@@ -71,7 +81,10 @@ pub fn compose(
                 }
             }
         }
-        applying.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
+        for forms in [&mut applying, &mut natively] {
+            forms.sort_by_key(|(overlay, _)| overlay.sensitive.is_some());
+        }
+
         for (field, config, addons) in [
             ("config", &mut role.config, &role.addons[..]),
             ("baseline", &mut role.baseline, &[][..]),
@@ -80,8 +93,45 @@ pub fn compose(
             add_files(config, addons, &applying)
                 .map_err(|(overlay, cause)| error(overlay, field, cause))?;
         }
+        role.extras = composed_extras(role, &applying, &natively);
     }
     Ok(roles)
+}
+
+/// A role's defaults, with the overlays' files for each set of abilities. Those files repeat the lists that durability
+/// changes, and have a reader unless the defaults bring one. The role's config already has the overlays.
+fn composed_extras(
+    role: &Role,
+    stock: &[(&Overlay, Digest)],
+    native: &[(&Overlay, Digest)],
+) -> Extras {
+    let defaults = role.extras.without_overlays();
+    if stock.is_empty() {
+        return defaults;
+    }
+
+    let mut authored = role.config.clone();
+    authored.retain(|key, _| !overlay::is_file(key));
+    let has_native = stock
+        .iter()
+        .zip(native)
+        .any(|(one, other)| one.1 != other.1);
+    let used = defaults.used() | Abilities::NATIVE_MASKING.when(has_native);
+
+    let mut extras = defaults.clone();
+    for abilities in used.subsets().skip(1) {
+        let forms = match abilities.contains(Abilities::NATIVE_MASKING) {
+            true => native,
+            false => stock,
+        };
+        let mut config = defaults.over(&authored, abilities);
+        // A default must not cost an agent its overlays, so it then gets what every agent can run.
+        if add_files(&mut config, &role.addons, forms).is_err() {
+            config.clone_from(&role.config);
+        }
+        extras.set(&role.config, abilities, config);
+    }
+    extras
 }
 
 /// The roles that an overlay does not select.

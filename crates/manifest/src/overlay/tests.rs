@@ -47,6 +47,7 @@ fn role(files: &[(&str, &str)]) -> Role {
         baseline: ConfigMap::new(),
         collector: None,
         feature_gates: vec![],
+        extras: Default::default(),
         addons: vec![],
     }
 }

@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{is_on, queue_storage, text};
+use super::{budget, is_on, queue_storage, text};
 use crate::model::write::Additions;
 use crate::model::{Config, Ids, Kind, Pipeline, Trait, type_of};
 use crate::value::{Segment, Value};
@@ -99,7 +99,8 @@ impl<'v> Queue<'v> {
             && !Kind::Exporter.has(exporter, Trait::OwnRetries);
         let settings = config.at(&["exporters", exporter]).filter(|_| can_batch)?;
         queue_storage(settings)?;
-        let size = number(settings.at(&["sending_queue", "queue_size"]), QUEUE_SIZE)?;
+        let size = settings.at(&["sending_queue", "queue_size"]);
+        let size = number(size, QUEUE_SIZE).or_else(|| budget::fixed_bytes(size?))?;
         Some(Queue {
             exporter,
             capacity_bytes: match text(settings, &["sending_queue", "sizer"]) {

@@ -1,11 +1,11 @@
 //! An exporter's persistent queue and its retries.
 
-use super::{Edition, STORAGE, is_off, queue_storage, text};
+use super::{Edition, STORAGE, budget, is_off, queue_storage, text};
 use crate::model::write::Additions;
 use crate::model::{Component, Trait};
 use crate::value::Value;
 
-/// For each signal. It holds what the default queue of 1,000 batches does, unless those average more than 1 MB.
+/// For each signal, in a directory that the family has chosen. It holds what the default queue of 1,000 batches does, unless those average more than 1 MB.
 const QUEUE_BYTES: i64 = 1 << 30;
 
 const FIRST_EDITION_REQUESTS: i64 = 10_000;
@@ -29,7 +29,7 @@ impl Additions<'_> {
         let storage = ["exporters", id, "sending_queue", "storage"];
         let is_left_out = match edition {
             Edition::First => exporter.has(Trait::OwnRetries),
-            Edition::Second => forwards_identity(self.config, settings),
+            Edition::Second | Edition::Budgeted => forwards_identity(self.config, settings),
         };
         let can_persist = (self.is_unset(&storage) || queue_storage(settings).is_some())
             && !is_off(settings, "sending_queue")
@@ -65,6 +65,10 @@ impl Additions<'_> {
             Some(_) => return,
         }
         self.set(&queue("sizer"), "bytes".into());
-        self.set(&queue("queue_size"), Value::Int(QUEUE_BYTES));
+        let size = match edition {
+            Edition::Budgeted => budget::share(self.config),
+            _ => Value::Int(QUEUE_BYTES),
+        };
+        self.set(&queue("queue_size"), size);
     }
 }

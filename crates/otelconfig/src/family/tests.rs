@@ -15,6 +15,7 @@ fn role(name: &str, after: &[&str]) -> Role {
         baseline: ConfigMap::new(),
         collector: None,
         feature_gates: vec![],
+        extras: Default::default(),
         addons: vec![],
     }
 }

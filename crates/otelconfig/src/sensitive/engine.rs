@@ -113,6 +113,11 @@ impl Overlay {
         }
     }
 
+    /// Its form for the family's agents whose build has the native engine, if that differs from [`Self::for_family`].
+    pub fn for_native_builds(&self, _family: &str) -> Option<Cow<'_, Overlay>> {
+        None
+    }
+
     /// One for each engine that a family can get, the stock engine first.
     pub fn forms(&self) -> Vec<Overlay> {
         if self

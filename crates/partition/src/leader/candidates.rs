@@ -7,6 +7,7 @@ use fleet::governance::pin;
 use fleet::membership::enlist::{Applicant, LeftOut, Listed, enlist};
 use fleet::offer::State;
 use fleet::waves;
+use otelconfig::ability::Abilities;
 use otelconfig::addon::Set;
 use otelconfig::collector::{self, Need};
 use otelconfig::host::Overlap;
@@ -40,6 +41,9 @@ pub struct Candidate {
     /// Those of them that the stable revision does not give it with the same files.
     #[serde(default)]
     pub new_addons: Set,
+    /// Which of its role's extras it can run.
+    #[serde(default)]
+    pub abilities: Abilities,
     /// Why it is left out.
     pub left_out: Option<String>,
     /// The role that it would have if it were connected.
@@ -215,6 +219,10 @@ impl Selection<'_> {
             let stable = family.and_then(|it| it.role(it.stable?, &role.name)?.combinations());
             candidate.addons = Set::selecting(&all.addons, &facts);
             candidate.new_addons = all.new_for(&facts, stable);
+            candidate.abilities = agent.abilities_in(family, role);
+            // The flow check could not judge a canary that sends no metrics.
+            let lacking = all.abilities().without(candidate.abilities);
+            candidate.sound &= !lacking.contains(Abilities::OWN_METRICS);
         }
         candidate.need = role.need(row, row.accepts_packages(), row.installed);
         if candidate.need == Some(Need::Package)
@@ -256,7 +264,7 @@ impl Selection<'_> {
     fn delivery(&self, row: &Row, role: &SnapshotRole) -> Option<Digest> {
         match self.snapshot.family(self.family) {
             Some(family) => subject_of(row, None).delivery_in(family, role),
-            None => role.delivery_for(row),
+            None => subject_of(row, None).first_delivery_in(role),
         }
     }
 
@@ -353,6 +361,7 @@ impl Candidate {
             row: None,
             addons: Set::NONE,
             new_addons: Set::NONE,
+            abilities: Abilities::NONE,
             left_out: None,
             absent_from: None,
             joining: joining(row, snapshot),

@@ -2,8 +2,10 @@
 
 use fleet::bucket::Bucket;
 use fleet::churn::{Agent, Identity};
+use fleet::desired_state::Combination;
 use fleet::desired_state::{Desired, Earlier};
 use fleet::offer::State;
+use otelconfig::ability::Abilities;
 use otelconfig::addon::Set;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
@@ -221,10 +223,14 @@ impl Target<'_> {
         let rendered = stored.and_then(|it| crate::control::variables::rendered(self.revision, it));
         let addons = stored.and_then(|it| crate::control::addons::combinations(self.revision, it));
         let combined = addons.zip(row).and_then(|(all, row)| {
-            Some(
-                all.of_agent(row)?
-                    .delivery(Set::selecting(&all.addons, &Earlier(row.old_facts(), row))),
-            )
+            let offered = row.delivery.as_deref().and_then(|it| all.find(it.hash));
+            let build = row.build.as_ref().and_then(|it| it.available());
+            let present = || Abilities::of(row, row.get("service.version"), build);
+            Some(all.delivery(Combination {
+                row: all.row_of(row)?,
+                addons: Set::selecting(&all.addons, &Earlier(row.old_facts(), row)),
+                abilities: offered.map_or_else(present, |it| it.abilities),
+            }))
         });
         let hash = match rendered.as_ref().map(|it| &it.rows) {
             _ if combined.is_some() => combined.as_ref(),

@@ -11,6 +11,7 @@ use fleet::rollout::{
 };
 use fleet::waves::Size;
 use fleet::{drift, versions};
+use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{Addon, Follows};
 use otelconfig::collector::{Collector, Package};
 use otelconfig::components;
@@ -38,13 +39,17 @@ pub struct Settings {
     pub missing: components::Policy,
     /// Attributes that identify a workload, sorted. Empty for the default.
     pub identity: Vec<String>,
-    /// How its collectors send their own metrics. None if they do not.
+    /// The own metrics that all its collectors must send. `None` leaves that to the defaults.
     pub telemetry: Option<Box<Telemetry>>,
-    /// Where its collectors keep queues and file positions. None if Muster generates no storage.
+    /// Where all its collectors must keep queues and file positions. `None` leaves that to the defaults.
     pub durability: Option<Durability>,
     /// `spec.mayDrop`. Decisions use [`Settings::shares`].
     pub may_drop: Shares,
+    pub declined: Declined,
 }
+
+/// The defaults that a manifest turns off. The stored form has the same fields.
+pub use store::Declined;
 
 impl Settings {
     /// What the family declares in `spec.mayDrop` and in `spec.telemetry.mayDrop`. The first wins.
@@ -93,6 +98,7 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         collector: _,
         feature_gates,
         addons,
+        extras: _,
     } = stored;
     Some(Role {
         name: name.clone(),
@@ -103,7 +109,16 @@ pub fn role(stored: &store::Role) -> Option<Role> {
         collector: collector(stored),
         feature_gates: feature_gates.clone(),
         addons: addons.iter().map(addon).collect(),
+        extras: extras(stored),
     })
+}
+
+/// What a stored role has for the agents that can run it.
+pub fn extras(role: &store::Role) -> Extras {
+    let layer = |(needed, it): (&u32, &store::Files)| {
+        (Abilities::from_bits(*needed), config_map(&it.files))
+    };
+    Extras(role.extras.iter().map(layer).collect())
 }
 
 /// And back.
@@ -117,7 +132,12 @@ pub fn role_to_store(role: &Role) -> store::Role {
         collector,
         feature_gates,
         addons,
+        extras,
     } = role;
+    let layer = |(needed, files): (&Abilities, _)| {
+        let files = config_map_to_store(files);
+        (needed.bits(), store::Files { files })
+    };
     let addon = |it: &Addon| store::Addon {
         name: it.name.clone(),
         selector: it.selector.to_string(),
@@ -133,6 +153,7 @@ pub fn role_to_store(role: &Role) -> store::Role {
         collector: collector.as_ref().map(collector_to_store),
         addons: addons.iter().map(addon).collect(),
         feature_gates: feature_gates.clone(),
+        extras: extras.0.iter().map(layer).collect(),
     }
 }
 
@@ -234,6 +255,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
         telemetry,
         durability_directory,
         may_drop,
+        declined,
     }) = stored
     else {
         return Settings::default();
@@ -258,6 +280,7 @@ pub fn settings(stored: Option<&store::FamilySettings>) -> Settings {
             directory: durability_directory.clone(),
         }),
         may_drop: Shares(may_drop.clone()),
+        declined: declined.unwrap_or_default(),
     }
 }
 
@@ -287,6 +310,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
         telemetry,
         durability,
         may_drop,
+        declined,
     } = settings;
     (*settings != Settings::default()).then(|| store::FamilySettings {
         owner_change_auto: *owner_change == OwnerChange::Auto,
@@ -300,6 +324,7 @@ pub fn settings_to_store(settings: &Settings) -> Option<store::FamilySettings> {
             .map(|it| it.directory.clone())
             .unwrap_or_default(),
         may_drop: may_drop.0.clone(),
+        declined: Some(*declined).filter(|it| *it != Declined::default()),
     })
 }
 
@@ -808,6 +833,10 @@ mod tests {
                 ..Telemetry::default()
             })),
             may_drop: Shares([("agent/filter".to_owned(), 50_000)].into()),
+            declined: Declined {
+                errors: true,
+                ..Declined::default()
+            },
         };
         assert_eq!(settings(settings_to_store(&all).as_ref()), all);
         assert_eq!(settings_to_store(&Settings::default()), None);

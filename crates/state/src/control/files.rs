@@ -10,7 +10,7 @@ use otelconfig::family::delivery_hash;
 use primitives::digest::Digest;
 use primitives::memo::Memo;
 use prost::bytes::Bytes;
-use proto::store::{ConfigFile, FilePart, Revision};
+use proto::store::{ConfigFile, FilePart, Revision, Role};
 
 use super::config_map;
 
@@ -89,7 +89,18 @@ pub(super) fn fill(revision: &mut Revision, read: impl Fn(&[u8]) -> Option<Bytes
 
 pub(super) fn all(revision: &mut Revision) -> impl Iterator<Item = &mut ConfigFile> {
     let roles = revision.roles.iter_mut();
-    roles.flat_map(|role| role.config.values_mut().chain(role.baseline.values_mut()))
+    roles.flat_map(|role| {
+        let extras = role.extras.values_mut().map(|it| &mut it.files);
+        let maps = [&mut role.config, &mut role.baseline].into_iter();
+        maps.chain(extras).flat_map(BTreeMap::values_mut)
+    })
+}
+
+/// Every file of a role, whichever agents get it.
+pub(super) fn of_role(role: &Role) -> impl Iterator<Item = &ConfigFile> {
+    let extras = role.extras.values().map(|it| &it.files);
+    let maps = [&role.config, &role.baseline].into_iter();
+    maps.chain(extras).flat_map(BTreeMap::values)
 }
 
 fn address(text: &[u8]) -> Digest {

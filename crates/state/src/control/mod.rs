@@ -25,12 +25,14 @@ use proto::cluster_id::ClusterId;
 use proto::store::{self, RevisionState};
 
 pub use convert::{
-    BUDGET_KEY, Settings, approval, budget_to_store, collector, config_map, digest, forgive, order,
-    outlines, pin, plan_spec, plan_to_store, policy, policy_to_store, revision_settings, role,
-    role_to_store, rollout, rollout_state, settings, settings_in_force, settings_to_store,
-    stored_rollout_state,
+    BUDGET_KEY, Declined, Settings, approval, budget_to_store, collector, config_map, digest,
+    extras, forgive, order, outlines, pin, plan_spec, plan_to_store, policy, policy_to_store,
+    revision_settings, role, role_to_store, rollout, rollout_state, settings, settings_in_force,
+    settings_to_store, stored_rollout_state,
 };
-pub use own_metrics::{metrics_interval_ms, role_metrics_interval_ms};
+pub use own_metrics::{
+    collects_errors, expects_metrics, metrics_interval_ms, role_metrics_interval_ms,
+};
 pub use plans::{BUILT_IN_PLANS, RESERVED_PLANS, built_in_plan};
 pub use snapshot::{
     bridge_resources, build_snapshot, failures_since, first_epoch, needs, snapshot_roles,

@@ -173,10 +173,7 @@ pub fn removal(documents: &Documents) -> Option<Entry> {
     for name in documents.revisions.names() {
         for summary in documents.revisions.summaries(name) {
             let revision = documents.revisions.peek(name, summary.number)?;
-            let files = revision
-                .roles
-                .iter()
-                .flat_map(|it| it.config.values().chain(it.baseline.values()));
+            let files = revision.roles.iter().flat_map(files::of_role);
             used.extend(files.flat_map(|it| &it.parts).map(|it| it.hash.clone()));
         }
     }

@@ -309,6 +309,7 @@ mod tests {
                 collector: None,
                 feature_gates: vec![],
                 addons: vec![],
+                extras: Default::default(),
             })
         };
         let revision = store::Revision {

@@ -13,7 +13,7 @@ use super::Delivered;
 use crate::control::{Documents, addons, config_map, role as to_role, variables};
 
 /// The config of a role at a revision. Revision 0 is the baseline of the rollout's target. If the role uses variables
-/// or has add-ons, `hash` chooses among its configs.
+/// or has add-ons or extras, `hash` chooses among its configs.
 pub fn delivered_config(
     documents: &Documents,
     family: &str,
@@ -34,7 +34,7 @@ pub fn delivered_config(
             let nop = Some(nop_baseline()).filter(|it| delivery_hash(it) == hash);
             return nop.or_else(|| Some(to_role(role)?.baseline()));
         }
-        if !role.addons.is_empty() {
+        if addons::combinations(&revision.value, role).is_some() {
             return addons::config(&revision.value, role, hash);
         }
         match variables::rendered(&revision.value, role) {

@@ -297,7 +297,7 @@ fn target_of<S>(row: &Row, role: &SnapshotRole, desired: &Desired<S>) -> Option<
         _ => {
             let offered = row.delivery.as_ref().map(|delivery| delivery.hash);
             let kept = offered.filter(|hash| role.delivers(*hash));
-            kept.or_else(|| role.delivery_for(row))
+            kept.or_else(|| super::subject_of(row, None).first_delivery_in(role))
         }
     }
 }

@@ -1,6 +1,8 @@
 # What every row of table.yaml starts from. That file explains the keys and the $NAMES.
 spec:
   telemetry: {interval: 2s}
+  # The rows also judge what Muster says about queues in memory.
+  durability: false
 
 config:
   receivers:

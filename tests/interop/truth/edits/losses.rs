@@ -71,7 +71,7 @@ fn zero_is_stated_with_the_records_that_were_measured() {
 
 #[test]
 fn without_metrics_the_loss_is_unknown_even_with_durability() {
-    let mut host = host(r#"spec: {telemetry: null, durability: {directory: "${env:VOLUME}"}}"#);
+    let mut host = host(r#"spec: {telemetry: false, durability: {directory: "${env:VOLUME}"}}"#);
     let outcome = host.patch(HARMLESS);
     assert_eq!(
         (outcome.stated.records, outcome.stated.unknown_agents),
@@ -249,7 +249,7 @@ fn an_imported_family_shows_the_401_of_a_missing_key() {
 
 #[test]
 fn without_errors_a_failure_says_that_they_are_not_collected() {
-    let mut host = host("{}");
+    let mut host = host("spec: {telemetry: {errors: false}}");
     let rollout = without_its_key(&mut host);
     let errors = host.site.cli.run(&["agents", "errors"]);
     for text in [rollout, errors.stdout + &errors.stderr] {

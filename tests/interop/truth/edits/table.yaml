@@ -132,7 +132,7 @@ harmless:
     may_warn: ["in a rollback, exporter"]
   turn_durability_off:
     given: *durable
-    edit: {spec: {durability: null}}
+    edit: {spec: {durability: false}}
     outage: afterwards
     may_warn: [durability is turned off, has durability false, loses its storage]
 
@@ -173,7 +173,7 @@ harmful:
     given: *durable
     edit: *wrong_key
   wrong_key_with_only_the_overlays_telemetry:
-    given: {spec: {telemetry: null}}
+    given: {spec: {telemetry: false}}
     edit: *wrong_key
   change_vendor_but_not_the_key:
     edit:
@@ -275,7 +275,7 @@ harmful:
     uncounted: true
   turn_durability_off_in_an_outage:
     given: *durable
-    edit: {spec: {durability: null}}
+    edit: {spec: {durability: false}}
     outage: until_restart
     uncounted: true
 

@@ -85,7 +85,7 @@ impl Twin {
             config["service"]["pipelines"]["logs"]["exporters"] = json!(["otlp_http", ARCHIVE]);
         }
         let role = json!({"name": "agent", "selector": format!("host.name = {}", self.name), "config": format!("{config:#}")});
-        let mut spec = json!({"precedence": 1, "telemetry": {"interval": "2s"}, "roles": [role]});
+        let mut spec = json!({"precedence": 1, "telemetry": {"interval": "2s"}, "durability": false, "roles": [role]});
         if self.name == DURABLE {
             spec["precedence"] = 2.into();
             spec["durability"] = json!({"directory": "${env:MUSTER_STORAGE_DIR}/durability"});

@@ -20,7 +20,8 @@ pub fn family(name: &str, definition: &str, revision: u64) -> String {
         .chain(precedence.split(' '))
         .collect();
     let settings: Vec<_> = words.chunks(2).map(|pair| pair.join(": ")).collect();
-    let settings = settings.join(", ");
+    // The simulator's agents send no own metrics, so every gate would ask.
+    let settings = settings.join(", ") + ", telemetry: false";
     let role = |text: &str| {
         let (head, selector) = text.split_once(" <- ").expect("a selector");
         let (selector, version) = selector.split_once(" runs ").unwrap_or((selector, ""));

@@ -397,6 +397,7 @@ impl Script {
             back,
             supersede,
             baseline: back && revision == 0,
+            with_defaults: false,
         };
         let preview = Box::pin(ops::preview(cx, request)).await?;
         let reach = match option("reach") {

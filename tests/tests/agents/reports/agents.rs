@@ -287,7 +287,6 @@ async fn an_imported_file_is_compared_with_the_selected_agents() {
         "Compared with 3 of 3",
         r#"on slow, processors.batch.timeout is "9s""#,
         "on more, service.pipelines.logs/site",
-        "telemetry: {",
     ] {
         assert!(
             imported.contains(said) && !imported.contains("on same"),

@@ -73,7 +73,8 @@ async fn an_approver_sees_the_members_and_is_told_of_a_plan_mismatch() {
 fn a_preview_counts_the_approval_of_a_family_with_telemetry() {
     let site = Site::start();
     let (editor, approver) = (site.operator("editor"), site.operator("approver"));
-    let family = manifest("web", 10, "*", "one") + "  approvals: 1\n  telemetry: true\n";
+    let family = system_tests::manifest::with_telemetry(&manifest("web", 10, "*", "one"), "true")
+        + "  approvals: 1\n";
     site.apply(&editor, &family);
     let requirements = || json(&editor, "preview web --plan now").to_string();
     assert!(requirements().contains("0 of 1 approvals"));

@@ -31,11 +31,8 @@ async fn a_leak_shows_beside_older_nodes_and_both_releases_verify_the_certificat
         })
         .await
     };
-    let web = family("web", 1, &[role("agent", "role = agent", &config("one"))]).replacen(
-        "spec:\n",
-        "spec:\n  telemetry: {interval: 1s}\n",
-        1,
-    );
+    let web = family("web", 1, &[role("agent", "role = agent", &config("one"))]);
+    let web = system_tests::manifest::with_telemetry(&web, "{interval: 1s}");
     let [file, key, certificate] = ["all.yaml", "key.pem", "certificate.json"]
         .map(|it| cluster.path(it).display().to_string());
     std::fs::write(

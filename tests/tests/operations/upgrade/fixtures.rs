@@ -5,6 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 use system_tests::cli::Cli;
+use system_tests::wait::{SOON, eventually_blocking, holds};
 
 use super::*;
 
@@ -366,6 +367,60 @@ fn the_data_and_the_backups_of_fe1f2a65_open_with_every_manifest_unchanged() {
         }
         assert_pods_have_their_own_configs(&cli);
     }
+}
+
+#[test]
+fn one_command_brings_the_families_of_fe1f2a65_to_the_defaults() {
+    let server = opened("fe1f2a65");
+    let cli = server.cli();
+    let stable_has_queues = || {
+        let stable = cli.json(&["families", "get", "logs"])["family"]["stable"].to_string();
+        let stable = cli.json(&["families", "get", "logs", "--revision", &stable]);
+        stable["revision"]["durability_directory"] != ""
+    };
+    let status = cli.ok(&["status"]);
+    assert!(
+        status.contains("5 families lack the defaults")
+            && status.contains("(muster families update-defaults)"),
+        "{status}"
+    );
+    assert!(!stable_has_queues());
+
+    // Its agents are gone, and the rollouts would wait for them.
+    eventually_blocking(SOON, "the agents to be lost", || {
+        let connected = cli.json(&["agents", "list", "--state=connected"])["agents"].take();
+        holds(connected.as_array().is_none_or(Vec::is_empty), connected)
+    });
+    cli.ok(&[
+        "families",
+        "update-defaults",
+        "--plan=quick",
+        "--yes",
+        "--wait",
+    ]);
+    let status = cli.ok(&["status"]);
+    assert!(
+        !status.contains("the defaults") && stable_has_queues(),
+        "{status}"
+    );
+    for manifest in ["family", "sites", "pods", "durable", "addons"] {
+        assert_unchanged(&cli, &format!("{manifest}.yaml"));
+    }
+
+    // A return to the revision that 0.6.0 stored keeps them.
+    let stored = std::fs::read_to_string(format!("{FIXTURES}/family.yaml")).unwrap();
+    cli.apply(&server.write("edited.yaml", &stored.replace("4318", "4319")));
+    cli.ok(&[
+        "rollout",
+        "start",
+        "logs",
+        "--plan=quick",
+        "--without-agents",
+        "--yes",
+        "--wait",
+    ]);
+    cli.ok(&["rollout", "back", "logs", "1", "--yes", "--wait"]);
+    assert!(stable_has_queues());
 }
 
 fn assert_only_kafka_is_named_and_repaired(cli: &Cli) {

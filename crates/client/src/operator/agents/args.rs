@@ -169,7 +169,7 @@ pub enum Command {
     Count(CountArgs),
     /// List the collectors that use the most CPU or memory, or move or lose the most data
     #[command(
-        after_help = "Needs `telemetry: true` in the agents' family. CPU is in millicores; rates are items per second.\n\nExamples:\n  muster agents top\n  muster agents top --by memory -l 'env = prod'\n  muster agents top --by failed --family pii-redaction"
+        after_help = "CPU is in millicores; rates are items per second.\n\nExamples:\n  muster agents top\n  muster agents top --by memory -l 'env = prod'\n  muster agents top --by failed --family pii-redaction"
     )]
     Top(TopArgs),
     /// List the collectors that use much more CPU or memory than their peers at similar load

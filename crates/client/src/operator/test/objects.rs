@@ -164,6 +164,7 @@ fn alone(overlay: &Overlay) -> Result<Subject, Failure> {
         baseline: ConfigMap::new(),
         collector: None,
         feature_gates: vec![],
+        extras: Default::default(),
         addons: vec![],
     };
     let roles = manifest::compose("minimal", &[role], &[(overlay, &[])]).map_err(failed)?;

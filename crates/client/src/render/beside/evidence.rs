@@ -153,7 +153,7 @@ mod tests {
         );
         assert_eq!(
             shown.lines().last().unwrap(),
-            "    collectors' errors are not collected; set `telemetry: {errors: true}` in the family"
+            "    collectors' errors are not collected"
         );
     }
 }

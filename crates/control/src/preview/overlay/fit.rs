@@ -173,8 +173,8 @@ fn new_telemetry(
     revisions: &BTreeMap<String, store::Revision>,
 ) -> Option<Finding> {
     let has_telemetry = |revision: &store::Revision| {
-        let settings = revision.settings.as_ref();
-        settings.is_some_and(|it| it.telemetry.is_some())
+        let mut roles = revision.roles.iter();
+        roles.any(|it| partition::control::expects_metrics(revision, &it.name))
     };
     let without = revisions.iter().filter(|(_, it)| !has_telemetry(it));
     let families = named(without.map(|(name, _)| name))?;

@@ -28,9 +28,10 @@ const TOP_UP_MS: u64 = 10_000;
 pub(super) struct WaveReplies<'a> {
     sample: Cow<'a, store::WaveSample>,
     checks: Vec<Check>,
-    /// See [`evidence::Wave`] for these two.
+    /// See [`evidence::Wave`] for these three.
     accepted: BTreeSet<String>,
     may_ask: bool,
+    needs_metrics: bool,
     members: Vec<Agent>,
     extra: Vec<Agent>,
     control: Vec<Agent>,
@@ -92,6 +93,8 @@ impl WaveMeasurement {
             .any(|it| it.check == Check::Flow && !it.observe);
         let may_ask = is_enforced && !is_urgent && !stored.back;
 
+        let needs_metrics = setup.needs_metrics(cx, stored, role, *wave);
+
         let checks = Vec::from_iter(gate.checks.into_iter().map(|it| it.check));
         let of_role = stored.samples.iter().filter(|it| it.role == *role);
         let accepted = of_role
@@ -134,6 +137,7 @@ impl WaveMeasurement {
                 checks,
                 accepted,
                 may_ask,
+                needs_metrics,
                 members,
                 extra,
                 control,
@@ -213,6 +217,7 @@ impl WaveMeasurement {
             checks,
             accepted,
             may_ask,
+            needs_metrics,
             control,
             leaks,
             ..
@@ -231,6 +236,7 @@ impl WaveMeasurement {
             declared,
             accepted,
             may_ask,
+            needs_metrics,
             senders: senders.cloned().unwrap_or_default(),
             has_passed: sample.passed,
             watched_ms: self.watched_ms,

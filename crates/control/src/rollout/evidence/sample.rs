@@ -91,6 +91,36 @@ impl SampleSettings {
             .or((!self.is_configured()).then_some(DEFAULT_INTERVAL_MS))
     }
 
+    /// Whether a wave asks if none of its members sends metrics. Masking must not wait for that, and a role whose earlier
+    /// waves were measured has shown that the change works.
+    pub fn needs_metrics(
+        &self,
+        cx: &Context,
+        stored: &store::Rollout,
+        role: &str,
+        wave: u32,
+    ) -> bool {
+        let was_measured = |sample: &store::WaveSample| {
+            let flow = super::recorded(sample).and_then(|it| it.flow);
+            flow.is_some_and(|it| it.passed + it.failed + it.idle + it.no_baseline > 0)
+        };
+        let mut earlier = stored
+            .samples
+            .iter()
+            .filter(|it| it.role == role && it.wave < wave);
+        if !partition::control::expects_metrics(&self.to, role) || earlier.any(was_measured) {
+            return false;
+        }
+
+        let documents = cx.control.read();
+        let parent = documents
+            .rollouts
+            .get(&stored.parent)
+            .map(|it| &it.value.family);
+        let mut masking = documents.masking(&self.to).into_iter();
+        !masking.any(|(used, _)| Some(&otelconfig::overlay::qualified(&used.name)) == parent)
+    }
+
     pub fn gated(&self, cx: &Context, stored: &store::Rollout) -> Vec<GatedCounter> {
         let documents = cx.control.read();
         leaks::gated(

@@ -6,7 +6,8 @@
 use super::{Member, Outcome};
 use crate::desired_state::old_facts::Earlier;
 use crate::desired_state::{
-    Condition, Desired, OwnerChange, Reason, SnapshotFamily, SnapshotRole, Subject, key,
+    Combination, Condition, Desired, OwnerChange, Reason, SnapshotFamily, SnapshotRole, Subject,
+    key,
 };
 use crate::waves::group_of;
 use otelconfig::addon::Set;
@@ -64,7 +65,24 @@ impl<'a, F: Facts> Subject<'a, F> {
     /// What a wave gives the agent in a role: the row of its present key, with [`Self::addons_in`].
     pub fn delivery_in(&self, family: &SnapshotFamily, role: &SnapshotRole) -> Option<Digest> {
         let row = role.rows().map_or(Some(0), |it| it.position(self.facts))?;
-        Some(role.delivery_at(row, self.addons_in(family, role)))
+        Some(self.delivery_at(family, role, row))
+    }
+
+    /// Its delivery in a role whose family has never had it, so that its present facts choose.
+    pub fn first_delivery_in(&self, role: &SnapshotRole) -> Option<Digest> {
+        Some(role.delivery_of(Combination {
+            row: role.rows().map_or(Some(0), |it| it.position(self.facts))?,
+            addons: Set::selecting(role.addons(), self.facts),
+            abilities: self.abilities_in(None, role),
+        }))
+    }
+
+    fn delivery_at(&self, family: &SnapshotFamily, role: &SnapshotRole, row: usize) -> Digest {
+        role.delivery_of(Combination {
+            row,
+            addons: self.addons_in(family, role),
+            abilities: self.abilities_in(Some(family), role),
+        })
     }
 
     /// Whether its facts choose other add-ons in this role, which it may not have yet.
@@ -83,7 +101,7 @@ impl<'a, F: Facts> Subject<'a, F> {
             Some(rows) => rows.position_of(self.key_in(family, role)?)?,
             None => 0,
         };
-        Some(role.delivery_at(row, self.addons_in(family, role)))
+        Some(self.delivery_at(family, role, row))
     }
 
     /// Whether its new key chooses another config in this role, which it may not have yet.

@@ -24,7 +24,10 @@ fn the_authors_batch_keeps_its_unit() {
         config.at(&BATCH),
         Some(&flow("{max_size: 9000, sizer: items}"))
     );
-    assert_eq!(why_outdated(&format!("{HEADER}sizer: items")), None);
+    assert_eq!(
+        why_outdated(&format!("{}sizer: items", Edition::Second.header())),
+        None
+    );
     let hidden = only_to("otlp", r#"{sending_queue: {batch: "${file:b}"}}"#);
     assert_eq!(hidden.at(&BATCH[..3]).unwrap().at(&["sizer"]), None);
 }

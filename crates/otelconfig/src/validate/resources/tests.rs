@@ -62,6 +62,7 @@ fn a_role_must_select_only_bridges_and_have_a_baseline() {
             baseline: Default::default(),
             collector: None,
             feature_gates: vec![],
+            extras: Default::default(),
             addons: vec![],
         };
         check_bridge_role(&role)
