@@ -25,6 +25,7 @@ contents:
   - {src: "${TREE}/share/zsh/site-functions/*", dst: /usr/share/zsh/site-functions/, packager: rpm, expand: true}
 
 scripts:
+  preinstall: deploy/packages/preinst
   postinstall: deploy/packages/postinst
   preremove: deploy/packages/prerm
   postremove: deploy/packages/postrm

@@ -178,12 +178,15 @@ impl<A: Access> Api<A> {
         }
         let mut request = request.map(Body::new);
         let (api, peer) = (self.clone(), connection.client(request.headers()));
+        let is_trusted = !self.access.tokens_required() && connection.is_trusted();
         request
             .extensions_mut()
             .insert(axum::extract::ConnectInfo(peer));
         let inner = tower::service_fn(move |request| {
             let api = api.clone();
-            async move { Ok::<_, std::convert::Infallible>(api.admitted(peer, request).await) }
+            async move {
+                Ok::<_, std::convert::Infallible>(api.admitted(peer, is_trusted, request).await)
+            }
         });
         match self.cors.layer(inner).oneshot(request).await {
             Ok(answer) => answer,
@@ -194,6 +197,7 @@ impl<A: Access> Api<A> {
     async fn admitted(
         self: &Arc<Self>,
         peer: SocketAddr,
+        is_trusted: bool,
         mut request: Request<Body>,
     ) -> Response<Body> {
         match (request.method(), request.uri().path()) {
@@ -205,7 +209,7 @@ impl<A: Access> Api<A> {
         if let Some(refusal) = self.large_headers(request.headers(), is_json) {
             return refusal;
         }
-        match self.operator(request.headers()) {
+        match self.operator(request.headers(), is_trusted) {
             Some(operator) => {
                 request.extensions_mut().insert(operator);
             }
@@ -252,7 +256,9 @@ impl<A: Access> Api<A> {
         let is_watched =
             (is_json || is_grpc(&headers)) && request.extensions().get::<Operator>().is_some();
         let watch = move |response| match is_watched {
-            true => revocation::while_valid(response, move || api.operator(&headers).is_some()),
+            true => revocation::while_valid(response, move || {
+                api.operator(&headers, is_trusted).is_some()
+            }),
             false => response,
         };
         let router = ServiceExt::<Request<Body>>::map_response(self.services.router.clone(), watch);
@@ -299,8 +305,9 @@ impl<A: Access> Api<A> {
         })
     }
 
-    fn operator(&self, headers: &HeaderMap) -> Option<Operator> {
-        if self.access.tokens_required() {
+    /// `is_trusted` is that of the connection. A cluster can begin to require tokens while a stream is open.
+    fn operator(&self, headers: &HeaderMap, is_trusted: bool) -> Option<Operator> {
+        if !is_trusted || self.access.tokens_required() {
             return self.access.operator(guard::bearer(headers)).ok();
         }
         let user = headers

@@ -29,6 +29,7 @@ pub mod exposition;
 pub mod heartbeat;
 pub mod limits;
 pub mod link;
+pub mod local_user;
 pub mod metrics;
 pub mod request;
 

@@ -61,6 +61,8 @@ pub struct Shared {
     pub kill: CancellationToken,
     /// Whether idle HTTP/1 connections release their buffers. It requires handlers that stream no body.
     pub parks_idle: bool,
+    /// The listener's address, if that is on loopback.
+    loopback: Option<SocketAddr>,
     proxies: TrustedProxies,
 }
 
@@ -79,6 +81,7 @@ pub struct Connection {
     shared: Arc<Shared>,
     _place: OwnedSemaphorePermit,
     kept: OnceLock<OwnedSemaphorePermit>,
+    is_trusted: OnceLock<bool>,
 }
 
 // === impl Socket ===
@@ -129,9 +132,14 @@ impl Socket {
             mut listener,
             tls,
             proxies,
-            ..
+            address,
         } = self;
-        let shared = Arc::new(Shared { proxies, ..shared });
+        let loopback = Some(address).filter(|it| it.ip().is_loopback());
+        let shared = Arc::new(Shared {
+            loopback,
+            proxies,
+            ..shared
+        });
         if let Some(tls) = tls.clone() {
             let every = shared.limits.certificate_poll;
             supervise::spawn("certificates", &shared.kill, tls.watch(every));
@@ -177,6 +185,7 @@ impl Shared {
             shut: CancellationToken::new(),
             kill: CancellationToken::new(),
             parks_idle: false,
+            loopback: None,
             proxies: TrustedProxies::default(),
         }
     }
@@ -241,7 +250,15 @@ impl Connection {
             shared: shared.clone(),
             _place: place,
             kept: OnceLock::new(),
+            is_trusted: OnceLock::new(),
         })
+    }
+
+    /// Whether its client needs no token, provided that the listener does not require one of everybody. Off loopback, such a
+    /// listener exists only with `--insecure-public`.
+    pub fn is_trusted(&self) -> bool {
+        let is_own = |listener| crate::local_user::is_trusted(self.peer, listener);
+        *(self.is_trusted).get_or_init(|| self.shared.loopback.is_none_or(is_own))
     }
 
     /// Where a request came from: the peer, or the client that a trusted proxy names.

@@ -6,12 +6,26 @@ use partition::control::Documents;
 use partition::ledger::now_ms;
 use proto::cluster_id::ClusterId;
 use proto::credential::Credential;
-use proto::edge;
-use proto::token::{OPERATOR, SCOPED_OPERATOR};
+use proto::token::{OPERATOR, OTHER_USER, SCOPED_OPERATOR};
+use proto::{edge, store};
 use state::control::tokens;
 
 use crate::actor::Actor;
 use crate::local::Node;
+
+fn valid_tokens(documents: &Documents) -> impl Iterator<Item = &store::Token> {
+    let all = documents.tokens.values().map(|it| &*it.value);
+    all.filter(|token| tokens::is_valid(token, now_ms()))
+}
+
+fn is_unauthenticated(token: &store::Token) -> bool {
+    let mut issuers = token
+        .rotations
+        .iter()
+        .map(|it| &it.by)
+        .chain([&token.created_by]);
+    issuers.any(|it| it.starts_with("local/"))
+}
 
 impl Node {
     /// A cluster requires tokens as long as any of its nodes last started with `--require-tokens`.
@@ -29,7 +43,7 @@ impl Node {
         let admitted = match report.token.as_str() {
             // The gateway returns an offer that it did not send, perhaps because it closed the connection.
             _ if report.unsent.is_some() => true,
-            "" => !self.requires_tokens(&documents),
+            "" | OTHER_USER => !self.requires_tokens(&documents),
             // An unknown name means that this replica lags; the partition then has the gateway retry an enrolment.
             name => match Credential::named(name) {
                 Some(credential) => {
@@ -83,10 +97,21 @@ impl Node {
     /// Whether any admin token is valid.
     pub fn has_admin(&self) -> bool {
         let documents = self.control.read();
-        documents
-            .tokens
-            .values()
-            .any(|token| token.value.role == "admin" && tokens::is_valid(&token.value, now_ms()))
+        valid_tokens(&documents).any(|token| token.role == "admin")
+    }
+
+    /// Whether any admin token is valid, other than the [`Node::unauthenticated_tokens`].
+    pub fn has_authenticated_admin(&self) -> bool {
+        let documents = self.control.read();
+        let mut valid = valid_tokens(&documents);
+        valid.any(|token| token.role == "admin" && !is_unauthenticated(token))
+    }
+
+    /// The valid tokens that a caller without a token has created or rotated. The name of such a caller proves nothing.
+    pub fn unauthenticated_tokens(&self) -> Vec<String> {
+        let documents = self.control.read();
+        let found = valid_tokens(&documents).filter(|it| is_unauthenticated(it));
+        found.map(|token| token.name.clone()).collect()
     }
 
     /// What gateways need to authenticate requests: one entry for each secret.

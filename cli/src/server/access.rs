@@ -19,6 +19,8 @@ use proto::token::secret_hash;
 /// Name of the token that is made at the first start with --require-tokens.
 const FIRST: &str = "first-admin";
 
+const NAMED_TOKENS_MAX: usize = 20;
+
 /// Tokens of the control group.
 #[derive(Clone)]
 pub struct Tokens {
@@ -100,7 +102,22 @@ pub async fn name_actor(State(node): State<Arc<Node>>, mut request: Request) -> 
     request
 }
 
-/// Makes the first admin token where there is no valid one, and writes its secret where only the owner can read it,
+/// Names the tokens that any local user may have made, since they outlast `--require-tokens`.
+pub fn warn_of_unauthenticated_tokens(node: &Node) {
+    let mut names = node.unauthenticated_tokens();
+    let count = names.len();
+    names.truncate(NAMED_TOKENS_MAX);
+
+    if count > 0 {
+        tracing::warn!(
+            count,
+            tokens = names.join(", "),
+            "callers without a token have issued these tokens: revoke any that you do not know; `muster tokens list` shows all"
+        );
+    }
+}
+
+/// Makes the first admin token unless an authenticated caller has issued a valid one, and writes its secret where only the owner can read it,
 /// unless the secret is `supplied`.
 pub async fn first_admin(
     node: &Arc<Node>,
@@ -113,7 +130,7 @@ pub async fn first_admin(
         .tokens
         .get(FIRST)
         .map_or(0, |t| t.version);
-    if node.has_admin() {
+    if node.has_authenticated_admin() {
         return Ok(());
     }
     let path = data_dir.join("admin.token");

@@ -119,7 +119,9 @@ impl Link for Embedded {
 
 fn refuse(uid: Uid, error: &Error) -> LinkError {
     match error {
-        Error::Uid(_) | Error::Token { .. } => LinkError::Rejected(error.to_string()),
+        Error::Uid(_) | Error::Token { .. } | Error::OtherUser { .. } => {
+            LinkError::Rejected(error.to_string())
+        }
         Error::Overloaded { .. } => LinkError::Overloaded,
         Error::NotLeader { .. } | Error::Store { .. } | Error::Read { .. } => {
             tracing::warn!(%uid, error = %chain(error), "a report was not handled");

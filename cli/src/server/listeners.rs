@@ -105,7 +105,8 @@ pub async fn listen<L: Link, A: Access + Clone>(
     tracing::info!(opamp = %bound.address(), api = %api.address(), "muster is ready");
     let scheme = options.tls_cert.as_ref().map_or("http", |_| "https");
     tracing::info!("the console is at {scheme}://{}/", api.address());
-    if !options.require_tokens {
+    let is_public = |address: SocketAddr| !address.ip().is_loopback();
+    if !options.require_tokens && (is_public(bound.address()) || is_public(api.address())) {
         tracing::warn!(
             "no tokens are required by this process: unless a cluster node requires them, anyone who can connect has full access; use --require-tokens to enable authentication"
         );

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Once, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -104,7 +104,7 @@ pub struct NodeArgs {
     #[arg(long)]
     require_tokens: bool,
 
-    /// Allow a non-loopback address without peer certificates. Anyone who can connect has full access
+    /// Without peer certificates, allow a non-loopback address and other users. Anyone who can connect has full access
     #[arg(long)]
     insecure_public: bool,
 
@@ -175,9 +175,15 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     let figures = Figures::new(registry.clone());
     let exporting = export(figures, ended.clone());
     tokio::spawn(supervise::until("export", ended.clone(), exporting));
+    let (address, checks_users) = (
+        listener.local_addr()?,
+        certificates.is_none() && !args.insecure_public,
+    );
+    let incoming = places::accept(listener, gauges.connections.clone())
+        .filter(move |it| std::future::ready(!checks_users || is_of_trusted_user(it, address)));
     let serving = answer(
         routes(&door, registry),
-        places::accept(listener, gauges.connections.clone()),
+        incoming,
         certificates,
         ended.clone(),
     );
@@ -195,6 +201,7 @@ async fn serve(args: NodeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     door.open(node.clone());
     let gauging = gauge(node.clone(), gauges, stop.clone());
     let gauging = tokio::spawn(supervise::until("gauges", stop.clone(), gauging));
+    access::warn_of_unauthenticated_tokens(&node);
     if args.require_tokens {
         let dir = args.state.data_dir.clone();
         let creating = first_admin(node.clone(), dir, admin_secret, stop.clone());
@@ -361,6 +368,22 @@ fn founder(text: &str) -> Result<(u64, String), String> {
     let (id, address) = text.split_once('=').ok_or_else(wrong)?;
     let id = id.parse().ok().filter(|id| *id > 0).ok_or_else(wrong)?;
     Ok((id, super::options::node_address(address)?))
+}
+
+/// Without certificates, a peer can do anything, so only root and this node's user may be one.
+fn is_of_trusted_user(accepted: &Accepted, listener: SocketAddr) -> bool {
+    static WARNED: Once = Once::new();
+
+    let Ok((_, peer)) = accepted else {
+        return true;
+    };
+    let is_trusted = gateway::local_user::is_trusted(*peer, listener);
+    if !is_trusted {
+        WARNED.call_once(|| {
+            tracing::warn!(%peer, "refused a peer that runs neither as root nor as this node's user: use peer certificates, or --probe-listen for metrics");
+        });
+    }
+    is_trusted
 }
 
 /// Serves until told to stop.

@@ -174,8 +174,8 @@ pub struct Edge {
     #[command(flatten)]
     pub sso: super::single_sign_on::SsoArgs,
 
-    /// Require a token from every agent and operator. The first admin token is in admin.token in the data directory of
-    /// the server or of one node
+    /// Require a token also from root and the server's own user. The first admin token is in admin.token in the data
+    /// directory of the server or of one node
     #[arg(long)]
     pub require_tokens: bool,
 

@@ -53,6 +53,7 @@ async fn serve(args: ServeArgs, stop: CancellationToken) -> anyhow::Result<()> {
     }
     let store = node::open(&args.state.data_dir, false).await?;
     let node = Node::start(args.state.config(store, None)).await?;
+    access::warn_of_unauthenticated_tokens(&node);
     let required = args.edge.require_tokens;
     if required {
         access::first_admin(&node, &args.state.data_dir, admin_secret.as_deref()).await?;

@@ -283,7 +283,7 @@ fn refusal(id: u64, kind: Kind, why: &str) -> Answered {
 
 fn kind(error: &Error) -> Kind {
     match error {
-        Error::Uid(_) | Error::Token { .. } => Kind::Rejected,
+        Error::Uid(_) | Error::Token { .. } | Error::OtherUser { .. } => Kind::Rejected,
         Error::Overloaded { .. } => Kind::Overloaded,
         _ if error.is_leaderless() => Kind::NotLeader,
         _ => Kind::Unknown,

@@ -12,7 +12,6 @@ use http_body_util::Full;
 use hyper::body::{Body, Incoming};
 use proto::uid::Uid;
 
-use crate::guard;
 use crate::link::{Access, Link};
 use crate::listen::Connection;
 use crate::opamp::body::{self, BodyError};
@@ -94,7 +93,7 @@ async fn route<L: Link, A: Access>(
         edge.exchange.metrics.refused.reports.inc();
         return overloaded();
     }
-    let Ok(token) = edge.access.agent(guard::bearer(request.headers())) else {
+    let Ok(token) = edge.token(connection, request.headers()) else {
         if !edge.access.is_known() {
             edge.exchange.metrics.refused.unavailable.inc();
             return draining();

@@ -20,7 +20,7 @@ use ::http::HeaderMap;
 
 use crate::budget::Budget;
 use crate::guard::{self, Guard};
-use crate::link::Access;
+use crate::link::{Access, Denied};
 use crate::listen::Connection;
 use crate::otlp::Ingest;
 use crate::revocation::Revocations;
@@ -46,6 +46,15 @@ pub struct Edge<L, A> {
 }
 
 impl<L, A: Access> Edge<L, A> {
+    /// The name of a request's token, as reports carry it.
+    pub fn token(&self, connection: &Connection, headers: &HeaderMap) -> Result<String, Denied> {
+        let name = self.access.agent(guard::bearer(headers))?;
+        match name.is_empty() && !connection.is_trusted() {
+            true => Ok(proto::token::OTHER_USER.to_owned()),
+            false => Ok(name),
+        }
+    }
+
     /// Audits a request whose token is not an agent's, and returns the reason to give the client.
     pub fn deny(&self, connection: &Connection, headers: &HeaderMap) -> &'static str {
         let peer = connection.client(headers).ip();

@@ -28,7 +28,6 @@ use tonic::Code;
 
 use self::frequent::RecentExports;
 use crate::budget::{Budget, Share};
-use crate::guard;
 use crate::limits::Limits;
 use crate::link::{Access, Link};
 use crate::listen::Connection;
@@ -318,7 +317,7 @@ async fn export<'a, L: Link, A: Access>(
         answer.headers_mut().insert(header::ALLOW, allowed);
         return (outcome, answer);
     }
-    let Ok(token) = edge.access.agent(guard::bearer(request.headers())) else {
+    let Ok(token) = edge.token(connection, request.headers()) else {
         if !edge.access.is_known() {
             return shed();
         }

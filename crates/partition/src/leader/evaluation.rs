@@ -251,6 +251,11 @@ impl Partition {
         record: Option<&store::Agent>,
         report: &Report,
     ) -> Result<(BTreeMap<String, String>, Option<store::Agent>), Error> {
+        // The agents that were registered without a token before the upgrade stay, whichever user runs them.
+        let is_exempt = |agent: &store::Agent| agent.token.is_empty();
+        if report.token == proto::token::OTHER_USER && !record.is_some_and(is_exempt) {
+            return Err(Error::OtherUser { uid });
+        }
         if let Some(agent) = record {
             check_token(uid, agent, report)?;
             return Ok((BTreeMap::new(), None));

@@ -150,6 +150,10 @@ pub enum Error {
     /// A registration was shed.
     #[error("agent {uid}: its partition is overloaded and registers no new agents for now")]
     Overloaded { uid: Uid },
+    #[error(
+        "agent {uid} needs a token, because it runs neither as root nor as the server's user: create one with `muster tokens create`"
+    )]
+    OtherUser { uid: Uid },
     /// The agent enrolled with a different token.
     #[error(
         "agent {uid} enrolled with token `{enrolled}`, not with `{token}`: forget the agent first or, unless that token is revoked, replace its secret with `muster tokens rotate {enrolled}`"

@@ -2,6 +2,7 @@
 
 mod approvals;
 mod idempotency;
+mod local_users;
 mod probes;
 mod records;
 mod secrets;
