@@ -8,6 +8,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Endpoint};
 use crate::connection::Connection;
 use crate::exit::Failure;
 
+const ALLOW_PLAINTEXT: &str = "MUSTER_ALLOW_PLAINTEXT";
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Ping interval on an idle connection, so that a watch notices a server that died without closing it.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
@@ -85,6 +86,28 @@ pub fn read(path: &Path, what: &str) -> Result<String, Failure> {
     })
 }
 
+/// Refuses to send a token to `url` unless it is encrypted or stays on this host. A service mesh that encrypts the connection
+/// itself is declared with `MUSTER_ALLOW_PLAINTEXT=true`.
+pub fn refuse_clear_token(url: &str) -> Result<(), Failure> {
+    let is_allowed = std::env::var(ALLOW_PLAINTEXT).is_ok_and(|it| it == "true");
+    if is_allowed || !is_exposed(url) {
+        return Ok(());
+    }
+    let message = format!("the token would be sent unencrypted to {url}");
+    let hint =
+        format!("use TLS, or set {ALLOW_PLAINTEXT}=true if a service mesh encrypts the connection");
+    Err(Failure::usage(message).hint(hint))
+}
+
+/// An address that cannot be parsed counts as another host.
+fn is_exposed(url: &str) -> bool {
+    let scheme = url.split_once("://").map_or("", |(scheme, _)| scheme);
+    let is_encrypted = ["https", "wss"]
+        .iter()
+        .any(|it| scheme.eq_ignore_ascii_case(it));
+    !is_encrypted && !url.parse().is_ok_and(|uri| is_loopback(&uri))
+}
+
 pub fn is_loopback(uri: &http::Uri) -> bool {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost"
@@ -117,6 +140,21 @@ mod tests {
         let failure = endpoint(&connection("--server localhost:4321")).unwrap_err();
         assert_eq!(failure.code(), Code::Usage);
         assert!(failure.to_string().contains("http://HOST:PORT"));
+    }
+
+    #[test]
+    fn a_token_is_exposed_only_without_tls_on_its_way_to_another_host() {
+        for (url, exposed) in [
+            ("http://muster.example.com:4321", true),
+            ("ws://10.0.0.1:4320/v1/opamp", true),
+            ("ws://${env:HOST}:4320", true),
+            ("http://localhost.example.com", true),
+            ("https://muster.example.com", false),
+            ("wss://10.0.0.1:4320/v1/opamp", false),
+            ("ws://127.0.0.1:4320/v1/opamp", false),
+        ] {
+            assert_eq!(is_exposed(url), exposed, "{url}");
+        }
     }
 
     #[test]

@@ -35,7 +35,7 @@ use tonic::{Request, Response, Status};
 use crate::connection::Connection;
 use crate::contexts;
 use crate::exit::{Code, Failure};
-use crate::operator::address::{endpoint, is_loopback};
+use crate::operator::address::{endpoint, refuse_clear_token};
 use crate::operator::diagnose::{oversized, refused, unreachable};
 use crate::operator::session::{Saved, until_refresh};
 use crate::output::notice;
@@ -119,11 +119,8 @@ impl Client {
         } else {
             credentials.set(Box::pin(source.read()).await?);
         }
-        if credentials.authorization().is_some()
-            && endpoint.uri().scheme_str() == Some("http")
-            && !is_loopback(endpoint.uri())
-        {
-            notice("warning: the token is sent unencrypted; use an https address");
+        if credentials.authorization().is_some() {
+            refuse_clear_token(connection.server())?;
         }
         let channel = Box::pin(super::proxy::connect(&endpoint))
             .await
