@@ -39,9 +39,10 @@ fn the_quickstart_redacts_the_logs_of_a_real_collector_and_rolls_back_a_typo() {
             "records a second from 1 of 1 agent",
             "order by ****",
             "Shares:  protected 100%",
-            "logs/agent r2   converged   healthy",
+            "1 agent is on the previous config again",
         ] {
             assert!(output.contains(expected), "no `{expected}` in:\n{output}");
         }
+        assert!(output.lines().count() < 120, "too much to read:\n{output}");
     });
 }

@@ -34,7 +34,7 @@ pub const FIRST_RELEASE: (u64, u64) = (0, 130);
 const SUPERVISOR_STORAGE: &str = "${env:MUSTER_STORAGE_DIR";
 
 /// A Supervisor has one collector, so this needs no subdirectory, and queues outlive a change of role or family.
-const DEFAULT_DIRECTORY: &str = "${env:MUSTER_STORAGE_DIR}/queues";
+pub const DEFAULT_DIRECTORY: &str = "${env:MUSTER_STORAGE_DIR}/queues";
 
 /// Where a family's collectors keep their queues and file positions.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -109,10 +109,12 @@ impl Shape {
             roles.push(role("gateway", &[], gateway(to, edition, mistake)));
             roles.push(role("edge", &["gateway"], edge(to, edition, tail)));
         }
-        let telemetry = self
-            .interval
-            .map_or(json!({"interval": "1m"}), |it| json!({"interval": format!("{it}s")}));
-        let mut spec = json!({"precedence": 1, "telemetry": telemetry, "durability": false, "roles": roles});
+        let telemetry = self.interval.map_or(
+            json!({"interval": "1m"}),
+            |it| json!({"interval": format!("{it}s")}),
+        );
+        let mut spec =
+            json!({"precedence": 1, "telemetry": telemetry, "durability": false, "roles": roles});
         if self.durable {
             spec["durability"] = json!({"directory": "${env:VOLUME}"});
         }

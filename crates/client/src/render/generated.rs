@@ -1,5 +1,6 @@
 //! Folds the config that Muster generates, which is far longer than what people write. `-o wide` folds nothing.
 
+use otelconfig::durability::{DEFAULT_DIRECTORY, STORAGE};
 use proto::api;
 use proto::counting::is_component;
 
@@ -27,7 +28,8 @@ pub fn file(file: &api::ConfigFile, style: &Style) -> Option<String> {
         .then(|| format!("# {}: {lines} (-o wide prints them)\n", file.name))
 }
 
-/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line, and masking statements and long lists are cut.
+/// `text` has one change a line, such as `+ processors.batch: {}`. Those of the counters become one line, masking statements and long lists are cut,
+/// and the storage that every collector gets is left out.
 pub fn changes(text: &str, style: &Style) -> String {
     if style.wide {
         return text.to_owned();
@@ -35,6 +37,7 @@ pub fn changes(text: &str, style: &Style) -> String {
     let split = |line: &str| by_component(line).unwrap_or_else(|| vec![line.to_owned()]);
     let (folded, shown): (Vec<String>, Vec<String>) = text
         .lines()
+        .filter(|line| !adds_default_storage(line))
         .flat_map(split)
         .partition(|line| is_of_counter(line));
     let is_masking = |line: &str| {
@@ -58,6 +61,13 @@ pub fn changes(text: &str, style: &Style) -> String {
         text += &format!("… and {count} for counting sensitive data (-o wide lists them)\n");
     }
     text
+}
+
+/// The whole line must match, so that no other setting can hide behind the name.
+fn adds_default_storage(change: &str) -> bool {
+    let settings = format!("{{create_directory: true, directory: {DEFAULT_DIRECTORY:?}}}");
+    change == format!("+ extensions.{STORAGE}: {settings}")
+        || change == format!("+ service.extensions: [{STORAGE}]")
 }
 
 /// How many characters of an added setting to print, if it ends in a long list: those before the list's items.
@@ -151,6 +161,20 @@ mod tests {
             "{folded}"
         );
         assert_eq!(changes(&all, &Style::wide()), all);
+    }
+
+    #[test]
+    fn only_the_default_storage_is_left_out() {
+        let storage = |directory: &str| {
+            format!(
+                "+ extensions.{STORAGE}: {{create_directory: true, directory: {directory:?}}}\n"
+            )
+        };
+        assert_eq!(changes(&storage(DEFAULT_DIRECTORY), &Style::default()), "");
+        assert_eq!(
+            changes(&storage("/etc"), &Style::default()),
+            storage("/etc")
+        );
     }
 
     #[test]

@@ -68,10 +68,10 @@ pub fn preview(preview: &api::PreviewResponse, full: bool, style: &Style) -> Str
         waves(preview)
     };
     format!(
-        "{}{}{sections}\n{waves}{}{}",
+        "{}{}{sections}\n{}{}",
         title(preview, style),
         before_canary(preview, style),
-        duration(preview),
+        schedule(waves, duration(preview)),
         reach(preview, style)
     )
 }
@@ -195,7 +195,7 @@ fn waves(preview: &api::PreviewResponse) -> String {
     let roles: Vec<String> = preview.roles.iter().filter_map(role).collect();
     match roles.is_empty() {
         true => String::new(),
-        false => format!("Waves: {} (-o wide has the gates)\n", roles.join("; ")),
+        false => format!("Waves: {} (-o wide has the gates)", roles.join("; ")),
     }
 }
 
@@ -208,7 +208,16 @@ fn duration(preview: &api::PreviewResponse) -> String {
         (hours, 0) => format!("{hours}h"),
         (hours, minutes) => format!("{hours}h {minutes}m"),
     };
-    format!("Expected duration: about {time}\n")
+    format!("Expected duration: about {time}")
+}
+
+/// Both in one line. Either may be empty.
+fn schedule(waves: String, duration: String) -> String {
+    match (waves.is_empty(), duration.is_empty()) {
+        (true, true) => String::new(),
+        (false, false) => format!("{waves}. {duration}\n"),
+        _ => format!("{waves}{duration}\n"),
+    }
 }
 
 /// One line that compares the number of members with the reach limit.
@@ -424,7 +433,7 @@ mod tests {
                 ..example()
             };
             let text = preview(&timed, false, &Style::default());
-            let line = format!("\nExpected duration: about {time}\n");
+            let line = format!(". Expected duration: about {time}\n");
             assert!(text.contains(&line), "{text}");
         }
     }

@@ -21,7 +21,9 @@ pub fn lines(before: Option<&Rollout>, now: &Rollout, style: &Style) -> Vec<Stri
         lines.extend(overlays::progress::log(before, overlay));
     }
     lines.extend(notes(before, now, style));
-    if before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
+    // Every rollout is planned for a moment. If that lasts, the notes say what it waits for.
+    let is_starting = rollout_state(now) == RolloutState::Planned && waits(now).is_empty();
+    if !is_starting && before.is_none_or(|before| state_and_cause(before) != state_and_cause(now)) {
         let state = format!(
             "{} {} {}",
             clean(&now.family),

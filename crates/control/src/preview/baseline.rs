@@ -52,25 +52,19 @@ pub(super) fn agents<'a>(members: impl Iterator<Item = &'a Candidate>) -> u64 {
         .count() as u64
 }
 
-/// One warning for each role with members that run no revision yet.
+/// The default baseline is what a host runs by itself, so only an agent of another server loses something to it.
 fn warnings(roles: &[Role], candidates: &[Vec<Candidate>]) -> Vec<Finding> {
     let of_role = |(index, role): (u32, &Role)| {
-        let members = candidates
-            .iter()
-            .flatten()
-            .filter(|c| c.role == Some(index));
-        let count = agents(members);
-        let baseline = match role.baseline.is_empty() {
-            true => {
-                "the default baseline, which stops every pipeline that is not in a local file; set `baseline` on the role to change that"
-            }
-            false => "the role's baseline",
-        };
+        let members = candidates.iter().flatten();
+        let count = members
+            .filter(|it| it.role == Some(index) && it.runs_foreign_config)
+            .count() as u64;
         let message = format!(
-            "no earlier revision for {}: a rollback delivers {baseline}",
+            "a rollback cannot return {} to the config from another server, and leaves only local files: set `baseline` on the role",
             plural(count, "agent")
         );
-        (count > 0).then(|| warning(FindingKind::Agents, &role.name, message))
+        (count > 0 && role.baseline.is_empty())
+            .then(|| warning(FindingKind::Agents, &role.name, message))
     };
     (0..).zip(roles).filter_map(of_role).collect()
 }

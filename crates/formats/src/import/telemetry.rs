@@ -32,7 +32,12 @@ mod tests {
             (2_000, false, Some("{interval: 2s}")),
             (10_000, true, Some("{interval: 10s, bytes: true}")),
         ] {
-            let options = Telemetry { interval_ms, bytes, errors: true, ..Telemetry::default() };
+            let options = Telemetry {
+                interval_ms,
+                bytes,
+                errors: true,
+                ..Telemetry::default()
+            };
             let mut generated = options.overlay(&Value::Null).unwrap();
 
             let written = take(&mut generated).as_ref().map(line);

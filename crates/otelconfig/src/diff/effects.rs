@@ -243,7 +243,8 @@ fn setting_facts(component: &Component, path: &Path, value: &Value, sends: bool)
         add(EffectKind::NewSecretReference, identity, subject);
     }
     let setting = || Subject::Setting(path.clone());
-    if settings::is_file(component, path, text) {
+    // The Supervisor already writes to its own storage.
+    if settings::is_file(component, path, text) && text != crate::durability::DEFAULT_DIRECTORY {
         // Likewise, a receiver that reads a key file as logs is new, although an exporter has used the file.
         let identity = format!("{} {text}", component.kind);
         add(EffectKind::NewFilePath, identity, setting());

@@ -67,6 +67,9 @@ pub struct Candidate {
     pub delivery: Option<store::Delivery>,
     /// It has reported that offer as applied.
     pub applied: bool,
+    /// It has no offer yet, and runs a config from another OpAMP server.
+    #[serde(default)]
+    pub runs_foreign_config: bool,
     /// Its effective config contradicts that offer.
     pub drifted: bool,
     /// Its effective config has all of that offer, and components or pipelines from a local file.
@@ -381,6 +384,7 @@ impl Candidate {
                 ..store::Delivery::default()
             }),
             applied: delivery.is_some_and(|d| d.state == State::Applied),
+            runs_foreign_config: delivery.is_none() && row.reported.is_some(),
             drifted: delivery.is_some_and(|d| d.effective == store::Match::No),
             extended: delivery.is_some_and(|d| d.effective == store::Match::More),
             overlap: row.overlap,

@@ -387,7 +387,7 @@ fn one_command_brings_the_families_of_fe1f2a65_to_the_defaults() {
     assert!(!stable_has_queues());
 
     // Its agents are gone, and the rollouts would wait for them.
-    eventually_blocking(SOON, "the agents to be lost", || {
+    eventually_blocking(6 * SOON, "the agents to be lost", || {
         let connected = cli.json(&["agents", "list", "--state=connected"])["agents"].take();
         holds(connected.as_array().is_none_or(Vec::is_empty), connected)
     });

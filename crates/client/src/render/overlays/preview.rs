@@ -66,8 +66,12 @@ fn name(family: &FamilyPreview) -> &str {
 
 /// The changes show only pipelines. The components' settings are in the manifest, which can be long.
 fn manifest(overlay: &OverlayPreview, full: bool) -> String {
+    // The title has the name, and the lines before the settings say nothing else.
+    let settings = overlay.manifest.split_once("\nspec:\n").filter(|_| !full);
     match overlay.manifest.lines().count() {
-        lines if full || lines <= MANIFEST_LINES => clean_lines(&overlay.manifest),
+        lines if full || lines <= MANIFEST_LINES => {
+            clean_lines(settings.map_or(&overlay.manifest, |(_, settings)| settings))
+        }
         lines => format!(
             "{lines} lines with the components' settings; `muster preview --full` prints them"
         ),
@@ -75,6 +79,10 @@ fn manifest(overlay: &OverlayPreview, full: bool) -> String {
 }
 
 fn stages(overlay: &OverlayPreview, full: bool) -> String {
+    if !full && overlay.families.len() == 1 {
+        return String::new();
+    }
+
     let mut queue = overlay.families.iter().filter(|it| it.blocked.is_empty());
     let mut text = String::new();
     for (number, size) in (1..).zip(&overlay.stages) {

@@ -112,7 +112,7 @@ fn stage(overlay: &OverlayProgress) -> Option<String> {
         .families
         .iter()
         .all(|it| it.stage as usize <= overlay.stages.len());
-    (overlay.stage > 0 && has_all)
+    (overlay.stage > 0 && has_all && overlay.families.len() > 1)
         .then(|| format!("stage {} of {}", overlay.stage, overlay.stages.len()))
 }
 
