@@ -4,6 +4,7 @@ mod frozen;
 mod frozen_account;
 mod frozen_addons;
 mod frozen_balance;
+mod frozen_defaults;
 mod frozen_durability;
 mod frozen_evidence;
 mod frozen_leaks;
