@@ -50,9 +50,7 @@ export function ThroughputChart({ family, destination }: { family?: string; dest
   }
   return (
     <Card title={title} aside={<PeriodTabs />} flush>
-      <Loaded query={query}>
-        {() => <Empty title={`Nothing was measured in the last ${period}`} />}
-      </Loaded>
+      <Loaded query={query}>{() => <Empty title={`Nothing was measured in the last ${period}`} />}</Loaded>
     </Card>
   )
 }
