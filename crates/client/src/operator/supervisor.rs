@@ -16,7 +16,8 @@ use std::time::Duration;
 use clap::Args;
 use formats::reporting::{Reporting, metrics_endpoint};
 use proto::telemetry::{
-    AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE, READY_ATTRIBUTE,
+    AUTHORIZATION_VARIABLE, CA_FILE_VARIABLE, CERT_FILE_VARIABLE, ENDPOINT_VARIABLE, FIRST_RELEASE,
+    KEY_FILE_VARIABLE, READY_ATTRIBUTE,
 };
 
 use crate::exit::Failure;
@@ -257,7 +258,7 @@ impl fmt::Display for Release {
 pub fn warning(args: &SupervisorArgs) -> Option<String> {
     let (major, minor) = FIRST_RELEASE;
     (args.collector() < FIRST_RELEASE).then(|| {
-        format!("`telemetry` needs collector {major}.{minor} or newer: a family that sets it leaves older collectors out")
+        format!("own metrics need collector {major}.{minor} or newer: without them, no gate sees whether records arrive")
     })
 }
 
@@ -367,6 +368,7 @@ fn agent(args: &SupervisorArgs) -> String {
 }
 
 fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
+    let path = |file: &Option<PathBuf>| file.as_ref().map(|it| it.display().to_string());
     let variables = [
         (ENDPOINT_VARIABLE, Some(endpoint.to_owned())),
         (
@@ -377,10 +379,9 @@ fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
                 .or_else(|| args.credential.clone())
                 .map(|secret| format!("Bearer {secret}")),
         ),
-        (
-            CA_FILE_VARIABLE,
-            args.ca_file.as_ref().map(|path| path.display().to_string()),
-        ),
+        (CA_FILE_VARIABLE, path(&args.ca_file)),
+        (CERT_FILE_VARIABLE, path(&args.client_cert)),
+        (KEY_FILE_VARIABLE, path(&args.client_key)),
     ];
     let mut text = "  # Where the collector sends its own metrics, once its family sets `telemetry`.\n  env:\n".to_owned();
     for (name, value) in variables {
