@@ -195,7 +195,7 @@ service: {{pipelines: {{{}}}}}
             self.pipelines
         );
         let role = json!({"name": "agent", "selector": format!("host.name = {}", self.name()), "config": config});
-        let spec = json!({"precedence": precedence, "roles": [role]});
+        let spec = json!({"precedence": precedence, "telemetry": false, "roles": [role]});
         let manifest = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": family}, "spec": spec});
         let file = self
             .site

@@ -43,7 +43,7 @@ fn otelcol() -> String {
 async fn scene() -> Scene {
     let scene = Scene::at(1, &["--otelcol", &otelcol()]).await;
     let role = json!({"name": "agent", "selector": "role = agent", "config": CONFIG});
-    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": {"precedence": 1, "roles": [role]}});
+    let family = json!({"apiVersion": "muster/v1", "kind": "Family", "metadata": {"name": "edge"}, "spec": {"precedence": 1, "telemetry": false, "roles": [role]}});
     scene.apply(&plans().join("---\n"));
     scene.apply(&family.to_string());
     scene.complete("edge").await;

@@ -121,7 +121,7 @@ fn apply(site: &Site, edition: &str) {
         &format!("\u{feff}cluster,edition,batch\r\ncluster-0,{edition},100\r\n{others}"),
     );
     let spec = json!({
-        "precedence": 1,
+        "precedence": 1, "telemetry": false,
         "variables": {"by": "role", "valuesFile": "clusters.csv"},
         "roles": [{"name": "agent", "selector": "role", "config": CONFIG}],
     });

@@ -171,7 +171,7 @@ impl Repository {
 
 fn family(name: &str, precedence: u32) -> String {
     format!(
-        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: {name}}}\nspec:\n  precedence: {precedence}\n  \
+        "apiVersion: muster/v1\nkind: Family\nmetadata: {{name: {name}}}\nspec:\n  precedence: {precedence}\n  telemetry: false\n  \
          roles: [{{name: agent, selector: role = agent, configFile: agent.yaml}}]\n"
     )
 }
