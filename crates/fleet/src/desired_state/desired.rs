@@ -45,7 +45,8 @@
 //! 1. `pinned`: A new agent that matches a pin gets the pinned revision.
 //! 2. `paused_target`: An agent that has the target of a paused rollout keeps it until a rollback reaches its role.
 //! 3. `passed_target`: An agent gets a rollout's target once the last wave of its role has passed.
-//! 4. `stable`: Any other agent gets the stable revision, or its replacement after `muster rollout back`.
+//! 4. `masked_target`: An agent that joins while masking rolls out gets the masked revision at once.
+//! 5. `stable`: Any other agent gets the stable revision, or its replacement after `muster rollout back`.
 
 use super::rules::{Case, Claims, Member, Outcome, first_match};
 use super::{Desired, ResolvedAssignment, RoleMatch, Snapshot, SnapshotRole, Subject, matching};

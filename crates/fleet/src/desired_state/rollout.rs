@@ -19,6 +19,8 @@ pub struct SnapshotRollout {
     pub to: RevisionNumber,
     /// It is a `muster rollout back`. Numbers do not show that, since a baseline or a composed revision gets a new one.
     pub back: bool,
+    /// It brings a masking overlay, or another version of one, and changes nothing else.
+    pub masks: bool,
     /// The targets of the rollouts that it has superseded. Its rollback returns their agents too.
     pub replaced: Vec<RevisionNumber>,
     /// While false, members that have the target keep it and no other member is offered it.

@@ -75,6 +75,7 @@ fn rollout() -> SnapshotRollout {
         replaced: vec![],
         rolls_back: false,
         ended: false,
+        masks: false,
     }
 }
 
@@ -359,6 +360,52 @@ fn a_first_rollout_claims_late_joiners_only_when_it_has_passed() {
     web.rollout.as_mut().unwrap().passed = true;
     let late = desired(&subject(&facts, None), &snapshot(vec![web]));
     assert_eq!(late.delivery, Some(hash("web 2")));
+}
+
+#[test]
+fn an_agent_that_joins_while_masking_rolls_out_is_masked_from_its_first_offer() {
+    let facts = labels("app=web");
+    let decide = |agent: &Subject<'_, Labels>, rollout: SnapshotRollout| {
+        let mut web = family("web", 1, "app = web");
+        web.rollout = Some(rollout);
+        let decision = desired(agent, &snapshot(vec![web]));
+        (decision.delivery, decision.offerable)
+    };
+    let masking = || SnapshotRollout {
+        masks: true,
+        ..rollout()
+    };
+    let (unmasked, masked) = ((Some(hash("web 1")), true), (Some(hash("web 2")), true));
+
+    let new = subject(&facts, None);
+    assert_eq!(decide(&new, masking()), masked);
+    assert_eq!(decide(&new, rollout()), unmasked);
+    let successor = Subject {
+        assignment: assignment(3),
+        ..subject(&facts, None)
+    };
+    assert_eq!(decide(&successor, masking()), masked);
+    let returned = subject(&facts, Some("web"));
+    assert_eq!(
+        decide(&returned, masking()),
+        unmasked,
+        "only a wave updates it"
+    );
+
+    let joined = Subject {
+        delivery: Some(hash("web 2")),
+        revision: Some(RevisionNumber(2)),
+        owned_since: Some(Epoch(11)),
+        ..subject(&facts, Some("web"))
+    };
+    assert_eq!(decide(&joined, masking()), masked);
+    let rolled_back = SnapshotRollout {
+        running: false,
+        rolls_back: true,
+        ended: true,
+        ..masking()
+    };
+    assert_eq!(decide(&joined, rolled_back), unmasked);
 }
 
 #[test]

@@ -182,7 +182,7 @@ fn family(documents: &Documents, stored: &store::Family) -> SnapshotFamily {
         revisions,
         owner_change: (convert::settings_in_force(stored).owner_change)
             .effective(documents.asked_for(&stored.name)),
-        rollout: rollout.map(|stored| snapshot_rollout(stored, &documents.domain(stored))),
+        rollout: rollout.map(|stored| snapshot_rollout(documents, stored)),
         rolled_back,
         unfinished: {
             let rollouts = documents.rollouts.summaries_of(&stored.name).rev();
@@ -379,7 +379,21 @@ pub(super) fn needs_of(stored: &BTreeMap<String, store::ConfigFile>) -> Arc<Used
     .clone()
 }
 
-fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollout {
+/// Whether it is a family's part of an overlay's rollout, and brings masking that the stable revision lacks.
+fn brings_masking(documents: &Documents, stored: &store::Rollout) -> bool {
+    let masking = |number| {
+        let revision = documents.revision(&stored.family, number);
+        revision.map_or(vec![], |it| documents.masking(&it.value))
+    };
+    if stored.parent.is_empty() {
+        return false;
+    }
+    let before = masking(stored.from);
+    masking(stored.to).iter().any(|it| !before.contains(it))
+}
+
+fn snapshot_rollout(documents: &Documents, stored: &store::Rollout) -> SnapshotRollout {
+    let rollout: &Rollout = &documents.domain(stored);
     let those = |which: &dyn Fn(&rollout::Role) -> bool| -> BTreeSet<String> {
         let those = rollout.roles.iter().filter(|role| which(role));
         those.map(|role| role.name.clone()).collect()
@@ -396,6 +410,7 @@ fn snapshot_rollout(stored: &store::Rollout, rollout: &Rollout) -> SnapshotRollo
         rollback_target: RevisionNumber::stored(stored.way_back),
         to: RevisionNumber(stored.to),
         back: stored.back,
+        masks: brings_masking(documents, stored),
         replaced: (stored.replaced.iter().map(|it| RevisionNumber(it.to))).collect(),
         running: stored.state() == RolloutState::Running,
         open_waves: stored

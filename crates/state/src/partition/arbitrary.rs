@@ -117,6 +117,7 @@ pub(crate) fn rollout_of(draw: &mut Draw, id: &str) -> SnapshotRollout {
         replaced: Vec::from_iter(draw.one_in(4).then_some(RevisionNumber(3))),
         rolls_back,
         ended: rolls_back && draw.one_in(2),
+        masks: false,
     }
 }
 

@@ -146,6 +146,7 @@ mod tests {
                 replaced: vec![],
                 rolls_back: false,
                 ended: false,
+                masks: false,
             }),
             returns: Default::default(),
             rolled_back: vec![],

@@ -85,6 +85,8 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
             self.paused_target(),
             // An agent gets a rollout's target once the last wave of its role has passed.
             self.passed_target(),
+            // An agent that joins while masking rolls out gets the masked revision at once.
+            self.masked_target(),
             // Any other agent gets the stable revision, or its replacement after `muster rollout back`.
             self.stable(),
         ]
@@ -113,6 +115,13 @@ impl<'a, F: Facts> Joiner<'_, 'a, F> {
             || rollout.is_depended_on(self.target_role);
         let all_have_passed = rollout.running && rollout.passed;
         (all_have_passed || role_has_passed && self.agent.matches(target.role)).then_some(target)
+    }
+
+    /// The stable revision would leak until the last wave, and an overlay changes nothing that other roles depend on.
+    fn masked_target(&self) -> Option<Choice<'a>> {
+        let rollout = self.followed_rollout()?;
+        let is_due = rollout.masks && rollout.running && self.is_late(rollout);
+        self.at(rollout.to).filter(|_| is_due)
     }
 
     fn stable(&self) -> Option<Choice<'a>> {

@@ -109,6 +109,7 @@ fn member(has_backlog: bool, exposure: Exposure) -> World {
         since: Epoch(1),
         rolls_back: false,
         ended: false,
+        masks: false,
     };
     let mut world = World {
         rollout: Some(rollout),
