@@ -11,6 +11,7 @@ fn first_configs_and_tolerances_are_frozen() {
         started_ms: 1,
         offered_ms: 2,
         counters: vec![],
+        outline: String::new(),
     };
     let agent = store::Agent {
         first_config: Some(first),
@@ -25,6 +26,15 @@ fn first_configs_and_tolerances_are_frozen() {
         ..Default::default()
     };
     assert_eq!(hex::encode(overlay.encode_to_vec()), "5001");
+}
+
+#[test]
+fn the_outline_of_a_first_config_is_frozen() {
+    let first = store::FirstConfig {
+        outline: "a".into(),
+        ..Default::default()
+    };
+    assert_eq!(hex::encode(first.encode_to_vec()), "c2070161");
 }
 
 #[test]

@@ -43,6 +43,7 @@ use proto::{api, store};
 use crate::context::Context;
 use crate::documents::lookup;
 use crate::regions;
+use crate::revisions::baseline::Outlines;
 use crate::revisions::compose;
 
 pub(crate) use assignment::from_counts;
@@ -96,6 +97,8 @@ pub struct Preview {
     pub blocked: Option<String>,
     /// Describes how it would end masking. Only a fleet-wide role may start it then.
     pub ends_masking: Option<String>,
+    /// The local pipelines that a return to the default baseline must mask.
+    pub(crate) outlines: Outlines,
     /// The rollout as it would start.
     pub rollout: Rollout,
     /// Violations of policies that apply only to some agents. The fleet may have changed since the revision was applied.
@@ -122,6 +125,7 @@ struct Inputs<'a> {
     candidates: Vec<Vec<Candidate>>,
     /// How many of the candidates do not report their components.
     unknown_builds: u64,
+    outlines: Outlines,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -206,6 +210,7 @@ fn compute(
         takeovers,
         blocked,
         ends_masking,
+        outlines: inputs.outlines.clone(),
         rollout: assignment.rollout,
         against,
         revision: revision.clone(),
@@ -244,10 +249,19 @@ impl<'a> Inputs<'a> {
         };
         let revision = documents.revision(name, request.revision);
         let requested = &revision.ok_or_else(unknown)?.value;
+        let outlines = match request.baseline {
+            true => crate::survey::starts::outlines(cx, &documents, name),
+            false => Outlines::new(),
+        };
         // A revision that must be composed again gets its own number only when its rollout starts.
         let target = match request.with_defaults && !request.baseline {
             true => crate::revisions::compose::with_all_defaults(&documents, requested),
-            false => crate::revisions::baseline::target(&documents, requested, request.baseline),
+            false => crate::revisions::baseline::target(
+                &documents,
+                requested,
+                request.baseline,
+                &outlines,
+            ),
         };
         let revision = Arc::new(store::Revision {
             number: requested.number,
@@ -278,6 +292,7 @@ impl<'a> Inputs<'a> {
             revision,
             candidates,
             unknown_builds,
+            outlines,
         })
     }
 

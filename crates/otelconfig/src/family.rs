@@ -346,6 +346,19 @@ pub fn nop_baseline() -> ConfigMap {
     )
 }
 
+/// The file of [`outlined_baseline`] that clears the local pipelines, so that none runs beside those of the outline.
+pub const OUTLINE_MARK: &str = "!muster-clear-pipelines.yaml";
+
+/// The default baseline for hosts whose local pipelines have this [`crate::host::outline`], which overlays can then extend.
+pub fn outlined_baseline(outline: &str) -> ConfigMap {
+    let mut files = baseline_of(&format!(
+        "# Muster's default baseline: the pipelines of the local config files, repeated for the overlays.\n{outline}"
+    ));
+    let clearing = baseline_of("service:\n  pipelines:\n").into_values();
+    files.extend(clearing.map(|file| (OUTLINE_MARK.to_owned(), file)));
+    files
+}
+
 fn baseline_of(body: &str) -> ConfigMap {
     let file = ConfigFile {
         body: body.to_owned(),

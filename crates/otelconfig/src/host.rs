@@ -7,9 +7,11 @@ pub use loops::own_receivers;
 pub use removals::{Removal, cleared, describe_cleared, removals};
 
 use crate::diff::listens_on;
+use crate::durability::STORAGE;
 use crate::family::{ConfigFile, ConfigMap};
 use crate::merge::{CLEARING_FILE, over};
 use crate::model::{Config, Kind, NOP, PIPELINES, write};
+use crate::sensitive::{branch, masks};
 use crate::validate::{Finding, validate};
 use crate::value::{Map, Value};
 
@@ -130,6 +132,69 @@ pub fn other_pipelines(effective: &Value, configs: &[&Value]) -> Vec<String> {
             .all(|config| Config::of(config).pipeline(it.id).is_none())
     });
     others.map(|it| it.id.to_owned()).collect()
+}
+
+/// The pipelines of a host's local files and the IDs of their connectors, which is all that an overlay is composed with.
+/// Muster's own masking is left out. `None` if there is no pipeline, or a reference hides a part of one.
+pub fn outline(effective: &Value) -> Option<Value> {
+    let local = authored(effective);
+    let config = Config::of(&local);
+    let pipelines = config.pipelines().map(|pipeline| {
+        let [receivers, processors, exporters] = Kind::STAGES.map(|it| pipeline.stage(it).known());
+        let body = write::pipeline([&receivers?[..], &processors?[..], &exporters?[..]]);
+        Some((pipeline.id.to_owned(), body))
+    });
+    let pipelines: Vec<_> = pipelines.collect::<Option<_>>()?;
+    if pipelines.is_empty() {
+        return None;
+    }
+
+    let mut outline = Map::from([("service".to_owned(), write::service(pipelines))]);
+    let connectors = config.defined(Kind::Connector);
+    let connectors = Map::from_iter(connectors.map(|id| (id.to_owned(), Value::Map(Map::new()))));
+    if !connectors.is_empty() {
+        outline.insert(Kind::Connector.section().to_owned(), Value::Map(connectors));
+    }
+    Some(Value::Map(outline))
+}
+
+/// What a host runs, without the Supervisor's placeholder and without the masking and counting that Muster generates.
+fn authored(effective: &Value) -> Value {
+    let mut local = branch::without(effective).into_owned();
+    remove_placeholder(&mut local);
+    let generated = masks::generated(&local);
+    write::retain_components(&mut local, Kind::Processor, |id| {
+        !generated.contains(&(Kind::Processor, id.to_owned()))
+    });
+    local
+}
+
+/// Removes the storage that Muster's Supervisor config merges over the local files. A family brings its own.
+pub fn remove_start_queues(effective: &mut Value) {
+    write::retain_components(effective, Kind::Extension, |id| id != STORAGE);
+    let is_empty = |it: &Value| it.as_list().is_some_and(<[Value]>::is_empty);
+    if let Some(Value::Map(service)) = effective.at_mut(&["service"]) {
+        service.retain(|key, it| key != "extensions" || !is_empty(it));
+    }
+
+    for (kind, parent) in [
+        (Kind::Receiver, &[][..]),
+        (Kind::Exporter, &["sending_queue"][..]),
+    ] {
+        let Some(Value::Map(components)) = effective.at_mut(&[kind.section()]) else {
+            continue;
+        };
+        for component in components.values_mut() {
+            if let Some(Value::Map(settings)) = component.at_mut(parent)
+                && settings.get("storage").and_then(Value::as_str) == Some(STORAGE)
+            {
+                settings.remove("storage");
+                if settings.get("sizer").and_then(Value::as_str) == Some("bytes") {
+                    settings.retain(|key, _| key != "sizer" && key != "queue_size");
+                }
+            }
+        }
+    }
 }
 
 /// Whether a config needs nothing from local files.
@@ -285,6 +350,29 @@ mod tests {
                 closed
             );
         }
+    }
+
+    #[test]
+    fn an_outline_has_the_pipelines_and_no_settings() {
+        let local = flow("{receivers: {a: {password: b}}, connectors: {forward: {c: d}}, exporters: {e: {}}, service: {pipelines: {
+            logs: {receivers: [a], exporters: [forward]}, logs/out: {receivers: [forward], processors: [p], exporters: [e]}}}}");
+        let expected = flow("{connectors: {forward: {}}, service: {pipelines: {
+            logs: {receivers: [a], processors: [], exporters: [forward]}, logs/out: {receivers: [forward], processors: [p], exporters: [e]}}}}");
+        assert_eq!(outline(&local), Some(expected));
+        assert_eq!(outline(&flow("{receivers: {a: {}}}")), None);
+        let hidden = r#"{service: {pipelines: {logs: {receivers: [a], processors: "${file:p}", exporters: [e]}}}}"#;
+        assert_eq!(outline(&flow(hidden)), None);
+    }
+
+    #[test]
+    fn the_queues_of_a_start_config_are_not_the_hosts_own_settings() {
+        let mut running = flow("{extensions: {file_storage/muster: {directory: d}, zpages: {}}, receivers: {filelog: {storage: file_storage/muster}},
+            exporters: {a: {sending_queue: {storage: file_storage/muster, sizer: bytes, queue_size: 9, num_consumers: 2}}, b: {sending_queue: {storage: own}}},
+            service: {extensions: [zpages, file_storage/muster]}}");
+        remove_start_queues(&mut running);
+        let own = flow("{extensions: {zpages: {}}, receivers: {filelog: {}},
+            exporters: {a: {sending_queue: {num_consumers: 2}}, b: {sending_queue: {storage: own}}}, service: {extensions: [zpages]}}");
+        assert_eq!(running, own);
     }
 
     #[test]

@@ -126,6 +126,20 @@ pub fn over(base: Map, top: &Map) -> Map {
     merge_into(base, top.clone())
 }
 
+/// The settings of `all` that `known` lacks or has otherwise. `None` if there are none.
+pub fn subtract(all: &Value, known: Option<&Value>) -> Option<Value> {
+    match (all, known) {
+        _ if Some(all) == known => None,
+        (Value::Map(all), Some(Value::Map(known))) => {
+            let rest = all
+                .iter()
+                .filter_map(|(key, it)| Some((key.clone(), subtract(it, known.get(key))?)));
+            Some(Value::Map(rest.collect()))
+        }
+        _ => Some(all.clone()),
+    }
+}
+
 fn merge_into(mut merged: Map, top: Map) -> Map {
     let extensions = union(extensions(&merged), extensions(&top));
     for (key, upper) in top {

@@ -221,6 +221,9 @@ pub enum Refused {
     OtherBaseline(String, u64),
     #[error("family {0} is at its baseline already: go forward with `muster rollout start {0}`")]
     AtBaseline(String),
+    #[error("the baseline of {0}/{1} would export unmasked data, because its agents' local pipelines differ or are unknown: \
+             roll out a `baseline` for the role, or give the family an exception in the overlay")]
+    UnmaskedBaseline(String, String),
     #[error("{} is a baseline: return to it with `muster rollout back {} --baseline`", .0, .0.family)]
     ForwardToBaseline(RevisionName),
 

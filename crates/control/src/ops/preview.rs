@@ -121,6 +121,10 @@ pub(super) async fn compute(
 /// Refuses a family's rollout that would interrupt an overlay, or take agents away from one.
 pub(super) fn check_overlays(documents: &Documents, preview: &Preview) -> Result<(), Refused> {
     let family = preview.shown.family.clone();
+    let unknown = preview.outlines.iter().find(|(_, it)| it.is_none());
+    if let Some((role, _)) = unknown.filter(|_| preview.ends_masking.is_some()) {
+        return Err(Refused::UnmaskedBaseline(family, role.clone()));
+    }
     if let Some(child) =
         lookup::open_rollouts(documents, &preview.shown.family).find(|it| !it.parent.is_empty())
     {

@@ -392,9 +392,12 @@ impl Start<'_> {
         let documents = tx.documents;
         let revision = match self.request.with_defaults && !self.request.baseline {
             true => crate::revisions::compose::with_all_defaults(documents, requested),
-            false => {
-                crate::revisions::baseline::target(documents, requested, self.request.baseline)
-            }
+            false => crate::revisions::baseline::target(
+                documents,
+                requested,
+                self.request.baseline,
+                &self.preview.outlines,
+            ),
         };
         let revision = revision.map_err(preview::Error::from)?;
         if revision.hash != self.preview.revision.hash {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::family::Role;
+use otelconfig::family::{OUTLINE_MARK, Role};
 use primitives::wording::plural;
 use proto::api::{Finding, FindingKind};
 
@@ -23,8 +23,14 @@ impl Inputs<'_> {
         for role in self.roles.iter().filter(|it| it.baseline.is_empty()) {
             let stops = "the default baseline stops every pipeline that is not in a local file";
             found.push(warning(FindingKind::Agents, &role.name, stops.to_owned()));
+            if role.config.contains_key(OUTLINE_MARK) {
+                continue;
+            }
+            // Masking is judged by what the hosts run, and a return that ends it is refused.
+            let masking = self.documents.masking(&self.revision);
             let overlays = uses(&self.revision).iter();
-            for used in overlays.filter(|it| !it.exempt_roles.contains(&role.name)) {
+            let others = overlays.filter(|it| masking.iter().all(|(used, _)| used != it));
+            for used in others.filter(|it| !it.exempt_roles.contains(&role.name)) {
                 let message = format!(
                     "the family keeps overlay {}, but pipelines in local files run without it",
                     used.name

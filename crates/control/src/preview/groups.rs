@@ -237,7 +237,11 @@ impl<'a> Comparer<'a> {
             changes.combinations = combinations.len();
             for (base, cohort) in self.cohorts(index, candidates)? {
                 let (before, against) = self.before(&base)?;
-                changes.add(cohort, &before, against, effects);
+                // An outline leaves every setting to the local files, so what it lacks says nothing about the effects.
+                match stored.config.contains_key(otelconfig::family::OUTLINE_MARK) {
+                    true => changes.add(cohort, &before, against, &mut Effects::default()),
+                    false => changes.add(cohort, &before, against, effects),
+                }
             }
             // A baseline is meant to uncover the local files.
             if revision.baseline_of == 0 {

@@ -100,6 +100,7 @@ pub(crate) fn compute(
 
     Ok(Preview {
         ends_masking: None,
+        outlines: Default::default(),
         kept: record(&shown, &version, &parent, &families),
         rollout: documents.domain(&parent),
         overlay: Some(OverlayStart {

@@ -4,11 +4,11 @@
 //! when that rollout starts, and is never the family's latest revision. Agents that the family took from another return
 //! there instead of getting it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::baseline::needs_pipeline;
 use manifest::{ComposeError, spec_of};
-use otelconfig::family::nop_baseline;
+use otelconfig::family::{nop_baseline, outlined_baseline};
 use partition::control::overlays::original_number;
 use partition::control::{Documents, is_draft};
 use partition::ledger::now_ms;
@@ -17,16 +17,20 @@ use proto::store::{self, RevisionState};
 use super::compose::{compose_baseline, deliverable, revision_of};
 use crate::documents::lookup;
 
+/// By role, the outline of the local pipelines that must be masked. `None` if it is unknown, or differs between agents.
+pub(crate) type Outlines = BTreeMap<String, Option<String>>;
+
 /// What a rollout of the revision, or of its baselines, delivers. The result may not be stored yet.
 pub(crate) fn target(
     documents: &Documents,
     requested: &store::Revision,
     baseline: bool,
+    outlines: &Outlines,
 ) -> Result<store::Revision, ComposeError> {
     if !baseline || requested.baseline_of != 0 {
         return deliverable(documents, requested);
     }
-    let new = revision(documents, requested)?;
+    let new = revision(documents, requested, outlines)?;
     let same = lookup::revisions(documents, &requested.family).find(|it| {
         (it.baseline_of, &it.hash) == (new.baseline_of, &new.hash)
             && it.returns_to == new.returns_to
@@ -40,14 +44,16 @@ pub(crate) fn target(
 fn revision(
     documents: &Documents,
     source: &store::Revision,
+    outlines: &Outlines,
 ) -> Result<store::Revision, ComposeError> {
     let family = lookup::family(documents, &source.family).cloned();
     let mut spec = spec_of(&family.unwrap_or_default(), source);
     let has_old_collectors = source.versions.iter().any(|it| needs_pipeline(it));
     for role in &mut spec.roles {
-        role.config = match role.baseline.is_empty() && has_old_collectors {
-            true => nop_baseline(),
-            false => role.baseline(),
+        role.config = match outlines.get(&role.name) {
+            Some(Some(outline)) => outlined_baseline(outline),
+            _ if role.baseline.is_empty() && has_old_collectors => nop_baseline(),
+            _ => role.baseline(),
         };
         role.collector = None;
         role.addons.clear();

@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use otelconfig::exception;
+use otelconfig::family::OUTLINE_MARK;
 use otelconfig::host::LocalConfig;
 use otelconfig::model::Config;
 use otelconfig::overlay::{Overlay, qualified};
 use otelconfig::sensitive::exits::{Exits, has_debug_log};
 use partition::client::Query;
+use partition::client::agents::GetRecord;
 use partition::control::Documents;
 use partition::ledger::now_ms;
 use partition::{Partition, merged_config};
@@ -19,8 +21,9 @@ use state::control::config_map;
 use state::control::overlays::uses;
 
 use crate::context::Context;
+use crate::revisions::baseline::Outlines;
 
-pub(crate) const REMEDY: &str = "print their Supervisor's config again with `muster supervisor-config --safe-start`, or unset the chart's `fallbackConfig`";
+pub(crate) const REMEDY: &str = "run `muster supervisor-config` again (for pods with --safe-start), or unset the chart's `fallbackConfig`";
 /// In one partition's reply.
 const GROUPS_MAX: usize = 10_000;
 
@@ -141,13 +144,23 @@ fn masking(documents: &Documents, revision: &store::Revision) -> Vec<Overlay> {
 
 /// Says what the family's agents would export unmasked if they ran their local files alone.
 pub(crate) fn without_family(cx: &Context, documents: &Documents, family: &str) -> Option<String> {
+    on_local_files(cx, documents, family, |_| true)
+}
+
+/// The same, for the roles with these names.
+fn on_local_files(
+    cx: &Context,
+    documents: &Documents,
+    family: &str,
+    is_meant: impl Fn(&str) -> bool,
+) -> Option<String> {
     let stable = documents.stable_revision(family)?;
     let overlays = Some(masking(documents, stable)).filter(|it| !it.is_empty())?;
     let starts = Starts::of(family).read(cx);
     let newest_ms = starts.iter().map(|it| it.newest_ms).max()?;
     let current = starts
         .iter()
-        .filter(|it| it.connected > 0 || it.newest_ms == newest_ms);
+        .filter(|it| is_meant(&it.role) && (it.connected > 0 || it.newest_ms == newest_ms));
     let lost = overlays.iter().find(|overlay| {
         current.clone().any(|it| {
             it.must_have(overlay, stable) && (it.exits.is_none() || it.is_exposed(overlay))
@@ -159,6 +172,76 @@ pub(crate) fn without_family(cx: &Context, documents: &Documents, family: &str) 
     ))
 }
 
+/// The outlines of the local pipelines of a family's connected agents, by role. An unknown one is empty.
+#[derive(Serialize, Deserialize)]
+struct LocalOutlines(String);
+
+partition::client::register!(LocalOutlines, "local_outlines");
+
+impl Query for LocalOutlines {
+    type Reply = BTreeMap<String, BTreeSet<String>>;
+
+    fn run(&self, partition: &Partition) -> Self::Reply {
+        let columns = partition.index().read();
+        let connected = columns
+            .rows
+            .values()
+            .filter(|row| !row.alias && row.link == Link::Connected);
+        let agents = Vec::from_iter(connected.filter_map(|row| {
+            let (_, role) = row.owner().filter(|it| it.0 == self.0)?;
+            Some((row.uid, role.to_owned()))
+        }));
+        drop(columns);
+
+        let mut found = Self::Reply::new();
+        for (uid, role) in agents {
+            let outlines = found.entry(role).or_default();
+            // A second outline already shows that they differ.
+            if outlines.len() < 2 {
+                let record = GetRecord(uid).run(partition).ok().flatten();
+                let first = record.and_then(|(_, agent)| agent.first_config);
+                outlines.insert(first.map(|it| it.outline).unwrap_or_default());
+            }
+        }
+        found
+    }
+}
+
+/// The roles whose default baseline would uncover local pipelines that lack the family's masking.
+pub(crate) fn outlines(cx: &Context, documents: &Documents, family: &str) -> Outlines {
+    let Some(stable) = documents.stable_revision(family) else {
+        return Outlines::new();
+    };
+    let overlays = masking(documents, stable);
+    if overlays.is_empty() {
+        return Outlines::new();
+    }
+
+    let mut exposed = Starts::of(family).read(cx);
+    exposed.retain(|start| {
+        let mut roles = stable.roles.iter();
+        start.connected > 0
+            && roles.any(|it| it.name == start.role && it.baseline.is_empty())
+            && (overlays.iter()).any(|it| start.must_have(it, stable) && start.is_exposed(it))
+    });
+    if exposed.is_empty() {
+        return Outlines::new();
+    }
+
+    // A partition that does not respond may have agents with other pipelines, so nothing is known then.
+    let replies = cx.gather_each(&LocalOutlines(family.to_owned()));
+    let replies = Option::<Vec<_>>::from_iter(replies).unwrap_or_default();
+    let roles = BTreeSet::from_iter(exposed.into_iter().map(|it| it.role));
+    let common = |role: String| {
+        let all = replies.iter().filter_map(|it| it.get(&role)).flatten();
+        let all = BTreeSet::from_iter(all);
+        let only = all.first().filter(|it| all.len() == 1 && !it.is_empty());
+        let outline = only.map(|it| it.to_string());
+        (role, outline)
+    };
+    roles.into_iter().map(common).collect()
+}
+
 /// Says how a revision would end masking, in its own family or in those that it `takes_from`.
 pub(crate) fn ends_masking(
     cx: &Context,
@@ -168,7 +251,11 @@ pub(crate) fn ends_masking(
     is_return: bool,
 ) -> Option<String> {
     if next.baseline_of != 0 && next.roles.iter().any(|it| it.baseline.is_empty()) {
-        return without_family(cx, documents, &next.family);
+        let is_uncovered = |name: &str| {
+            let mut named = next.roles.iter().filter(|it| it.name == name);
+            !named.any(|it| !it.baseline.is_empty() || it.config.contains_key(OUTLINE_MARK))
+        };
+        return on_local_files(cx, documents, &next.family, is_uncovered);
     }
     if let Some(how) = starts_debug_log(documents, next) {
         return Some(how);

@@ -72,11 +72,9 @@ pub fn removals(old: &Value, new: &Value, mode: LocalConfig) -> Vec<Removal> {
 pub fn cleared(effective: &Value, delivered: &Value, next: &Value) -> Vec<Removal> {
     let [delivered, next] = [delivered, next].map(|it| it.as_map().cloned().unwrap_or_default());
     let sent = Value::Map(crate::merge::over(delivered, &next));
-    let mut all = removals(
-        &crate::sensitive::branch::without(effective),
-        &sent,
-        LocalConfig::Merge,
-    );
+    let mut local = super::authored(effective);
+    super::remove_start_queues(&mut local);
+    let mut all = removals(&local, &sent, LocalConfig::Merge);
     all.retain(|it| !it.is_of_extension() && it.remains_in(effective));
     all
 }

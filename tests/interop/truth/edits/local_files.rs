@@ -21,11 +21,8 @@ fn replaces_the_file_until_the_baseline(programs: &'static Path) {
 
     let back = host.go_back(&["--baseline"], local.clone());
     assert!(back.completed);
-    // The local file's routes work again, and no overlay reaches them.
-    assert_eq!(
-        Vec::from_iter(back.afterwards.into_keys()),
-        [Harm::Unmasked]
-    );
+    // The local file's routes work again, and stay masked.
+    assert_eq!(Vec::from_iter(back.afterwards.into_keys()), []);
 
     let (always, routes) = (
         Time::ZERO..host.judged_until,
@@ -51,7 +48,9 @@ fn an_import_replaces_the_file_on_the_newest_supervisor() {
 fn a_deletion_that_a_merged_file_undoes_fails_the_canary() {
     let deletion = &Table::read().harmless["delete_pipeline"];
     let mut host = Deployment::start(Layout::Adopted, &deletion.given, false, programs());
-    host.family.role.remove("localConfig");
+    host.family
+        .role
+        .insert("localConfig".into(), "merge".into());
     host.manage();
     host.mask();
     let outcome = host.edit(host.family.with(&deletion.edit), None);

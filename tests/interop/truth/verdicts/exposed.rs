@@ -53,10 +53,6 @@ fn a_team_cannot_end_masking() {
         assert_team_is_refused(&company, &START);
     };
     try_to_uncover();
-    assert_team_is_refused(
-        &company,
-        &["rollout", "back", FAMILY, "--baseline", "--plan", PLAN],
-    );
     assert_team_is_refused(&company, &["families", "deactivate", FAMILY]);
     company.apply_for((FAMILY, &pod.name), 1, &company.config(0), "merge");
     assert_team_is_refused(&company, &START);

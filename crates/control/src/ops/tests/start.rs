@@ -12,6 +12,7 @@ use crate::preview::Preview;
 fn preview() -> Preview {
     Preview {
         ends_masking: None,
+        outlines: Default::default(),
         revision: Default::default(),
         overlay: None,
         shown: api::PreviewResponse {

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use fleet::desired_state::{Desired, Reason, RevisionNumber};
-use otelconfig::host::{Overlap, Removal};
+use otelconfig::host::{Overlap, Removal, outline};
 use otelconfig::sensitive::exits::{Exits, counters};
 use otelconfig::value::Value;
 use primitives::digest::Digest;
@@ -23,6 +23,9 @@ const CACHED_MAX: usize = 4_096;
 
 /// Of the names in a leftover's sentence.
 const NAMES_BYTES_MAX: usize = 300;
+
+/// Of the outline in an agent's record. That is about 25 pipelines.
+const OUTLINE_BYTES_MAX: usize = 4 << 10;
 
 impl Evaluator<'_> {
     /// Completes a new delivery.
@@ -81,7 +84,19 @@ impl Evaluator<'_> {
 
     /// `None` if it is unknown what the host has run.
     pub(super) fn first_config(&self) -> Option<store::FirstConfig> {
-        self.running_config(runs_local_files(&self.agent)?)
+        static OUTLINES: Memo<String> = Memo::new(CACHED_MAX);
+        let mut first = self.running_config(runs_local_files(&self.agent)?)?;
+        if !first.pipelines.is_empty() {
+            let text = |effective: &Value| {
+                let text = outline(effective).map(|it| proto::yaml::to_yaml(&it));
+                Some(
+                    text.filter(|it| it.len() <= OUTLINE_BYTES_MAX)
+                        .unwrap_or_default(),
+                )
+            };
+            first.outline = self.shared(&OUTLINES, &[], text).unwrap_or_default();
+        }
+        Some(first)
     }
 
     pub(super) fn running_config(&self, has_config: bool) -> Option<store::FirstConfig> {
@@ -94,6 +109,7 @@ impl Evaluator<'_> {
             pipelines,
             masked,
             counters,
+            outline: String::new(),
             started_ms: self.agent.started_ms,
             offered_ms: self.ctx.now_ms,
         })
