@@ -19,10 +19,10 @@ agent:
   # Report the collector's own error message when it exits.
   collector_crash_log_snippet_kib: 4
   args: ["--feature-gates=service.AllowNoPipelines"]
-  # Where the collector sends its own metrics, once its family sets `telemetry`.
+  # Where the collector sends its own metrics.
   env:
     MUSTER_METRICS_ENDPOINT: "http://muster:4320/v1/metrics"
-    # A writable directory, for use in a family's `durability`.
+    # Where it keeps its queues and file positions.
     MUSTER_STORAGE_DIR: "/var/lib/otelcol/supervisor"
   description:
     non_identifying_attributes:

@@ -27,11 +27,12 @@ const VALUES_MAX: usize = 50_000;
 /// Size of a string that is not a file. Errors quote such strings, and each encoding of an error makes a larger copy.
 const TEXT_BYTES_MAX: usize = 128 << 10;
 /// The fields that hold files. Their readers have limits of their own.
-const FILES: [&str; 8] = [
+const FILES: [&str; 9] = [
     "muster.v1.ParseValuesRequest.yaml",
     "muster.v1.ParseValuesRequest.content",
     "muster.v1.ImportFamilyRequest.files",
     "muster.v1.RenderOverlaysRequest.file",
+    "muster.v1.MaskConfigRequest.config",
     "muster.v1.Manifest.yaml",
     "muster.v1.Manifest.FilesEntry.value",
     "muster.v1.HostListFile.content",

@@ -271,6 +271,11 @@ impl Supervisor {
             print.arg("--token-env=AGENT_TOKEN");
             env.push(("AGENT_TOKEN", token.to_owned()));
         }
+        // A test that names no server wants the local config as it is.
+        let decides = |it: &&str| it.starts_with("--server=") || *it == "--safe-start";
+        if enroll_at.is_none() && !setup.options.iter().any(decides) {
+            print.arg("--unmasked");
+        }
         if let Some(authority) = setup.authority {
             print.arg("--ca-file").arg(authority);
         }
@@ -281,6 +286,7 @@ impl Supervisor {
                 "  env:",
                 "MUSTER_METRICS_",
                 "MUSTER_STORAGE_DIR",
+                "MUSTER_QUEUE_BYTES_",
                 "muster.own_metrics",
             ]
             .iter()

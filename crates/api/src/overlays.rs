@@ -104,6 +104,55 @@ fn to_render(documents: &Documents, hides_secrets: bool) -> render::Overlays {
     }
 }
 
+impl Api {
+    /// A host's config with every masking overlay, because its family is not known yet. An overlay that is in its first
+    /// rollout counts too, or the hosts that are set up meanwhile would never get it.
+    pub(crate) async fn masked(
+        &self,
+        request: &api::MaskConfigRequest,
+    ) -> Result<api::MaskConfigResponse, Status> {
+        let documents = self.node.control.read().clone();
+        let heads = documents.overlays.values().map(|doc| &doc.value);
+        let current = heads.filter_map(|head| {
+            let version = [head.stable, head.target].into_iter().find(|it| *it != 0)?;
+            Some((version, documents.overlay(&head.name, version)?))
+        });
+        let overlays = render::Overlays {
+            stable: current.filter(|(_, it)| it.masking().is_some()).collect(),
+            ..Default::default()
+        };
+        let Some((_, first)) = overlays.stable.first() else {
+            return Ok(api::MaskConfigResponse {
+                config: request.config.clone(),
+                overlays: vec![],
+            });
+        };
+        if request.config.is_empty() {
+            return Err(Status::failed_precondition(format!(
+                "overlay {} masks data, and cannot be added to a config that is unknown",
+                first.name
+            )));
+        }
+
+        let request = api::RenderOverlaysRequest {
+            file: request.config.clone(),
+            overlays: Vec::from_iter(overlays.stable.iter().map(|(_, it)| it.name.clone())),
+            counts: Some(false),
+            native: request.native,
+            ..Default::default()
+        };
+        let rendered = heavy::scan(|| {
+            render::render(&request, &overlays)
+                .map_err(|error| Status::failed_precondition(error.to_string()))
+        });
+        let rendered = rendered.await?;
+        Ok(api::MaskConfigResponse {
+            config: rendered.file,
+            overlays: rendered.overlays,
+        })
+    }
+}
+
 fn policy_view(stored: &store::FleetPolicy) -> api::Policy {
     let policy = fleet_policy(stored);
     api::Policy {
@@ -185,6 +234,14 @@ impl OverlayService for Api {
             })
         });
         rendered.await.map(Response::new)
+    }
+
+    async fn mask_config(
+        &self,
+        request: Request<api::MaskConfigRequest>,
+    ) -> Reply<api::MaskConfigResponse> {
+        self.operator(&request, Act::Read)?;
+        self.masked(request.get_ref()).await.map(Response::new)
     }
 
     async fn delete_overlay(

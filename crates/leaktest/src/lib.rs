@@ -33,4 +33,4 @@ pub use report::inconclusive;
 pub use rig::Rig;
 pub use run::{Run, run};
 pub use sample::{Sample, SampleError, run as run_sample};
-pub use validate::{Verdict, validate};
+pub use validate::{Verdict, components, validate};

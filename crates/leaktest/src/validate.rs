@@ -123,7 +123,7 @@ async fn with_stand_ins(binary: &Path, files: &Files, gates: &[String]) -> Verdi
 }
 
 /// The output of the `components` command. `None` if the build lacks that command.
-pub(crate) async fn components(binary: &Path) -> Option<Value> {
+pub async fn components(binary: &Path) -> Option<Value> {
     let mut command = command(binary);
     let listed = tokio::time::timeout(TIMEOUT, output(command.arg("components"))).await;
     let (code, stdout, _) = listed.ok()?.ok()?;

@@ -210,7 +210,10 @@ async fn adopt(name: &str, collector: &str, supervisors: &Path, version: &str) {
     );
     running.stop();
 
-    let running = host.start(&supervisor, &printed(&["--config-file", &file]));
+    let running = host.start(
+        &supervisor,
+        &printed(&["--config-file", &file, "--unmasked"]),
+    );
     assert_eq!(host.delivered(), before, "supervised");
     let manifest = host.import(&file).replace("{interval: 1m", "{interval: 2s");
     site.cli

@@ -35,6 +35,11 @@ impl Api {
             let still_valid = unchanged(table::TOKEN, token, stored.version);
             (credential.secret(&enrolment.value.key), still_valid)
         };
+        let masked = match &request.mask {
+            Some(config) => Some(self.masked(config).await?),
+            None => None,
+        };
+
         let object = format!("credential/{}", credential.name());
         let detail = format!("host {:?}", request.host);
         let event = act(token, "credential.issue", object, detail);
@@ -43,6 +48,7 @@ impl Api {
         Ok(api::EnrollResponse {
             credential: credential.name(),
             secret,
+            masked,
         })
     }
 

@@ -155,7 +155,9 @@ fn of_freeze_or_pin_method(method: &str) -> Option<(Act, Rule)> {
 fn of_overlay_method(method: &str) -> Option<(Act, Rule)> {
     Some(match method {
         "ListPolicies" => (Act::Read, Rule::Shared),
-        "ListOverlays" | "GetOverlay" | "RenderOverlays" => (Act::Read, Rule::InHandler),
+        "ListOverlays" | "GetOverlay" | "RenderOverlays" | "MaskConfig" => {
+            (Act::Read, Rule::InHandler)
+        }
         "GetCompliance" => (Act::Read, selects!(GetComplianceRequest)),
         "GetLeaks" => (Act::Read, selects!(GetLeaksRequest)),
         "ExportPeriodCertificate" => (Act::Read, Rule::FleetOnly),

@@ -8,6 +8,7 @@ use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Admin, Client};
 use crate::operator::files::Replacement;
+use crate::operator::supervisor::start::LocalFiles;
 use crate::operator::supervisor::{self, SupervisorArgs};
 use crate::output::Output;
 use crate::render::text::clean;
@@ -41,6 +42,7 @@ struct Enrolled {
 pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Result<(), Failure> {
     let mut config = args.supervisor;
     config.check()?;
+    config.refuse_clear_token()?;
     if config.token_env.is_some() {
         return Err(Failure::usage(
             "--token-env does not apply: the credential is written into the config",
@@ -67,6 +69,10 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
         *file = std::path::absolute(&*file)
             .map_err(|error| Failure::usage(format!("{}: {error}", file.display())))?;
     }
+    config.queue_budget =
+        (config.queue_budget).or_else(|| supervisor::measured_budget(&config.storage));
+    let local = LocalFiles::read(&config, &config.config_file).await;
+
     // Created before enrolling, so that an unwritable path does not waste a credential.
     let mut file = Replacement::new(&args.out)?;
     let client = Client::connect(connection).await?;
@@ -74,14 +80,26 @@ pub async fn run(args: EnrollArgs, connection: &Connection, out: Output) -> Resu
         host: std::fs::read_to_string("/proc/sys/kernel/hostname")
             .map(|name| name.trim().to_owned())
             .unwrap_or_default(),
+        mask: local.as_ref().map(LocalFiles::request),
     };
     let issued = client
         .call("enrol this host", Admin::enroll, &request)
         .await;
-    let issued = issued.map_err(|failure| match failure.code() {
-        Code::Permission => failure.hint("this needs a valid enrolment token; an admin can create one:\nmuster tokens create NAME --kind enrolment"),
-        _ => failure,
+    let issued = issued.map_err(|failure| match (failure.code(), &local) {
+        (Code::Permission, _) => failure.hint("this needs a valid enrolment token; an admin can create one:\nmuster tokens create NAME --kind enrolment"),
+        (_, Some(local)) => local.explained(failure),
+        (_, None) => failure,
     })?;
+    if let Some(local) = local {
+        let masked = issued.masked.as_ref().ok_or_else(|| {
+            Failure::new(
+                Code::Conflict,
+                "the server is too old to mask the local config",
+            )
+            .hint("upgrade it, or pass --unmasked")
+        })?;
+        config.start = local.layer(&config, masked)?;
+    }
     config.credential = Some(issued.secret);
     file.write(supervisor::config(&config).as_bytes())?;
     file.finish()?;

@@ -224,11 +224,16 @@ pub enum Operator {
     SupervisorConfig(Box<supervisor::ConfigArgs>),
 }
 
-fn supervisor_config(args: &supervisor::ConfigArgs, out: Output) -> Result<(), Failure> {
+async fn supervisor_config(
+    mut args: supervisor::ConfigArgs,
+    connection: &Connection,
+    out: Output,
+) -> Result<(), Failure> {
     if let Some(warning) = supervisor::warning(&args.supervisor) {
         output::notice(format_args!("warning: {warning}"));
     }
-    out.text(&supervisor::printed(args)?)
+    supervisor::prepare(&mut args, connection).await?;
+    out.text(&supervisor::printed(&args)?)
 }
 
 /// `read_data_dir` is `None` in a client-only build.
@@ -251,7 +256,7 @@ async fn dispatch(
     let out = Output::new(connection.output).omitting_configs(connection.no_configs);
     let connect = || Client::connect(connection);
     match command {
-        SupervisorConfig(args) => supervisor_config(&args, out),
+        SupervisorConfig(args) => supervisor_config(*args, connection, out).await,
         Connect(args) => supervisor::connect::run(*args, connection, out).await,
         Context(command) => context::run(command, connection, out),
         Login => login::login(connection, out).await,

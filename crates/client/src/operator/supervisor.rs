@@ -1,9 +1,11 @@
-//! `muster supervisor-config`: generates a config for one version of the OpAMP Supervisor. It needs no server.
+//! `muster supervisor-config`: generates a config for one version of the OpAMP Supervisor.
 //!
 //! The version matters because the Supervisor refuses unknown keys. For example, `reports_remote_config` is required up
 //! to 0.160, ignored in 0.161 and 0.162, and fatal from 0.163.
 
 mod adoption;
+mod queues;
+pub mod start;
 #[cfg(test)]
 mod tests;
 
@@ -22,7 +24,8 @@ use proto::telemetry::{
 
 use crate::exit::Failure;
 
-pub use adoption::{ConfigArgs, connect, printed};
+pub use adoption::{ConfigArgs, connect, prepare, printed};
+pub use queues::{measured_budget, size};
 
 /// Last version that needs `reports_remote_config`.
 const LAST_WITH_STATUS_KEY: (u64, u64) = (0, 160);
@@ -95,9 +98,18 @@ pub struct SupervisorArgs {
     /// Collector config on the host, which delivered configs are merged over (repeatable)
     #[arg(long, value_name = "PATH")]
     pub config_file: Vec<String>,
+    /// Start on the local config as it is, without masking or disk queues. This needs no server
+    #[arg(long, conflicts_with = "safe_start")]
+    pub unmasked: bool,
     /// Run no local pipeline, so that a new collector exports nothing until Muster has configured it
     #[arg(long)]
     pub safe_start: bool,
+    /// What is merged over the local config, to mask it and to keep its queues on disk.
+    #[arg(skip)]
+    pub start: Option<start::Layer>,
+    /// Disk space for all of the collector's queues, e.g. 2GiB [default: 1/8 of the storage's volume, at most 4GiB]
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    pub queue_budget: Option<u64>,
     /// With `safe_start`: local settings that keep a pod from being ready until a delivered config replaces them.
     #[arg(skip)]
     pub until_configured: Option<String>,
@@ -132,7 +144,10 @@ impl SupervisorArgs {
             is_adopted: false,
             attribute: vec![],
             config_file: vec![],
+            unmasked: false,
             safe_start: false,
+            start: None,
+            queue_budget: None,
             until_configured: None,
             collector_arg: vec![],
             apply_timeout: APPLY_TIMEOUT,
@@ -167,6 +182,7 @@ impl SupervisorArgs {
             files.extend(settings.map(|it| format!("env:MUSTER_SAFE_START:-{it}")));
             files.push(CLEAR_PIPELINES.to_owned());
         }
+        files.extend(self.start.iter().flat_map(start::Layer::entries));
         files
     }
 
@@ -184,8 +200,24 @@ impl SupervisorArgs {
         arguments
     }
 
-    /// Refuses the options with which `--safe-start` would not hold.
+    fn has_config_argument(&self) -> bool {
+        let mut arguments = self.collector_arg.iter();
+        arguments.any(|it| it == "--config" || it.starts_with("--config="))
+    }
+
+    /// Call it if the agent will send a token. An endpoint that only the host can resolve is not judged.
+    pub fn refuse_clear_token(&self) -> Result<(), Failure> {
+        match self.endpoint.starts_with("${") {
+            true => Ok(()),
+            false => super::address::refuse_clear_token(&self.endpoint),
+        }
+    }
+
+    /// Refuses a token in clear, and the options with which `--safe-start` would not hold.
     pub fn check(&self) -> Result<(), Failure> {
+        if self.token_env.is_some() {
+            self.refuse_clear_token()?;
+        }
         if !self.safe_start {
             return Ok(());
         }
@@ -206,11 +238,7 @@ impl SupervisorArgs {
             )
             .hint("leave that --config-file out: the delivered config then comes last"));
         }
-        if self
-            .collector_arg
-            .iter()
-            .any(|it| it == "--config" || it.starts_with("--config="))
-        {
+        if self.has_config_argument() {
             return Err(Failure::usage(
                 "--safe-start cannot clear the pipelines of a --config in --collector-arg",
             )
@@ -345,6 +373,9 @@ fn agent(args: &SupervisorArgs) -> String {
     if args.safe_start {
         text += "  # The last entry clears the local pipelines. Leave its variable unset.\n";
     }
+    if args.start.is_some() {
+        text += "  # The entries after your files add masking and disk queues. Generate them again when those files change.\n";
+    }
     for (key, values) in [
         ("config_files", args.local_files()),
         ("args", args.arguments()),
@@ -383,12 +414,14 @@ fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
         (CERT_FILE_VARIABLE, path(&args.client_cert)),
         (KEY_FILE_VARIABLE, path(&args.client_key)),
     ];
-    let mut text = "  # Where the collector sends its own metrics, once its family sets `telemetry`.\n  env:\n".to_owned();
+    let mut text = "  # Where the collector sends its own metrics.\n  env:\n".to_owned();
     for (name, value) in variables {
         text.extend(value.map(|value| format!("    {name}: {}\n", quoted(&value))));
     }
-    text += "    # A writable directory, for use in a family's `durability`.\n";
-    text + &format!("    MUSTER_STORAGE_DIR: {}\n", quoted(&args.storage))
+    text += "    # Where it keeps its queues and file positions.\n";
+    text += &format!("    MUSTER_STORAGE_DIR: {}\n", quoted(&args.storage));
+    text.extend(args.queue_budget.map(queues::variables));
+    text
 }
 
 fn status_lines(release: Release) -> &'static str {

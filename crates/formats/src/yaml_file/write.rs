@@ -34,7 +34,7 @@ pub(super) fn json(value: &Value) -> String {
     format!("{:#}\n", to_json(value))
 }
 
-pub(crate) fn to_json(value: &Value) -> serde_json::Value {
+pub fn to_json(value: &Value) -> serde_json::Value {
     match value {
         Value::Null => serde_json::Value::Null,
         Value::Bool(it) => (*it).into(),

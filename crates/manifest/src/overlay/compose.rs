@@ -233,7 +233,7 @@ fn remainder(generated: &str, known: &str) -> Option<ConfigFile> {
     );
     REMAINDERS.get_or(key, generated.len(), || {
         let [all, known] = [generated, known].map(|it| proto::yaml::parse(it).unwrap_or_default());
-        let yaml = proto::yaml::to_yaml(&subtract(&all, Some(&known))?);
+        let yaml = proto::yaml::to_yaml(&otelconfig::merge::subtract(&all, Some(&known))?);
         let header: String = generated
             .split_inclusive('\n')
             .take_while(|it| it.starts_with('#'))
@@ -243,19 +243,6 @@ fn remainder(generated: &str, known: &str) -> Option<ConfigFile> {
             content_type: CONTENT_TYPE.to_owned(),
         })
     })
-}
-
-fn subtract(all: &Value, known: Option<&Value>) -> Option<Value> {
-    match (all, known) {
-        _ if Some(all) == known => None,
-        (Value::Map(all), Some(Value::Map(known))) => {
-            let rest = all
-                .iter()
-                .filter_map(|(key, it)| Some((key.clone(), subtract(it, known.get(key))?)));
-            Some(Value::Map(rest.collect()))
-        }
-        _ => Some(all.clone()),
-    }
 }
 
 /// An apply, a preview and a start each compose the same config several times. Each overlay comes with its hash.

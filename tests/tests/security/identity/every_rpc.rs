@@ -32,7 +32,7 @@ const EXPECTED: [(&str, Reach, &str); 13] = [
         Reach::Filtered,
         "GetCaller ListAgents GroupAgents ListAttributeKeys ListErrors ListTopAgents ListOutliers ListFamilies ListPlans \
          ListRollouts WatchRollouts ListFreezes ListPins GetSigningKey ListOverlays GetOverlay ListPolicies GetCompliance GetLeaks \
-         RenderOverlays ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus",
+         RenderOverlays MaskConfig ListCompletions GetUpgradeReadiness GetFlows ListRecipes GetFleetSummary GetStatus",
     ),
     (
         ALL,

@@ -13,7 +13,7 @@ mod state;
 mod tests;
 mod upgrades;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueEnum};
 use formats::config_file::ConfigFile;
@@ -21,7 +21,9 @@ use formats::reporting::pod::check_endpoint;
 use formats::yaml_file::YamlFile;
 use otelconfig::value::Value;
 
-use super::{STORAGE, SupervisorArgs, config};
+use super::start::LocalFiles;
+use super::{STORAGE, SupervisorArgs, config, measured_budget};
+use crate::connection::Connection;
 use crate::exit::{Code, Failure};
 use crate::operator::files::read_text;
 use crate::render::text::clean;
@@ -91,6 +93,42 @@ fn service(name: &str) -> Result<String, &'static str> {
         .ok_or("expected the name of a service, such as otelcol-contrib")
 }
 
+/// Adds what only this host and the server know: the size of the storage's volume, and the masking for the local config.
+pub async fn prepare(args: &mut ConfigArgs, connection: &Connection) -> Result<(), Failure> {
+    // Mistakes in the options come first, and need no server.
+    if matches!(args.target, None | Some(Target::Systemd | Target::Windows)) {
+        printed(args)?;
+    }
+    let own = args.file.as_ref().map(|it| it.display().to_string());
+    let (host, files) = match args.target {
+        None => {
+            let host = &mut args.supervisor;
+            if Path::new(host.executable()).exists() {
+                host.queue_budget = host.queue_budget.or_else(|| measured_budget(&host.storage));
+            }
+            (host.clone(), host.config_file.clone())
+        }
+        Some(Target::Systemd) => {
+            let host = scripts::on_systemd(&args.supervisor, &args.service);
+            let own = own.unwrap_or(format!("/etc/{}/config.yaml", args.service));
+            let files = [own].into_iter().chain(host.config_file.clone()).collect();
+            (host, files)
+        }
+        Some(Target::Windows) => {
+            let host = scripts::on_windows(&args.supervisor, &args.service);
+            let files = own.map_or(host.config_file.clone(), |it| vec![it]);
+            (host, files)
+        }
+        Some(_) => return Ok(()),
+    };
+
+    if let Some(local) = LocalFiles::read(&host, &files).await {
+        let masked = local.mask(connection).await?;
+        args.supervisor.start = local.layer(&host, &masked)?;
+    }
+    Ok(())
+}
+
 pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
     use Target::{Builder, Extension, Helm, Operator, Systemd, Windows};
     let supervisor = &args.supervisor;
@@ -117,9 +155,6 @@ pub fn printed(args: &ConfigArgs) -> Result<String, Failure> {
             Err(Failure::usage("--report-only needs --for helm or operator")
                 .hint("on a host, add what `--for extension` prints to the collector's config"))
         }
-        Systemd | Windows if args.file.is_some() => Err(Failure::usage(
-            "this script reads the service on its host, so it takes no -f",
-        )),
         Systemd => Ok(scripts::systemd(
             supervisor,
             &args.service,

@@ -106,6 +106,23 @@ fn the_collector_gets_the_endpoint_token_and_ca_for_its_own_metrics() {
 }
 
 #[test]
+fn a_token_goes_to_another_host_only_over_tls() {
+    for (endpoint, is_allowed) in [
+        ("ws://muster:4320/v1/opamp", false),
+        ("http://muster:4320/v1/opamp", false),
+        ("wss://muster:4320/v1/opamp", true),
+        ("ws://127.0.0.1:4320/v1/opamp", true),
+        ("${env:OPAMP_URL}", true),
+    ] {
+        let mut args = args("0.158");
+        args.endpoint = endpoint.into();
+        assert_eq!(args.check().is_ok(), is_allowed, "{endpoint}");
+        args.token_env = None;
+        assert!(args.check().is_ok());
+    }
+}
+
+#[test]
 fn token_in_place_of_a_variable_is_refused() {
     assert!(variable("MUSTER_TOKEN").is_ok());
     assert!(variable("mst_abc-def").is_err());

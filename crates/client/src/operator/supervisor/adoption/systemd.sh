@@ -7,6 +7,9 @@ executable=@@executable@@
 storage=@@storage@@
 token_variable=@@token@@
 updater_options=@@updater@@
+layer_checksum=@@checksum@@
+# Empty unless the layer masks.
+clear_pipelines=@@clear@@
 supervisor=/usr/bin/opampsupervisor
 own=/etc/muster-supervisor/$service
 drop_in=/etc/systemd/system/$service.service.d/zz-muster.conf
@@ -69,7 +72,7 @@ check_file() {
     ! (cd "$directory" && grep -Eq 'muster[.](count|suspect)|added by muster overlays render' "$1") ||
         stop "$1 has rendered overlays: run muster overlays render --remove on it, and restart $service"
 }
-touch "$work/files" "$work/args"
+touch "$work/files" "$work/args" "$work/config" "$work/layer"
 while IFS= read -r argument; do
     case $argument in
         --config) IFS= read -r uri ;;
@@ -77,25 +80,53 @@ while IFS= read -r argument; do
         *) item "$argument" >>"$work/args" && continue ;;
     esac
     case $uri in
-        env:*) ;;
-        *) check_file "${uri#file:}" ;;
+        env:*) echo "$uri" >>"$work/config" ;;
+        *)
+            check_file "${uri#file:}"
+            (cd "$directory" && cat "${uri#file:}") >>"$work/config"
+            ;;
     esac
     item "$uri" >>"$work/files"
 done <"$work/new/arguments"
 [ -s "$work/files" ] || stop "$service has no --config argument"
+
+# Masking and disk queues are merged over the config that they were generated for, and would break any other.
+if [ "$(cksum <"$work/config")" = "$layer_checksum" ]; then
+    cat >"$work/new/start.yaml" <<'END'
+@@layer@@
+END
+    [ -z "$clear_pipelines" ] || item "$clear_pipelines" >"$work/layer"
+    item "$own/start.yaml" >>"$work/layer"
+elif [ -n "$clear_pipelines" ]; then
+    stop "this script masks another config than that of $service: print it again with -f and this host's config"
+fi
 
 {
     cat - "$work/files" <<'END'
 @@head@@agent:
   config_files:
 END
+    cat - "$work/layer" <<'END'
+@@files@@    # Masking and disk queues follow, if there are any. Run this script again when the files above change.
+END
     cat - "$work/args" <<'END'
-@@files@@  args:
+  args:
 END
     cat <<'END'
 @@rest@@
 END
 } >"$work/new/config.yaml"
+if ! grep -q MUSTER_QUEUE_BYTES_ "$work/new/config.yaml"; then
+    volume=$storage
+    while [ ! -d "$volume" ]; do volume=$(dirname "$volume"); done
+    # An eighth of the volume, and at most 4 GiB. Each queue holds at least one batch.
+    budget=$(($(df -Pk "$volume" | awk 'NR == 2 { print $2 }') * 128))
+    [ $budget -le 4294967296 ] || budget=4294967296
+    for queues in 1 2 4 8 16 32; do
+        echo "    MUSTER_QUEUE_BYTES_$queues: \"$((budget / queues < 524288 ? 524288 : budget / queues))\""
+    done >"$work/sizes"
+    sed -i "/^    MUSTER_STORAGE_DIR:/r $work/sizes" "$work/new/config.yaml"
+fi
 [ -z "$token_variable" ] || printf '%s=%s\n' "$token_variable" "$(printenv "$token_variable")" >"$work/new/environment"
 cat >"$work/new/start" <<'START'
 @@start@@
@@ -106,6 +137,7 @@ chmod 600 "$work"/new/*
 chgrp "$gid" "$work/new/config.yaml"
 chmod 640 "$work/new/config.yaml"
 chmod 644 "$work/new/start"
+[ ! -e "$work/new/start.yaml" ] || chmod 644 "$work/new/start.yaml"
 
 # shellcheck disable=SC2317  # a trap calls it
 restore() {

@@ -270,7 +270,7 @@ fn a_safe_start_clears_the_pipelines_after_a_hosts_files() {
     for (target, expected) in [
         (
             "systemd",
-            format!("    - {}\n    - {}\n  args:", files[0], files[1]),
+            format!("    - {}\n    - {}\n    #", files[0], files[1]),
         ),
         ("windows", format!("config_files: {files}")),
     ] {
