@@ -37,8 +37,7 @@ pub fn spec(family: &str, precedence: usize, files: &[&str]) -> Value {
         .chain(files.iter().copied())
         .enumerate();
     let config: Value = files.map(|(n, text)| (format!("{n}.yaml"), text)).collect();
-    let role =
-        json!({"name": "agent", "selector": format!("host.name = {family}*"), "config": config});
+    let role = json!({"name": "agent", "selector": format!("host.name = {family}*"), "localConfig": "merge", "config": config});
     json!({"precedence": precedence, "telemetry": {"interval": "1s"}, "roles": [role]})
 }
 

@@ -114,8 +114,7 @@ impl Site {
             .enumerate()
             .map(|(n, text)| (format!("{n}.yaml"), *text))
             .collect();
-        let role =
-            json!({"name": "agent", "selector": format!("host.name = {name}"), "config": config});
+        let role = json!({"name": "agent", "selector": format!("host.name = {name}"), "localConfig": "merge", "config": config});
         self.try_store(name, &json!({"precedence": precedence, "roles": [role]}))
     }
 

@@ -64,6 +64,14 @@ pub fn with_defaults(family: &str) -> String {
     family.replacen(NO_TELEMETRY, "", 1)
 }
 
+/// The family with `localConfig: merge` in each role, so that its agents get exactly the files that it has.
+pub fn merging(family: &str) -> String {
+    family.replace(
+        "\n      config: |",
+        "\n      localConfig: merge\n      config: |",
+    )
+}
+
 /// `kind: Plan`; each wave is its size, soak and further keys in flow style: `size: 1, soak: 1s`. `on_stop` may be empty.
 pub fn plan(name: &str, waves: &[&str], on_stop: &str) -> String {
     let mut out = format!("apiVersion: muster/v1\nkind: Plan\nmetadata: {{name: {name}}}\nspec:\n");

@@ -168,7 +168,13 @@ fn source(detail: &api::AgentDetail) -> Option<(Source<'_>, bool)> {
     let is_raw = raw.is_some();
     let whole = raw.or_else(|| merged(&in_effect(&detail.effective)));
     let whole = whole.filter(|it| it.as_map().is_some())?;
-    let effective = without_overlays(&whole, detail);
+    let mut effective = without_overlays(&whole, detail);
+    let has_start_queues = effective
+        .at(&["extensions", otelconfig::durability::STORAGE])
+        .is_some();
+    if has_start_queues && detail.delivered.is_empty() {
+        host::remove_start_queues(&mut effective);
+    }
     let attributes = detail.attributes.iter();
     let has_counter = *otelconfig::sensitive::branch::without(&whole) != whole;
     let source = Source {
@@ -280,7 +286,7 @@ pub fn manifest_with(
     let local = if import.replaces_local {
         "\n      localConfig: replace"
     } else {
-        ""
+        "\n      localConfig: merge"
     };
     lines.push(format!(
         "apiVersion: muster/v1

@@ -153,6 +153,8 @@ fn roles_by_name(family: &FamilySpec, exported: Option<&Value>) -> Map {
     for (role, fields) in family.roles.iter().zip(exported) {
         let mut fields = fields.as_map().cloned().unwrap_or_default();
         fields.remove("name");
+        // An export has `merge` only for a complete config, so completing one would look like a change of this setting.
+        fields.retain(|key, it| key != super::local_config::KEY || it.as_str() != Some("merge"));
         if let Some(collector) = &role.collector {
             fields.insert("collector".to_owned(), without_signatures(collector));
         }

@@ -158,7 +158,11 @@ fn config_paths(spec: &Map, roles: &[Role], reader: &mut Reader) -> ConfigPaths 
             }
         }
     }
+    let undecided = (roles.iter().zip(written.unwrap_or_default()))
+        .filter(|(_, fields)| fields.at(&[local_config::KEY]).is_none_or(Value::is_null));
     ConfigPaths {
+        without_local_config: undecided.map(|(role, _)| role.name.clone()).collect(),
+        newly_replacing: Default::default(),
         paths,
         addons: of_addons,
         guessed_key_column: reader

@@ -33,7 +33,7 @@ pub mod text_diff;
 pub mod variables;
 mod write;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fleet::budget::Budget;
 use fleet::rollout::PlanSpec;
@@ -125,6 +125,10 @@ pub struct ConfigPaths {
     /// Those of add-ons, by role and add-on.
     addons: BTreeMap<(String, String), String>,
     guessed_key_column: Option<String>,
+    /// The roles that leave `localConfig` out.
+    without_local_config: BTreeSet<String>,
+    /// Those of them that are new, and got `replace`.
+    newly_replacing: BTreeSet<String>,
 }
 
 impl ConfigPaths {

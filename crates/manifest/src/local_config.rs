@@ -1,10 +1,13 @@
 //! `localConfig` of a role. It is stored as the file that it generates, so the delivery hash covers it.
 
-use otelconfig::family::Role;
-use otelconfig::host::clearing_file;
+use otelconfig::addon;
+use otelconfig::family::{ConfigMap, Role};
+use otelconfig::host::{LocalConfig, clearing_file, is_complete};
 use otelconfig::merge::{CLEARING_FILE, order};
 use otelconfig::value::Map;
+use state::partition::merged_config;
 
+use super::FamilySpec;
 use super::reader::{Reader, join};
 
 pub(super) const KEY: &str = "localConfig";
@@ -25,13 +28,69 @@ Some(other) => return reader.mistake(join(at, KEY), format!("is `{other}`: use `
     ] {
         if files.contains_key(CLEARING_FILE) {
             reader.mistake(join(at, key), format!("has the file `{CLEARING_FILE}`, which Muster generates: remove it, and set `{KEY}: replace`"));
-        } else if replaces && files.values().any(|it| !it.body.trim().is_empty()) {
+        } else if replaces && has_content(files) {
             files.insert(CLEARING_FILE.to_owned(), clearing_file());
             let first = order(files.keys().map(String::as_str))[0];
             if first != CLEARING_FILE {
                 reader.mistake(join(at, key), format!("has the file `{first}`, which `{KEY}: replace` would clear too: start its name with a letter or a digit"));
             }
         }
+    }
+}
+
+/// Whether a new role gets `replace` without the key: its configs need nothing from local files.
+pub(super) fn replaces_by_default(role: &Role) -> bool {
+    let stands_alone = |files: &ConfigMap| merged_config(files).is_some_and(|it| is_complete(&it));
+    can_replace(role)
+        && stands_alone(&addon::with(&role.config, &[]))
+        && (role.addons.is_empty() || stands_alone(&role.config))
+        && (role.baseline.is_empty() || stands_alone(&role.baseline))
+}
+
+/// Whether [`read`] would accept `replace`.
+fn can_replace(role: &Role) -> bool {
+    let keys = || role.config.keys().chain(role.baseline.keys());
+    has_content(&role.config)
+        && state::bridge::resource_keys(&role.config).is_none()
+        && order(keys().map(String::as_str).chain([CLEARING_FILE]))[0] == CLEARING_FILE
+}
+
+fn has_content(files: &ConfigMap) -> bool {
+    files.values().any(|it| !it.body.trim().is_empty())
+}
+
+impl FamilySpec {
+    /// Decides `localConfig` where the manifest leaves it out. A role keeps what it has in `stored`, so that an unchanged
+    /// manifest stays unchanged.
+    pub fn default_local_config(&mut self, stored: &[Role]) {
+        for role in &mut self.roles {
+            if !self.paths.without_local_config.contains(&role.name) {
+                continue;
+            }
+            let earlier = stored.iter().find(|it| it.name == role.name);
+            let replaces = match earlier.map(|it| LocalConfig::of(&it.config)) {
+                Some(mode) => mode == LocalConfig::Replace && can_replace(role),
+                None => replaces_by_default(role),
+            };
+            if !replaces {
+                continue;
+            }
+
+            for files in [&mut role.config, &mut role.baseline] {
+                if has_content(files) {
+                    files.insert(CLEARING_FILE.to_owned(), clearing_file());
+                }
+            }
+            if earlier.is_none() {
+                self.paths.newly_replacing.insert(role.name.clone());
+            }
+        }
+    }
+
+    /// The new roles that got `replace` from [`Self::default_local_config`], so that their author has not chosen it.
+    pub fn newly_replacing(&self) -> impl Iterator<Item = &Role> {
+        let roles = self.roles.iter();
+        roles.filter(|it| self.paths.newly_replacing.contains(&it.name))
     }
 }
 
@@ -97,6 +156,29 @@ mod tests {
             parse("", &inline(&manifest), &[].into()).unwrap(),
             [manifest]
         );
+    }
+
+    #[test]
+    fn a_new_role_with_a_complete_config_replaces_and_an_existing_one_keeps_its_setting() {
+        let decided = |role: &str, stored: Option<&FamilySpec>| {
+            let mut spec = family(role).unwrap();
+            spec.default_local_config(stored.map_or(&[][..], |it| &it.roles[..]));
+            spec
+        };
+        let merge = family("localConfig: merge, config: CONFIG").unwrap();
+        let replace = family("localConfig: replace, config: CONFIG").unwrap();
+
+        let new = decided("config: CONFIG", None);
+        assert_eq!((&new, new.newly_replacing().count()), (&replace, 1));
+        assert_eq!(decided("config: CONFIG", Some(&merge)), merge);
+        let kept = decided("config: CONFIG", Some(&replace));
+        assert_eq!((&kept, kept.newly_replacing().count()), (&replace, 0));
+        assert_eq!(decided("localConfig: merge, config: CONFIG", None), merge);
+
+        let partial = "config: '{service: {pipelines: {logs: {processors: [batch]}}}}'";
+        assert_eq!(decided(partial, None), family(partial).unwrap());
+        // An export says `merge`, or another server would replace.
+        assert!(inline(&Manifest::Family(Box::new(merge))).contains("localConfig: merge"));
     }
 
     #[test]

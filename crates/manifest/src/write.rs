@@ -207,7 +207,7 @@ fn role(family: &str, role: &Role, mut files: Beside<'_>) -> Value {
         fields.insert("after".to_owned(), Value::List(after));
     }
     fields.extend(texts("featureGates", feature_gates));
-    if mode == LocalConfig::Replace {
+    if mode == LocalConfig::Replace || local_config::replaces_by_default(role) {
         fields.insert(local_config::KEY.to_owned(), text(mode.name()));
     }
     if let Some(collector) = collector {

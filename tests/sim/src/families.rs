@@ -82,7 +82,7 @@ spec:
   telemetry: false
   approvals: {approvals}
   ownerChange: {policy}
-  roles: [{{name: agent, selector: {selector:?}, config: {config:?}, baseline: {baseline:?}}}]
+  roles: [{{name: agent, selector: {selector:?}, localConfig: merge, config: {config:?}, baseline: {baseline:?}}}]
 ---
 apiVersion: muster/v1
 kind: Plan

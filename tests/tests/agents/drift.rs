@@ -48,7 +48,7 @@ async fn is_offered(
 /// An agent that takes what it is offered and says that it runs `instead`, or what it got.
 async fn takes(http: &mut Http, agent: &mut Script, instead: Option<&str>) -> Option<Vec<u8>> {
     let (hash, files) = is_offered(http, agent).await?;
-    let sent = files.into_values().next().unwrap();
+    let sent = files.into_values().next_back().unwrap();
     let mut message = agent.status(&hash, RemoteConfigStatuses::Applied, "");
     message.effective_config = Some(effective(instead.unwrap_or(&sent)));
     http.ask(&message).await;

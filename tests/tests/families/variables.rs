@@ -139,7 +139,7 @@ async fn a_changed_key_waits_for_an_operator() {
     scene.nobody_is_offered_anything().await;
     let detail = scene.api.agent(&uid).await;
     assert!(
-        detail.delivered[0].body.contains("a1.example.com"),
+        (detail.delivered.iter()).any(|it| it.body.contains("a1.example.com")),
         "{detail:?}"
     );
     let conditions = detail.agent.unwrap().conditions;

@@ -10,7 +10,7 @@ use system_tests::wait::{SOON, eventually, holds};
 
 fn edge(config: &str, telemetry: &str) -> String {
     let edge = family("edge", 10, &[role("agent", "role = agent", config)]);
-    system_tests::manifest::with_telemetry(&edge, telemetry)
+    system_tests::manifest::with_telemetry(&system_tests::manifest::merging(&edge), telemetry)
 }
 
 fn canary(rollout: &Rollout) -> WaveEvidence {

@@ -60,7 +60,7 @@ impl Bench {
     pub fn store(&self, roles: &[Role<'_>]) {
         let manifests = format!(
             "{}---\n{}",
-            family("raw", 1, roles),
+            system_tests::manifest::merging(&family("raw", 1, roles)),
             plan("all", &["size: 100%"], "hold")
         );
         self.server

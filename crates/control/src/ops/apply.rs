@@ -78,6 +78,7 @@ async fn check<F: Future<Output = Findings>>(
     let (manifests, changed, trials) = block_in_place(|| -> Result<_> {
         let documents = cx.control.read().clone();
         let mut manifests = validation::parse(&documents, &request.manifests)?;
+        objects::default_local_config(&documents, &mut manifests);
         if !request.refresh_patterns {
             objects::keep_generated(&documents, &mut manifests);
         }

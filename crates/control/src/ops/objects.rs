@@ -6,8 +6,10 @@ use std::collections::BTreeMap;
 use fleet::source::{Kind, Object, Stored};
 use manifest::{FamilySpec, Manifest, overlay_manifest, settings_text, spec_of};
 use otelconfig::overlay::{PREFIX, qualified};
-use partition::control::overlays::{authored_hash, fleet_policy};
-use partition::control::{BUDGET_KEY, Documents, digest, plan_spec, rollout_state, settings};
+use partition::control::overlays::{authored_hash, fleet_policy, original_number};
+use partition::control::{
+    BUDGET_KEY, Documents, digest, is_draft, plan_spec, rollout_state, settings,
+};
 use partition::ledger::{now_ms, put, table};
 use primitives::digest::Digest;
 use proto::store;
@@ -16,7 +18,7 @@ use super::pins;
 use super::transaction::Transaction;
 use super::usage::Usage;
 use crate::documents::lookup;
-use crate::revisions::defaults;
+use crate::revisions::{compose, defaults};
 
 pub(super) fn object_of(manifest: &Manifest) -> Object {
     match manifest {
@@ -273,6 +275,25 @@ pub(super) fn audit(
     detail: String,
 ) {
     tx.audit(&format!("{kind}.{verb}"), format!("{kind}/{name}"), detail);
+}
+
+/// Decides `localConfig` for the roles that leave it out. A role that only drafts have is still new.
+pub(super) fn default_local_config(documents: &Documents, manifests: &mut [Manifest]) {
+    for manifest in manifests {
+        let Manifest::Family(spec) = manifest else {
+            continue;
+        };
+        let family = documents.families.get(&spec.name);
+        let latest = family.map_or(0, |it| it.value.latest);
+        let stored = lookup::revisions(documents, &spec.name).rev().find(|it| {
+            it.number <= latest
+                && it.baseline_of == 0
+                && original_number(it) == it.number
+                && !is_draft(it)
+        });
+        let stored = stored.map(compose::roles).unwrap_or_default();
+        spec.default_local_config(&stored);
+    }
 }
 
 /// Gives each manifest what was generated for its latest revision, if the input for that is the same.

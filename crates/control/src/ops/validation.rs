@@ -215,6 +215,11 @@ fn against_agents(cx: &Context, documents: &Documents, family: &FamilySpec) -> V
             &family.roles,
         ));
         findings.extend(checks::incomplete(cx, &family.roles, variables));
+        findings.extend(
+            family
+                .newly_replacing()
+                .filter_map(|it| checks::unchosen(cx, it)),
+        );
         findings.extend(checks::fleet_policies(
             cx,
             documents,

@@ -27,7 +27,7 @@ use partition::control::{Documents, files, is_draft};
 mod hosts;
 mod ports;
 
-pub use hosts::incomplete;
+pub use hosts::{incomplete, unchosen};
 pub use manifest::checks::{
     blind_spots, conditional, configs, error, is_error, note, paste_warnings, warning,
 };

@@ -289,4 +289,4 @@ harmful:
   uncover_a_local_pipeline:
     given: *second_pipeline
     earlier: *no_second_pipeline
-    edit: {role: {localConfig: null}}
+    edit: {role: {localConfig: merge}}

@@ -53,7 +53,7 @@ async fn a_literal_secret_is_warned_about_and_hidden_from_viewers_and_previews()
         offer(&http.ask(&agent.bare()).await).ok_or_else(String::new)
     })
     .await;
-    assert_eq!(files.into_values().collect::<Vec<_>>(), [body]);
+    assert_eq!(files.into_values().next_back(), Some(body));
 
     for command in [
         "families get f",

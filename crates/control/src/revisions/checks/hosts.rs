@@ -1,16 +1,16 @@
 //! Configs that rely on components or pipelines from the hosts' local files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use manifest::checks::{by_row, told};
 use otelconfig::family::Role;
-use otelconfig::host::{Local, LocalConfig};
+use otelconfig::host::{Local, LocalConfig, other_pipelines};
 use otelconfig::validate::{self, Severity, validate};
 use otelconfig::value::Value;
 use otelconfig::variables::Variables;
 use primitives::digest::Digest;
 use primitives::selector::Selector;
-use proto::api::Finding;
+use proto::api::{Finding, FindingKind};
 use proto::store::Link;
 use proto::uid::Uid;
 
@@ -85,7 +85,47 @@ fn judge(mut found: Vec<validate::Finding>, local: Local) -> Vec<validate::Findi
     }
 }
 
+/// An error if the role's agents run local pipelines that it lacks. Stopping them would lose their data, and keeping them
+/// could deliver it twice, so only the author can choose.
+pub fn unchosen(cx: &Context, role: &Role) -> Option<Finding> {
+    const NAMED_MAX: usize = 10;
+    const NAME_BYTES_MAX: usize = 128;
+    let config = merged_config(&role.config)?;
+    let mut local = BTreeSet::new();
+    for (row, effective) in hosts(cx, role) {
+        if let Some((effective, delivered)) = effective.zip(delivered(cx, &row)) {
+            local.extend(other_pipelines(&effective, &[&config, &delivered]));
+        }
+    }
+
+    let named = Vec::from_iter(
+        local
+            .iter()
+            .take(NAMED_MAX)
+            .map(|it| &it[..it.floor_char_boundary(NAME_BYTES_MAX)]),
+    );
+    let message = format!(
+        "its agents run local pipelines that this config lacks ({}): set `localConfig: replace` on the role to stop them, \
+         or `merge` to run them too",
+        named.join(", ")
+    );
+    (!named.is_empty()).then(|| super::error(FindingKind::Agents, &role.name, message))
+}
+
 fn on_hosts(cx: &Context, role: &Role, config: (&Value, LocalConfig)) -> Local {
+    let hosts = hosts(cx, role);
+    if hosts.is_empty() {
+        return Local::Incomplete;
+    }
+    hosts
+        .into_iter()
+        .map(|(row, effective)| on_host(cx, &row, config, effective).unwrap_or(Local::Incomplete))
+        .find(|local| *local != Local::Complete)
+        .unwrap_or(Local::Complete)
+}
+
+/// One of the role's connected agents for each config that they run, with that config if it can be read.
+fn hosts(cx: &Context, role: &Role) -> Vec<(Row, Option<Value>)> {
     let mut distinct = BTreeMap::new();
     let replies = cx.gather_each(&DistinctConfigs(role.selector.clone()));
     for (at, reply) in replies.into_iter().enumerate() {
@@ -96,21 +136,15 @@ fn on_hosts(cx: &Context, role: &Role, config: (&Value, LocalConfig)) -> Local {
         }
     }
 
-    if distinct.is_empty() {
-        return Local::Incomplete;
-    }
     let queries: Vec<_> = distinct
         .values()
         .map(|(at, row)| (*at, HostConfig(row.uid)))
         .collect();
     distinct
-        .values()
+        .into_values()
         .zip(cx.scatter(&queries))
-        .map(|((_, row), effective)| {
-            on_host(cx, row, config, effective.flatten()).unwrap_or(Local::Incomplete)
-        })
-        .find(|local| *local != Local::Complete)
-        .unwrap_or(Local::Complete)
+        .map(|((_, row), effective)| (row, effective.flatten()))
+        .collect()
 }
 
 /// One matching agent for each pair of effective config and delivery.
