@@ -70,8 +70,7 @@ class Company:
             "${env:MUSTER_POD_IP}:4318" in manifest and "${env:MUSTER_POD_NAME} on ${env:MUSTER_NODE_NAME}" in manifest
         ), manifest
         assert not re.search(rf"10\.4[12]\.\d|node-[abc]|{agent['name']}", manifest), manifest
-        # The flow check waits for two export intervals in each wave.
-        file.write_text(manifest.replace("telemetry: {interval: 1m", "telemetry: {interval: 2s"))
+        file.write_text(manifest)
         self.admin.run("apply", "-f", file)
         preview = self.admin.run("preview", release, "--plan=quick")
         assert "would listen" not in preview, preview

@@ -24,10 +24,10 @@ spec:
 
 
 def copy_starter(directory: Path) -> Path:
-    """Without the components that otelcol-test lacks. A short telemetry interval keeps gates quick."""
+    """Without the components that otelcol-test lacks."""
     shutil.copytree(DEPLOY / "helm/muster-collectors/starter", directory)
     manifest = directory / "family.yaml"
-    family, plan = yaml.safe_load_all(manifest.read_text().replace("interval: 15s", "interval: 1s"))
+    family, plan = yaml.safe_load_all(manifest.read_text())
     del family["spec"]["roles"][1]["addons"]
     manifest.write_text(yaml.safe_dump_all([family, plan]))
     for role in ROLES:

@@ -118,7 +118,7 @@ class Routes(Company):
         options = (f"--name={role}", f"--selector=role = {role}", f"--precedence={list(ROLES).index(role)}")
         manifest = self.admin.run("families", "import", "--from", file, *options)
         assert ": 0 differences" in manifest, manifest
-        self.admin.run("apply", "-f", self.file(f"{role}-family", manifest.replace("{interval: 1m", "{interval: 5s")))
+        self.admin.run("apply", "-f", self.file(f"{role}-family", manifest))
         self.roll_out(role)
 
     def roll_out(self, name: str) -> None:

@@ -3,9 +3,6 @@ kind: Family
 metadata: {name: kubernetes}
 spec:
   precedence: 100
-  telemetry: {interval: 10s, errors: true, bytes: true}
-  # Beside the agent's uid, so the queues last as long as the chart's `persistence` keeps that.
-  durability: {directory: "${env:MUSTER_STORAGE_DIR}/durability"}
   # A pod that keeps its uid gets the add-ons of its new values.
   ownerChange: auto
   # Only the chart reports workload.id, so these roles leave other collectors alone.
