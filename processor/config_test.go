@@ -79,13 +79,13 @@ func assertSpellings(t *testing.T, cfg *Config, rows map[string]string) {
 
 func TestSpellingsOfTheReadme(t *testing.T) {
 	rows := spellings(read(t, "README.md"))
-	require.Len(t, rows, 45)
+	require.Len(t, rows, 48)
 	assertSpellings(t, readmeConfig(t), rows)
 }
 
 func TestSpellingsOfTheStockEngine(t *testing.T) {
 	rows := recorded(t, "testdata/stock.jsonl")
-	require.Len(t, rows, 79)
+	require.Len(t, rows, 82)
 	assertSpellings(t, parse(t, `{patterns: [email, card, token, us-ssn], keys: [pin, "*secret*"],
   allow: {keys: [message_id], values: ['[^@]+@mq[0-9]+\.example\.com']}}`), rows)
 }

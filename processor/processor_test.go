@@ -135,7 +135,11 @@ func TestEveryFieldIsMaskedAndCountedAndNoOtherChanges(t *testing.T) {
 
 func TestValuesOfEveryType(t *testing.T) {
 	type object = map[string]any
+	token := strings.Repeat("a0", 8)
+	harmless := object{"time_to_first_token": 0.25, "eos_token": "</s>", "token": "/var/run/secrets/token", "token_id": token}
 	for _, row := range []struct{ sent, arrives any }{
+		{object{"vault_token": token, "x-csrf-token": []any{token}}, object{"vault_token": "****", "x-csrf-token": []any{"****"}}},
+		{harmless, harmless},
 		{[]any{int64(4111111111111111), 4111111111111111.0, 0.5, true}, []any{"****", "****", 0.5, true}},
 		{object{"PIN": int64(7), "a": object{"Secrets": []any{"x"}}}, object{"PIN": "****", "a": object{"Secrets": []any{"****"}}}},
 		{object{"k8s.pod.ip": "192.0.2.7", "peer": "192.0.2.7"}, object{"k8s.pod.ip": "192.0.2.7", "peer": "****"}},

@@ -27,7 +27,9 @@ type key struct {
 	masked string
 	inName scan.Set
 	// The patterns that mask the entry's whole value.
-	whole        scan.Set
+	whole scan.Set
+	// The pattern that masks the whole value if it looks like a token.
+	ifToken      scan.Set
 	isAllowed    bool
 	keepsAddress bool
 }
@@ -41,6 +43,7 @@ func (w *walker) key(name string) key {
 		slot.name = name
 		slot.masked, slot.inName = w.scanner.Mask(name)
 		slot.whole, slot.isAllowed = w.scanner.Key(name)
+		slot.ifToken = w.scanner.TokenField(name)
 		slot.keepsAddress = scan.KeepsAddress(name)
 	}
 	return *slot
@@ -138,6 +141,8 @@ func (w *walker) entries(entries pcommon.Map, whole scan.Set, report func(name s
 		found := key.inName
 		switch {
 		case key.isAllowed:
+		case key.ifToken != 0 && w.holdsToken(value):
+			found |= w.value(value, whole|key.whole|key.ifToken)
 		case key.keepsAddress && whole|key.whole == 0 && value.Type() == pcommon.ValueTypeStr:
 			found |= w.textKeepingAddress(value.Str(), value.SetStr)
 		default:
@@ -150,6 +155,14 @@ func (w *walker) entries(entries pcommon.Map, whole scan.Set, report func(name s
 	if inNames != 0 && w.masks {
 		w.maskNames(entries)
 	}
+}
+
+// holdsToken also reads a list, since that is how a span records a header.
+func (w *walker) holdsToken(value pcommon.Value) bool {
+	if value.Type() == pcommon.ValueTypeSlice && value.Slice().Len() > 0 {
+		value = value.Slice().At(0)
+	}
+	return w.scanner.IsToken(value.Str())
 }
 
 // maskNames numbers the names that become equal, so that no entry is lost.

@@ -8,8 +8,12 @@ import (
 
 var (
 	tokenParameter = matcher{triggers: []trigger{{letter.with("] "), "=", parameterByte.with(` "'\`)}}, find: findTokenParameter}
+	// It replaces tokenParameter from version 4 on, and also reads JSON and printed objects.
+	namedToken = matcher{triggers: []trigger{{letter.with(`] "'`), "=:", parameterByte.with(` "'\>`)}}, find: findNamedToken}
 
-	tokenNames = newNames(withAnySeparator("*token", "*api key", "*client secret", "*jwt", "*jsessionid", "*-signature", "*_signature"))
+	// A field with another of the tokenNames, such as method_signature, is often harmless.
+	tokenFields = newNames(withAnySeparator("*token", "*api key"))
+	tokenNames  = newNames(withAnySeparator("*token", "*api key", "*client secret", "*jwt", "*jsessionid", "*-signature", "*_signature"))
 	// Outside a query or a form, these name other things, such as a status or a Kubernetes Secret.
 	queryNames = []string{"auth", "code", "secret", "sig", "signature", "Signature"}
 	// The attribute url.query has no question mark.
@@ -24,6 +28,47 @@ func findTokenParameter(text string, sign int) (start, end int, ok bool) {
 	if start = tokenValueStart(text, sign); start == 0 {
 		return 0, 0, false
 	}
+	return tokenAt(text, start)
+}
+
+// findNamedToken also reads "name": "value". Without the value's quote, a colon is usually that of an error message.
+func findNamedToken(text string, sign int) (start, end int, ok bool) {
+	value := sign + 1
+	if text[sign] == '=' {
+		if at(text, value) != '>' {
+			return findTokenParameter(text, sign)
+		}
+		value++
+	}
+	if !tokenFields.mayEndAt(text, sign) {
+		return 0, 0, false
+	}
+
+	nameEnd := quoting.skipBack(text, sign)
+	quote := backslash.skip(text, blank.skip(text, value))
+	if !isQuote(at(text, quote)) || !tokenFields.has(text[nameByte.skipBack(text, nameEnd):nameEnd]) {
+		return 0, 0, false
+	}
+	return tokenAt(text, quote+1)
+}
+
+// TokenField returns the pattern token, if it is in use and a field of this name can hold a token.
+func (s *Scanner) TokenField(name string) Set {
+	if s.namedTokens == 0 || !tokenFields.has(name) {
+		return 0
+	}
+	return s.namedTokens
+}
+
+// IsToken reports whether the value of such a field begins with a token.
+func (s *Scanner) IsToken(value string) bool {
+	_, end, ok := tokenAt(value, 0)
+	return ok && !s.isAllowed(value[:end])
+}
+
+// tokenAt returns the token that begins at from, if there is one.
+func tokenAt(text string, from int) (start, end int, ok bool) {
+	start = from
 
 	// Signed tokens join their parts with colons.
 	body := afterTokenID(text, start)

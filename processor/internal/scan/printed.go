@@ -53,6 +53,9 @@ func printedValue(text string, separator int) (start, end int) {
 		if end == start {
 			end = spacedEnd(text, key, start)
 		}
+		if isColon {
+			end = max(end, cookiesEnd(text, start))
+		}
 	case !isColon || !isQuote(at(text, separator-1)):
 		end = max(end, fieldEnd(text, key, separator, end))
 	}
@@ -255,6 +258,18 @@ func spacedEnd(text string, key, start int) int {
 		return end
 	}
 	return start
+}
+
+// cookiesEnd returns the end of a list such as a=1; b=2, or start if there is none.
+func cookiesEnd(text string, start int) int {
+	if sign := nameByte.skip(text, start); sign == start || at(text, sign) != '=' || !nameByte[at(text, sign+1)] {
+		return start
+	}
+	end := wordOfValue.skip(text, start)
+	for text[end-1] == ';' && at(text, end) == ' ' && nameByte[at(text, end+1)] {
+		end = wordOfValue.skip(text, end+1)
+	}
+	return start + len(strings.TrimRight(text[start:end], ",'"+closers))
 }
 
 // endsLine also knows the ends of a line within a JSON string.

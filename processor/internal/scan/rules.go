@@ -13,7 +13,7 @@ import (
 
 const (
 	// Version rises when a built-in pattern starts to match other text.
-	Version = 3
+	Version = 4
 	// fallbackPrefix starts the regex of a custom pattern that is meant for builds without the built-in one of its name.
 	fallbackPrefix = "(?P<fallback>"
 	// KeysPattern is the name under which values are counted that Rules.Keys masks.
@@ -66,8 +66,7 @@ var (
 		"ip":          public.matchers(),
 		"private-ip":  private.matchers(),
 	}
-	sinceVersion3 = map[string][]matcher{"card": {formCard}, "token": {tokenParameter}}
-	patternName   = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+	patternName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
 )
 
 // New checks the rules and compiles them.
@@ -151,10 +150,13 @@ func (s *Scanner) addBuiltIn(name string, version int) error {
 		return err
 	}
 	matchers := builtIns[name]
-	if version >= 3 {
-		matchers = slices.Concat(matchers, sinceVersion3[name])
-	}
 	switch {
+	case name == "card" && version >= 3:
+		matchers = append(slices.Clip(matchers), formCard)
+	case name == "token" && version == 3:
+		matchers = append(slices.Clip(matchers), tokenParameter)
+	case name == "token" && version >= 4:
+		matchers, s.namedTokens = append(slices.Clip(matchers), namedToken), pattern
 	case name == "ip" && version == 1:
 		matchers = (public | private | lookAlike).matchers()
 	case name == "ip", name == "private-ip":

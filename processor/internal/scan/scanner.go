@@ -20,6 +20,8 @@ type Scanner struct {
 	hashed        Set
 	hashKey       []byte
 	triggers      *triggerTable
+	// The pattern token, if it also finds a field's value by the field's name.
+	namedTokens Set
 	// The patterns that a field's name can turn off, and the scanner without them.
 	addresses        Set
 	keepingAddresses *Scanner
