@@ -1,7 +1,6 @@
-# Masks email addresses, card numbers and tokens in the logs, traces and metrics of every family, and counts what still leaves.
-# To find out first where they occur, change the action to `count`, which changes no data.
+# Masks email addresses, card numbers, tokens, passwords, API keys and cookies in the logs, traces and metrics of every family,
+# and counts what still leaves. To find out first where they occur, change the action to `count`, which changes no data.
 # docs/reference/masking.md lists what each pattern finds and what it costs.
-# It runs on stock collectors, and leaves passwords and cookies. With Muster's processor, use personal-data-native.yaml.
 #
 #   muster apply -f personal-data.yaml
 #   muster rollout start overlay/personal-data
@@ -22,4 +21,7 @@ spec:
       - email
       - card
       - token
+      - credentials
       # - {name: employee-id, regex: 'EMP-[0-9]{6}', examples: [EMP-004711]}
+    # `credentials` has names such as password and api_key. "*token" would also mask fields such as time_to_first_token.
+    keys: [token, "*-token", "*secret", "*cookie", "*authorization", cvv, cvc]

@@ -18,9 +18,9 @@ from bench.programs import ROOT, free_address, running, wait_for, wait_until_lis
 from .collectors import Recorder, collector
 from .customers import HEADERS, Planted, visits
 
-UNMASKED, STOCK, NATIVE = "unmasked", "personal-data", "personal-data-native"
-# A unit test keeps these files equal to what Muster generates from deploy/overlays.
-GENERATED = ROOT / "crates/manifest/src/sensitive"
+UNMASKED, STOCK, NATIVE = "unmasked", "stock", "native"
+# A unit test keeps this file equal to what Muster generates from the shipped overlay: one document for each engine.
+GENERATED = ROOT / "crates/manifest/src/sensitive/personal-data.generated.yaml"
 SETTINGS = {
     "OTEL_EXPORTER_OTLP_PROTOCOL": "http/protobuf",
     "OTEL_LOGS_EXPORTER": "otlp",
@@ -59,8 +59,8 @@ def exercise(binary: Path, command: Sequence[object], address: str) -> list[Plan
         recorder = f"http://127.0.0.1:{stack.enter_context(backend(Recorder))}"
 
         endpoints = [f"{recorder}/{UNMASKED}"]
-        for name in (STOCK, NATIVE):
-            masking = collector(binary, work / name, [f"{recorder}/{name}"], GENERATED / f"{name}.generated.yaml")
+        for name, generated in zip((STOCK, NATIVE), GENERATED.read_text().split("\n---\n"), strict=True):
+            masking = collector(binary, work / name, [f"{recorder}/{name}"], generated)
             endpoints.append(stack.enter_context(masking))
         entry = stack.enter_context(collector(binary, work / UNMASKED, endpoints))
 
@@ -87,7 +87,7 @@ def failures(planted: list[Planted]) -> Iterator[str]:
     if not has_request_metrics():
         yield "no metric of its requests arrived"
 
-    expected = {UNMASKED: set(planted), STOCK: {it for it in planted if it.needs_native}, NATIVE: set()}
+    expected = {UNMASKED: set(planted), STOCK: set(), NATIVE: set()}
     for route, wanted in expected.items():
         found = set(arrived(route, planted))
         yield from (f"{route}: {it.kind} in {it.place} leaked: {it.value}" for it in found - wanted)

@@ -26,9 +26,9 @@ class Recorder(Backend):
 
 
 @contextlib.contextmanager
-def collector(binary: Path, file: Path, endpoints: Sequence[str], generated: Path | None = None) -> Iterator[str]:
-    """Its URL. It exports before it responds. `generated` is the output of `muster overlays export --generated`."""
-    overlay = yaml.safe_load(generated.read_text())["spec"] if generated else {}
+def collector(binary: Path, file: Path, endpoints: Sequence[str], generated: str = "") -> Iterator[str]:
+    """Its URL. It exports before it responds. `generated` is a document of `muster overlays export --generated`."""
+    overlay = yaml.safe_load(generated)["spec"] if generated else {}
     components = yaml.safe_load(overlay.get("config", ""))
     masking = [it["processor"] for it in overlay.get("insert", [])]
 

@@ -18,8 +18,6 @@ class Planted:
     value: str
     # A regex for the random parts of the value. It also finds them encoded, or beside a part that was masked.
     trace: str
-    # The manual says that the stock overlay leaves it.
-    needs_native: bool = False
 
 
 def card_groups() -> list[str]:
@@ -46,27 +44,27 @@ class Customer:
         groups = card_groups()
         return self.plant(Planted(place, "card", self.card_separator.join(groups), ".{0,5}".join(groups[1:])))
 
-    def secret(self, place: str, kind: str = "token", needs_native: bool = False) -> str:
+    def secret(self, place: str, kind: str = "token") -> str:
         """It has the characters of Base64 that a URL must escape."""
         first, last = secrets.token_hex(8), secrets.token_hex(8)
-        return self.plant(Planted(place, kind, f"{first}+/{last}=", f"{first}|{last}", needs_native))
+        return self.plant(Planted(place, kind, f"{first}+/{last}=", f"{first}|{last}"))
 
-    def fields(self, place: str, token_name: str = "token", token_needs_native: bool = False) -> dict[str, str]:
+    def fields(self, place: str, token_name: str = "token") -> dict[str, str]:
         return {
-            token_name: self.secret(place, needs_native=token_needs_native),
+            token_name: self.secret(place),
             "email": self.email(place),
             "card": self.card(place),
-            "password": self.secret(place, "password", needs_native=True),
+            "password": self.secret(place, "password"),
         }
 
     def headers(self) -> dict[str, str]:
         basic = base64.b64encode(f"shop:{secrets.token_hex(8)}".encode()).decode()
         return {
             "authorization": f"Bearer {self.secret('header')}",
-            "proxy-authorization": f"Basic {self.plant(Planted('header', 'Basic', basic, basic, needs_native=True))}",
-            "cookie": f"theme=dark; sid={self.secret('header', 'cookie', needs_native=True)}",
+            "proxy-authorization": f"Basic {self.plant(Planted('header', 'Basic', basic, basic))}",
+            "cookie": f"theme=dark; sid={self.secret('header', 'cookie')}",
             "referer": f"http://{self.address}/reset?{urlencode(self.fields('Referer'))}",
-            "x-api-key": self.secret("header", "API key", needs_native=True),
+            "x-api-key": self.secret("header", "API key"),
             "x-card": self.card("header"),
             "x-email": self.email("header"),
         }
@@ -90,7 +88,7 @@ class Customer:
         self.send("/forward", self.fields("outgoing URL", "apiKey"))
         self.send("/search", self.fields("SQL"))
         self.send("/pay", self.fields("exception"), status=500)
-        self.send("/signup", self.fields("logged object", token_needs_native=True))
+        self.send("/signup", self.fields("logged object"))
 
 
 def visits(address: str) -> Iterator[Planted]:

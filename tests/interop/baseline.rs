@@ -13,7 +13,7 @@ use crate::peers::{QUICK, programs};
 use crate::site::{BASE, Site};
 
 /// A Supervisor can miss the output of `featuregate` if the command is slow or exits at once. This answers reliably.
-fn slim_collector(site: &Site) -> String {
+pub fn slim_collector(site: &Site) -> String {
     let slim = programs().join("otelcol-slim");
     let gates = Command::new(&slim).arg("featuregate").output().unwrap();
     let gates = site.file("gates", &String::from_utf8(gates.stdout).unwrap());

@@ -31,7 +31,7 @@ fn apply(site: &Site, sensitive: &str) {
     let password = r"{name: password, regex: 'password[=\s]\w+', examples: [password=example]}";
     let overlay = format!(
         "apiVersion: muster/v1\nkind: Overlay\nmetadata: {{name: personal-data}}\n\
-         spec: {{sensitive: {{{sensitive}, patterns: [email, card, {password}]}}}}"
+         spec: {{sensitive: {{{sensitive}, native: false, patterns: [email, card, {password}]}}}}"
     );
     site.cli
         .ok(&["apply", "-f", &site.file("overlay.yaml", &overlay)]);

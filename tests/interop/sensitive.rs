@@ -1,5 +1,7 @@
 //! Masking by patterns with real Supervisors and collectors: every spelling in the manual, and hosts with local files.
 
+mod credentials;
+
 use serde_json::{Value, json};
 use system_tests::cli::Output;
 
@@ -16,6 +18,14 @@ const START: [&str; 6] = ["rollout", "start", OVERLAY, "--plan", "all", "--yes"]
 const ADDED_SETTING: &str = r#"
 processors: {transform/personal-data: {profile_statements: ['set(resource.attributes["a"], "b")']}}
 "#;
+
+fn shipped() -> String {
+    std::fs::read_to_string(source().join("../../deploy/overlays/personal-data.yaml")).unwrap()
+}
+
+fn with_native(overlay: &str, native: &str) -> String {
+    overlay.replace("    action:", &format!("    native: {native}\n    action:"))
+}
 
 /// The manual's overlay, and what its tables say is sent and arrives.
 fn manual() -> (String, Vec<(String, String)>) {
@@ -56,10 +66,10 @@ fn every_spelling(is_native: bool) {
     let site = Site::with(&["--otelcol", otelcol.to_str().unwrap()]);
     let [host] = Host::start(&site, [("web", None)]);
     deliver(&site, &[("web", spec("web", 1, &[]))]);
-    let (mut overlay, mut rows) = manual();
-    assert_eq!(rows.len(), 79);
+    let (overlay, mut rows) = manual();
+    assert_eq!(rows.len(), 82);
+    let overlay = with_native(&overlay, if is_native { "['*']" } else { "false" });
     if is_native {
-        overlay = overlay.replace("action:", "native: ['*']\n    action:");
         for (_, arrives) in &mut rows {
             *arrives = arrives
                 .replace(" null", "null")
@@ -144,8 +154,9 @@ fn a_local_file_cannot_change_the_overlay_unnoticed() {
     let site = Site::start();
     let _hosts = Host::start(&site, [("added", Some(ADDED_SETTING))]);
     deliver(&site, &[("added", spec("added", 1, &[]))]);
+    let overlay = with_native(&shipped(), "false");
     site.cli
-        .apply(&source().join("../../deploy/overlays/personal-data.yaml"));
+        .ok(&["apply", "-f", &site.file("overlay.yaml", &overlay)]);
     ended(&site.cli, &[&START[..], &["--wait"]].concat()).left_exposed(1);
 
     let Output { code, stdout, .. } = site.cli.run(&["compliance", "-o", "wide"]);
@@ -217,7 +228,7 @@ fn the_config_for_older_collectors_masks_a_number_after_two_strings() {
     let [host] = Host::start(&site, [("web", None)]);
     deliver(&site, &[("web", spec("web", 1, &[]))]);
     let overlay = "apiVersion: muster/v1\nkind: Overlay\nmetadata: {name: personal-data}\n\
-        spec: {sensitive: {action: mask, minVersion: 0.150.0, patterns: [card]}}";
+        spec: {sensitive: {action: mask, native: false, minVersion: 0.150.0, patterns: [card]}}";
     site.cli
         .ok(&["apply", "-f", &site.file("overlay.yaml", overlay)]);
     ended(&site.cli, &[&START[..], &["--wait"]].concat()).completed();

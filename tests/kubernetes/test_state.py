@@ -41,7 +41,7 @@ class Cluster:
         namespace.install("muster", {"mode": "cluster"}, "--wait")
         self.admin = admin = namespace.admin()
 
-        overlay = DEPLOY / "overlays/personal-data-native.yaml"
+        overlay = DEPLOY / "overlays/personal-data.yaml"
         admin.run("apply", "-f", starter.family(namespace, self.backend), "-f", overlay)
         admin.run("rollout", "start", "overlay/personal-data", "--yes", "--wait")
         admin.run("rollout", "start", "kubernetes", "--without-agents", "--yes", "--wait")

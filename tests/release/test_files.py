@@ -47,7 +47,9 @@ def test_the_static_programs_run(release, tmp_path, arch, machine):
     wrapper = tmp_path / "otelcol"
     wrapper.write_text(f'#!/bin/sh\nexec {" ".join(map(str, emulated(machine, collector)))} "$@"\n')
     wrapper.chmod(0o755)
-    overlay = release.server_prefix() / "share/doc/muster/deploy/overlays/personal-data-native.yaml"
+    shipped = release.server_prefix() / "share/doc/muster/deploy/overlays/personal-data.yaml"
+    overlay = tmp_path / "overlay.yaml"
+    overlay.write_text(shipped.read_text().replace("action: mask", "action: mask\n    native: ['*']"))
     assert "passed" in run(*emulated(machine, client), "test", "-f", overlay, "--otelcol", wrapper)
 
 

@@ -147,10 +147,9 @@ def test_a_stock_collector_moves_to_the_native_engine(release, tmp_path, monkeyp
         assert agents()[0]["service"] == "otelcol-muster"
         assert agents()[0]["health_status"] == "StatusOK", "the opamp extension must be of the core's release"
 
-        roll_out(overlays / "personal-data-native.yaml", "overlay/personal-data")
-        effective = Path("storage/effective.yaml").read_text()
-        assert "sensitive_data/" in effective
-        assert "transform/" not in effective
+        effective = Path("storage/effective.yaml")
+        until("the native engine", lambda: "sensitive_data/" in effective.read_text())
+        assert "transform/" not in effective.read_text()
 
         traffic.stop.set()
         traffic.sender.join()

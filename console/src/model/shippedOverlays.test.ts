@@ -1,15 +1,16 @@
 import { expect, test } from 'vitest'
 import { parse } from 'yaml'
-import { SHIPPED_OVERLAYS, shippedOverlay } from './shippedOverlays'
+import shipped from '../../../deploy/overlays/personal-data.yaml?raw'
+import { shippedOverlay } from './shippedOverlays'
 
-test.each(SHIPPED_OVERLAYS)('the defaults save the shipped file for the $engine engine', ({ engine, yaml }) => {
-  const saved: unknown = parse(shippedOverlay(engine, { name: 'personal-data', owner: 'security' }, 'mask'))
-  expect(saved).toEqual(parse(yaml))
+test('the defaults save the shipped file', () => {
+  const saved: unknown = parse(shippedOverlay({ name: 'personal-data', owner: 'security' }, 'mask'))
+  expect(saved).toEqual(parse(shipped))
   expect(saved).toHaveProperty('spec.sensitive.tolerance', '0.1%')
 })
 
 test('a first overlay can count, under another name and without an owner', () => {
-  const saved: unknown = parse(shippedOverlay('native', { name: '2027', owner: '' }, 'count'))
+  const saved: unknown = parse(shippedOverlay({ name: '2027', owner: '' }, 'count'))
   expect(saved).toHaveProperty('metadata', { name: '2027' })
-  expect(saved).toMatchObject({ spec: { sensitive: { action: 'count', native: ['*'] } } })
+  expect(saved).toHaveProperty('spec.sensitive.action', 'count')
 })

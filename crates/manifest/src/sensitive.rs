@@ -84,9 +84,12 @@ pub(super) fn read(spec: &Map, overlay: &mut Overlay, reader: &mut Reader) -> Op
         rules::check(&sensitive, reader);
         if let Some(what) = sensitive
             .needs_native(&oldest)
-            .filter(|_| sensitive.rules.native.is_empty())
+            .filter(|_| sensitive.is_stock())
         {
-            reader.mistake_in(AT, format!("the stock engine does not support {what}: list the families whose collectors have Muster's processor in {AT}.native"));
+            reader.mistake_in(
+                AT,
+                format!("the stock engine does not support {what}: remove {AT}.native"),
+            );
         }
     }
     (reader.mistakes.len() == mistakes).then(|| generate(overlay, sensitive, oldest))
@@ -326,7 +329,7 @@ mod tests {
         stored.config += "# earlier\n";
         stored.tests.remove(0);
         stored.sensitive.as_mut().unwrap().generated_tests -= 1;
-        assert!(why_outdated(&stored).unwrap().contains("long numbers"));
+        assert!(why_outdated(&stored).unwrap().contains("finds more"));
 
         let mut same = with(CUSTOM).unwrap();
         same.keep_generated(&stored);
@@ -337,10 +340,10 @@ mod tests {
     }
 
     #[test]
-    fn only_an_overlay_that_would_find_more_in_forms_asks_for_a_refresh() {
-        let mut stock = with("sensitive: {action: mask, patterns: [card]}").unwrap();
+    fn only_an_overlay_that_would_find_more_asks_for_a_refresh() {
+        let mut stock = with("sensitive: {action: mask, patterns: [token]}").unwrap();
         stock.config += "# earlier\n";
-        assert!(why_outdated(&stock).unwrap().contains("form-encoded cards"));
+        assert!(why_outdated(&stock).unwrap().contains("misses tokens"));
 
         let mut native =
             with("sensitive: {action: mask, native: ['*'], patterns: [card]}").unwrap();
@@ -348,15 +351,32 @@ mod tests {
         let counter = format!("{:08x}", std::mem::take(&mut stored.counter));
         stored.native_config = stored.native_config.replace(&counter, "00000000");
         assert_eq!(why_outdated(&native), None);
-        assert!(native.limits().unwrap().contains("before version 3"));
 
         let config = &mut native.sensitive.as_mut().unwrap().native_config;
         *config = config.replace("    patterns:", "    matcher_version: 1\n    patterns:");
-        assert!(
-            why_outdated(&native)
-                .unwrap()
-                .contains("form-encoded cards")
-        );
+        assert!(why_outdated(&native).is_some());
+    }
+
+    #[test]
+    fn a_version_that_was_stored_without_the_native_engine_gets_it_only_by_a_refresh() {
+        let mut stored = with(CUSTOM).unwrap();
+        assert!(stored.for_native_builds("web").is_some());
+        stored.sensitive.as_mut().unwrap().native_config.clear();
+
+        let mut applied = with(CUSTOM).unwrap();
+        assert_ne!(applied.hash(), stored.hash());
+        keep_generated(&mut applied, &stored);
+        assert_eq!(applied.hash(), stored.hash());
+        assert!(applied.for_native_builds("web").is_none() && why_outdated(&applied).is_some());
+    }
+
+    #[test]
+    fn native_false_survives_an_export() {
+        let overlay = with(&CUSTOM.replace("action:", "native: false, action:")).unwrap();
+        assert_eq!(overlay.forms().len(), 1);
+        let (owner, spec) = (String::new(), Box::new(overlay.clone()));
+        let exported = crate::inline(&Manifest::Overlay { owner, spec });
+        assert_eq!(read(&exported), Ok(overlay));
     }
 
     #[test]
@@ -367,7 +387,11 @@ mod tests {
             ))
             .unwrap()
         };
-        let leaves_private = |it: &Overlay| it.limits().unwrap().contains("leaves private");
+        let leaves_private = |it: &Overlay| {
+            it.limits(Default::default())
+                .unwrap()
+                .contains("leaves private")
+        };
         let mut stored = of("ip");
         assert!(leaves_private(&stored));
         let config = &mut stored.sensitive.as_mut().unwrap().native_config;
@@ -441,11 +465,6 @@ mod tests {
         assert_is_recorded(&overlay, "generated.yaml");
         let shipped = read(include_str!("../../../deploy/overlays/personal-data.yaml")).unwrap();
         assert_is_recorded(&shipped, "personal-data.generated.yaml");
-        let native = include_str!("../../../deploy/overlays/personal-data-native.yaml");
-        assert_is_recorded(
-            &read(native).unwrap(),
-            "personal-data-native.generated.yaml",
-        );
     }
 
     fn assert_is_recorded(overlay: &Overlay, file: &str) {
@@ -471,7 +490,11 @@ mod tests {
             ("{6}", "{6", "has `id`, but its regex is invalid"),
             ("email", "emails", "has `emails`, but it is not built in"),
             ("email", "email, email", "has `email` twice"),
-            ("email", "iban", "stock engine does not support `iban`"),
+            (
+                "patterns: [email",
+                "native: false, patterns: [iban",
+                "stock engine does not support `iban`",
+            ),
             ("action:", "keys: ['*'], action:", "needs a letter"),
             ("action:", "native: [Web], action:", "native has `Web`"),
             (

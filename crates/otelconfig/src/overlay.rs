@@ -260,7 +260,7 @@ impl Overlay {
         if let Some(it) = self
             .sensitive
             .as_ref()
-            .filter(|it| it.rules != Rules::default())
+            .filter(|it| it.rules != Rules::default() || !it.native_config.is_empty())
         {
             let Rules {
                 native,

@@ -4,6 +4,7 @@ mod allowed;
 pub mod branch;
 mod built_in;
 mod counter;
+mod credentials;
 pub mod definitions;
 mod engine;
 pub mod exits;
@@ -20,6 +21,7 @@ pub mod status;
 mod tests;
 
 pub use allowed::allowed_names;
+pub use engine::{Engines, NO_FAMILY};
 pub use finder::{Finder, compile_re2};
 
 use crate::leak_test::{LeakTest, Signal};
@@ -62,7 +64,7 @@ pub struct Sensitive {
     pub generated_tests: usize,
     #[serde(default)]
     pub rules: Rules,
-    /// The native engine's components, as YAML. Empty if no family gets it.
+    /// The native engine's components, as YAML. Empty if no agent can get it.
     #[serde(default)]
     pub native_config: String,
     /// How often collectors send their counts in a family without `telemetry`. `None` for the default.
@@ -73,7 +75,8 @@ pub struct Sensitive {
 /// `native`, `keys`, `allow` and `hash`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Rules {
-    /// Globs of the families that get the native engine.
+    /// Globs of the families that get the native engine, while the others get the stock engine. If there are none, each
+    /// agent's build decides.
     pub native: Vec<String>,
     pub keys: Vec<String>,
     pub allowed_keys: Vec<String>,
@@ -110,7 +113,15 @@ impl Pattern {
         built_in::named(&self.name).filter(|_| self.regex.is_empty())
     }
 
+    /// Both engines have this pattern, but the stock engine masks it by its context, as it does `keys`.
+    fn is_credentials(&self) -> bool {
+        self.name == credentials::NAME && self.regex.is_empty()
+    }
+
     fn examples(&self) -> Vec<&str> {
+        if self.is_credentials() {
+            return vec![credentials::EXAMPLE];
+        }
         let native = native::PATTERNS.iter().filter(|it| it.0 == self.name);
         match self.built_in() {
             Some(built_in) => built_in.examples.to_vec(),
@@ -122,6 +133,7 @@ impl Pattern {
 
 pub fn built_in_names() -> Vec<&'static str> {
     let stock = built_in::ALL.iter().map(|it| it.name);
+    let stock = stock.chain([credentials::NAME]);
     stock.chain(native::PATTERNS.map(|it| it.0)).collect()
 }
 
@@ -140,6 +152,15 @@ impl Sensitive {
     pub fn names(&self) -> impl Iterator<Item = &str> {
         let keys = (!self.rules.keys.is_empty()).then_some(KEYS);
         self.patterns.iter().map(|it| &*it.name).chain(keys)
+    }
+
+    /// The names whose values it masks: those of `keys` and of `credentials`. `None` if there are none.
+    fn masked_names(&self) -> Option<keys::Names<'_>> {
+        let names = keys::Names {
+            globs: &self.rules.keys,
+            has_credentials: self.has_built_in(credentials::NAME),
+        };
+        (names.has_credentials || !names.globs.is_empty()).then_some(names)
     }
 
     /// Whether it finds everything that `other` does.
@@ -165,7 +186,7 @@ impl Sensitive {
                 .iter()
                 .any(|it| it.is_match(value) || it.is_match(&value.replace("%40", "@")))
         };
-        let allowed_key = compile_re2(&keys::names(&rules.allowed_keys));
+        let allowed_key = compile_re2(&keys::Names::of(&rules.allowed_keys).whole());
         let mut names = rules.keys.iter().map(|it| it.replace('*', ""));
         let key = names.find(|name| {
             name.bytes()
@@ -219,7 +240,7 @@ pub fn generate(overlay: &str, sensitive: &Sensitive, oldest: &Version) -> Gener
     Generated {
         counter,
         stock: (fits_stock && !sensitive.is_native()).then(|| stock(counter)),
-        native: (!sensitive.rules.native.is_empty()).then(|| native(counter)),
+        native: (!sensitive.is_stock()).then(|| native(counter)),
         insert: Vec::from_iter(sensitive.masks.then(|| Insertion {
             kind: Kind::Processor,
             id,

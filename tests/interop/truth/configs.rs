@@ -125,7 +125,11 @@ impl Shape {
     pub fn overlay(&self, edition: usize) -> Value {
         let spec = if self.sensitive {
             let pattern = json!({"name": format!("buyer-{edition}"), "regex": PERSONAL, "examples": [PERSONAL]});
-            let native = Vec::from_iter(self.native.then_some(FAMILY));
+            let native = if self.native {
+                json!([FAMILY])
+            } else {
+                json!(false)
+            };
             json!({"sensitive": {"action": "mask", "native": native, "patterns": [pattern]}})
         } else {
             let mask = |field| {

@@ -49,7 +49,6 @@ pub fn check(collector: &Path) {
     for expected in [
         "native engine costs family native",
         "stock engine costs family stock",
-        "family stock have the cheaper",
     ] {
         assert!(preview.contains(expected), "{preview}");
     }

@@ -8,7 +8,7 @@ const BUILT_IN = {
   card: 'Payment card numbers',
   token: 'Access tokens and keys',
   'us-ssn': 'US Social Security numbers',
-  credentials: 'Passwords and private keys (native engine)',
+  credentials: 'Passwords and private keys',
   iban: 'IBANs (native engine)',
   phone: 'Phone numbers (native engine)',
   ip: 'Public IP addresses (native engine)',
@@ -97,7 +97,7 @@ function Rules({ settings, onChange }: { settings: Settings; onChange: (changes:
       />
       <Lines
         label="Families with the native engine"
-        hint="or * for all. Their collectors need Muster's processor"
+        hint="or * for all. If empty, each collector's build decides"
         initial={settings.native}
         onChange={(native) => onChange({ native })}
       />

@@ -7,11 +7,11 @@ import { Permission } from '../../gen/muster/v1/types_pb'
 import { capitalize, revision } from '../../model/format'
 import { replacesVersion, withAction, type SensitiveAction } from '../../model/leaks'
 import { overlayKey } from '../../model/overlay'
-import { SHIPPED_OVERLAYS, shippedOverlay } from '../../model/shippedOverlays'
+import { shippedOverlay } from '../../model/shippedOverlays'
 import { paths } from '../../paths'
 import { Action } from '../../ui/Action'
 import { LinkButton } from '../../ui/Button'
-import { Select, TextField } from '../../ui/fields'
+import { TextField } from '../../ui/fields'
 import { Notice } from '../../ui/Notice'
 import { asManifests } from '../editor/validate'
 
@@ -50,18 +50,12 @@ export function FirstOverlay({ action }: { action: SensitiveAction }) {
       permission={Permission.EDIT}
       wholeFleet
       run={({ value, idempotencyKey }) => {
-        const yaml = shippedOverlay(value('engine'), { name: value('name'), owner: value('owner') }, action)
+        const yaml = shippedOverlay({ name: value('name'), owner: value('owner') }, action)
         return save(value('name'), 0n, yaml, idempotencyKey)
       }}
     >
       <TextField label="Name" name="name" defaultValue="personal-data" required autoFocus />
       <TextField label="Owner" name="owner" defaultValue="security" />
-      <Select
-        label="Collectors"
-        name="engine"
-        options={SHIPPED_OVERLAYS.map(({ engine, label }) => [engine, label])}
-        hint="Choose Muster's processor if every collector has it. To change the patterns, edit the overlay afterwards."
-      />
     </Action>
   )
 }

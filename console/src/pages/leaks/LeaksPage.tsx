@@ -116,8 +116,8 @@ export default function LeaksPage() {
             {overlays.length === 0 && (
               <div className="card">
                 <Empty title="Nothing is counted yet">
-                  Mask email addresses, card numbers and tokens now, or first find where they leave without changing any
-                  data.
+                  Mask email addresses, card numbers and credentials now, or first find where they leave without
+                  changing any data.
                 </Empty>
               </div>
             )}

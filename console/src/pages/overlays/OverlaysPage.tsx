@@ -65,7 +65,7 @@ export default function OverlaysPage() {
               columns={COLUMNS}
               empty={
                 <Empty title="No overlays yet">
-                  A new overlay starts from one that masks email addresses, card numbers and tokens.
+                  A new overlay starts from one that masks email addresses, card numbers and credentials.
                 </Empty>
               }
             />

@@ -64,7 +64,8 @@ pub(super) fn add_to_statement(
             .map(|it| caveat(ACCEPTED, it.subject(), &it.terms())),
     );
     let of_detector = |kind: &str, detail: &str| caveat(kind, "sensitive data".to_owned(), detail);
-    found.extend(spec.limits().map(|it| of_detector(LIMIT, &it)));
+    let engines = leaks.map(|it| it.report.engines()).unwrap_or_default();
+    found.extend(spec.limits(engines).map(|it| of_detector(LIMIT, &it)));
     found.extend(manifest::why_outdated(&spec).map(|it| of_detector(NOT_VERIFIED, it)));
     // Most tests accept the same fields.
     let mut seen = BTreeSet::new();

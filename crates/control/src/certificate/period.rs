@@ -168,7 +168,9 @@ fn versions(documents: &Documents, rollouts: &[&Rollout]) -> Vec<Version> {
             approved_by: approvers(documents, rollout),
             break_glass: rollout.debt.is_some(),
             ended_at: optional(rollout.ended_ms),
-            limits: overlay.limits().unwrap_or_default(),
+            limits: overlay
+                .limits(otelconfig::sensitive::Engines::default())
+                .unwrap_or_default(),
             manifest: if is_new && sensitive.is_some() {
                 redacted_manifest(documents, &rollout.family, rollout.to)
             } else {

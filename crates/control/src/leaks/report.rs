@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use fleet::protection::Protection;
 use fleet::protection::incident::{self, Incident};
 use fleet::protection::period::{Extent, Graded};
-use otelconfig::sensitive::Sensitive;
 use otelconfig::sensitive::status::Status;
+use otelconfig::sensitive::{Engines, Sensitive};
 use proto::api;
 use proto::uid::Uid;
 use serde::{Deserialize, Serialize};
@@ -90,6 +90,11 @@ pub(super) struct Collectors {
     pub counting_now: u64,
     /// The records that the running processes of protected collectors have examined.
     pub examined_now: u64,
+    /// That run each engine now.
+    #[serde(default)]
+    pub stock_now: u64,
+    #[serde(default)]
+    pub native_now: u64,
 }
 
 /// Time in which one agent was exposed by its config, or unknown.
@@ -130,6 +135,14 @@ impl Agent {
 }
 
 impl Report {
+    /// The engines that its collectors run now.
+    pub fn engines(&self) -> Engines {
+        Engines {
+            stock: self.collectors.stock_now > 0,
+            native: self.collectors.native_now > 0,
+        }
+    }
+
     pub fn total(&self) -> Counts {
         let mut total = Counts::default();
         self.families.values().for_each(|it| total.merge(it));
@@ -230,6 +243,8 @@ impl Report {
         self.collectors.masked_uncounted_now += other.collectors.masked_uncounted_now;
         self.collectors.counting_now += other.collectors.counting_now;
         self.collectors.examined_now += other.collectors.examined_now;
+        self.collectors.stock_now += other.collectors.stock_now;
+        self.collectors.native_now += other.collectors.native_now;
         self.unrecorded_s += other.unrecorded_s;
         self.partitions += other.partitions;
         self.complete_s = self.complete_s.into_iter().chain(other.complete_s).min();
@@ -282,7 +297,8 @@ impl Leaks {
             agents: report.agents.iter().map(agent).collect(),
             unlisted: report.listable - report.agents.len() as u64,
             absent: report.absent,
-            limits: self.overlay.limits().unwrap_or_default(),
+            // Its period can have collectors that have since left or changed their engine.
+            limits: self.overlay.limits(Engines::default()).unwrap_or_default(),
             history: self.history(),
             period: Some(self.period.clone()),
             removed: self.is_removed,

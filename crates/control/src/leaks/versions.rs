@@ -9,7 +9,7 @@ use state::control::history::RolloutSummary;
 use state::control::overlays::sensitive;
 
 /// Versions of one overlay with different counters or engines whose agents are told apart. Agents of others are uncounted.
-const FORMS_MAX: usize = 8;
+const FORMS_MAX: usize = 16;
 
 /// The settings behind each counter that an overlay has ever had.
 pub(super) type Counters = BTreeMap<u32, Sensitive>;

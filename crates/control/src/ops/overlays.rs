@@ -189,6 +189,7 @@ fn unmatched(documents: &Documents, overlay: &Overlay) -> Vec<proto::api::Findin
     let native = overlay
         .sensitive
         .iter()
+        .filter(|it| !it.is_stock())
         .flat_map(|it| &it.rules.native)
         .filter(selects_none);
     let native =

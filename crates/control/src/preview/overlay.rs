@@ -94,6 +94,7 @@ pub(crate) fn compute(
     shown.overlay = Some(api::OverlayPreview {
         stages: stages::sizes(&progress.for_stages(&families), is_urgent(&parent)),
         families: previews,
+        limits: fit::limits(&overlay, &reach),
         escapes: [reach.escapes, gaps].concat(),
         ..describe(documents, &overlay, version.number)
     });
@@ -119,7 +120,6 @@ pub(crate) fn compute(
 /// The part of the preview that does not depend on agents.
 fn describe(documents: &Documents, overlay: &Overlay, version: u64) -> api::OverlayPreview {
     api::OverlayPreview {
-        limits: overlay.limits().unwrap_or_default(),
         excluded: excluded(documents, overlay),
         manifest: redacted_manifest(documents, &overlay.name, version),
         removal: overlay.is_removal(),

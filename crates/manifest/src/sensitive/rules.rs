@@ -1,6 +1,6 @@
 //! `native`, `keys`, `allow` and `hash` of `spec.sensitive`.
 
-use otelconfig::sensitive::{Rules, Sensitive};
+use otelconfig::sensitive::{NO_FAMILY, Rules, Sensitive};
 use otelconfig::value::{Map, Value};
 
 use super::{AT, pattern};
@@ -14,11 +14,10 @@ const KEY_BYTES_MAX: usize = 64;
 
 pub(super) fn read(fields: &Map, reader: &mut Reader) -> Rules {
     let mut rules = Rules {
-        native: reader.words(fields, AT, "native"),
+        native: native(fields, reader),
         keys: entries(fields, (AT, "keys"), check_key, reader),
         ..Rules::default()
     };
-    check_family_globs(&format!("{AT}.native"), &rules.native, reader);
     let at = &*format!("{AT}.allow");
     if let Some(allow) = fields.get("allow").and_then(|it| reader.map(it, at)) {
         reader.known(allow, at, &["keys", "values"]);
@@ -41,6 +40,15 @@ pub(super) fn read(fields: &Map, reader: &mut Reader) -> Rules {
         }
     }
     rules
+}
+
+fn native(fields: &Map, reader: &mut Reader) -> Vec<String> {
+    if fields.get("native") == Some(&Value::Bool(false)) {
+        return vec![NO_FAMILY.to_owned()];
+    }
+    let globs = reader.words(fields, AT, "native");
+    check_family_globs(&format!("{AT}.native"), &globs, reader);
+    globs
 }
 
 fn entries(
@@ -128,8 +136,12 @@ pub(super) fn write(rules: &Rules) -> impl Iterator<Item = (String, Value)> {
         (!fields.is_empty()).then(|| (key.to_owned(), Value::Map(fields)))
     };
     let key = (!rules.hashed.is_empty()).then(|| ("key".to_owned(), text(&rules.hash_key)));
+    let native = match rules.native == [NO_FAMILY] {
+        true => Some(("native".to_owned(), Value::Bool(false))),
+        false => texts("native", &rules.native),
+    };
     let all = [
-        texts("native", &rules.native),
+        native,
         texts("keys", &rules.keys),
         section(
             "allow",

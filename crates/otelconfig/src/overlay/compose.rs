@@ -33,7 +33,7 @@ pub enum Error {
     #[error("a file that is merged after `{file}` changes `{0}`: give that file a name that sorts earlier", file = super::FILE)]
     Overridden(String),
     #[error(
-        "the stock engine does not support {0}: give the family's collectors Muster's processor, and add the family to the overlay's spec.sensitive.native"
+        "the stock engine does not support {0}: give the family's collectors Muster's processor, and remove spec.sensitive.native from the overlay"
     )]
     NeedsNative(String),
 }

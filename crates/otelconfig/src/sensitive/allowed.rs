@@ -29,9 +29,8 @@ fn of_native(settings: &Value) -> Option<String> {
         .as_list()?
         .iter()
         .filter_map(Value::as_str);
-    Some(keys::names(&Vec::from_iter(
-        globs.map(|it| it.replace("$$", "$")),
-    )))
+    let globs = Vec::from_iter(globs.map(|it| it.replace("$$", "$")));
+    Some(keys::Names::of(&globs).whole())
 }
 
 fn of_stock(settings: &Value) -> Option<String> {

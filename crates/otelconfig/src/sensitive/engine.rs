@@ -1,17 +1,37 @@
-//! Which engine a family gets, and what each engine cannot do.
+//! Which engine an agent gets, and what each engine cannot do.
 //!
 //! A stored overlay has the config of both. Its *form* for one engine is an overlay with only that one's config and tests.
 
 use std::borrow::Cow;
 
-use super::{DEFAULT_RELEASE, FIRST_WITH_STRINGIFY, Sensitive, native};
+use super::{DEFAULT_RELEASE, FIRST_WITH_STRINGIFY, Sensitive, credentials, native};
 use crate::overlay::{Overlay, glob_matches};
 use primitives::selector::Version;
 
 /// Each one is a pipeline for each signal, and is tried on every record.
 const STOCK_PATTERNS_MAX: usize = 12;
 
+/// The glob that `native: false` is stored as. No family has an empty name.
+pub const NO_FAMILY: &str = "";
+
+/// The engines that some agents run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Engines {
+    pub stock: bool,
+    pub native: bool,
+}
+
 impl Sensitive {
+    /// Whether each agent's build decides its engine, because `native` does not.
+    pub fn goes_by_build(&self) -> bool {
+        self.rules.native.is_empty()
+    }
+
+    /// Whether every family gets the stock engine.
+    pub fn is_stock(&self) -> bool {
+        self.rules.native == [NO_FAMILY]
+    }
+
     /// Whether every family gets the native engine.
     pub fn is_native(&self) -> bool {
         self.rules.native.iter().any(|it| it == "*")
@@ -27,7 +47,7 @@ impl Sensitive {
         let lacking = self
             .patterns
             .iter()
-            .filter(|it| it.regex.is_empty() && it.built_in().is_none());
+            .filter(|it| it.regex.is_empty() && it.built_in().is_none() && !it.is_credentials());
         let mut all = Vec::from_iter(lacking.map(|it| format!("`{}`", it.name)));
         if self.masks && !self.rules.hashed.is_empty() {
             all.push("`hash`".to_owned());
@@ -36,8 +56,10 @@ impl Sensitive {
             all.push(format!("more than {STOCK_PATTERNS_MAX} patterns"));
         }
         let first @ (major, minor) = FIRST_WITH_STRINGIFY;
-        if self.masks && !self.rules.keys.is_empty() && oldest.release() < first {
-            all.push(format!("`keys` with a minVersion before {major}.{minor}"));
+        if self.masks && self.masked_names().is_some() && oldest.release() < first {
+            all.push(format!(
+                "`keys` or `credentials` with a minVersion before {major}.{minor}"
+            ));
         }
         (!all.is_empty()).then(|| all.join(", "))
     }
@@ -51,15 +73,13 @@ impl Sensitive {
         format!("{fields}, and spellings that the patterns do not find are {verb}")
     }
 
-    /// Whether it has a pattern that finds more in URLs and forms than it did in 0.5.0.
-    fn reads_forms(&self) -> bool {
-        self.has_built_in("card") || self.has_built_in("token")
-    }
-
     fn native_limits(&self) -> String {
         let mut text = self.unseen("profiles, entity references");
-        if self.reads_forms() {
+        if self.has_built_in("card") || self.has_built_in("token") {
             text += "; matchers before version 3 miss form-encoded cards and tokens in URLs";
+        }
+        if self.has_built_in("token") {
+            text += "; matchers before version 4 miss tokens that only the name of an attribute or a JSON field gives away";
         }
         if self.has_wide_ip() {
             return text;
@@ -88,8 +108,11 @@ impl Sensitive {
         if self.masks && release < FIRST_WITH_STRINGIFY {
             text += "; counted but not masked: the third and later matching numbers of one set of attributes";
         }
-        if !rules.keys.is_empty() {
-            text += "; rules for keys miss arrays and objects within JSON text or a nested map";
+        if self.masked_names().is_some() {
+            text += "; rules for keys miss arrays and objects within JSON text or a nested map, and most printed objects";
+        }
+        if self.has_built_in(credentials::NAME) {
+            text += "; `credentials` knows fewer vendors' keys";
         }
         if !rules.allowed_keys.is_empty() {
             text += "; allowed keys fully protect only attributes and the entries of a map body";
@@ -102,29 +125,44 @@ impl Sensitive {
 }
 
 impl Overlay {
-    /// Its form for the family's engine. The error says what that engine cannot do.
+    /// The form that every agent of the family must be able to run. The error says what the stock engine cannot do, if
+    /// `native` gives the family that engine.
     pub fn for_family(&self, family: &str) -> Result<Cow<'_, Overlay>, String> {
         match (&self.sensitive, &self.min_version) {
             (Some(it), _) if it.is_native_in(family) => Ok(Cow::Owned(self.native_form())),
-            (Some(it), Some(oldest)) if self.config.is_empty() => {
-                Err(it.needs_native(oldest).unwrap_or_default())
-            }
+            (Some(it), Some(oldest)) if self.config.is_empty() => match it.goes_by_build() {
+                true => Ok(Cow::Owned(self.native_form())),
+                false => Err(it.needs_native(oldest).unwrap_or_default()),
+            },
             _ => Ok(Cow::Borrowed(self)),
         }
     }
 
-    /// Its form for the family's agents whose build has the native engine, if that differs from [`Self::for_family`].
+    /// The form that replaces that of [`Self::for_family`] on agents whose build has Muster's processor, if one does.
     pub fn for_native_builds(&self, _family: &str) -> Option<Cow<'_, Overlay>> {
-        None
+        self.has_choice().then(|| Cow::Owned(self.native_form()))
     }
 
-    /// One for each engine that a family can get, the stock engine first.
+    /// Whether it has both engines, and leaves the choice to each agent's build.
+    pub fn has_choice(&self) -> bool {
+        let has_native = |it: &Sensitive| it.goes_by_build() && !it.native_config.is_empty();
+        !self.config.is_empty() && self.sensitive.as_ref().is_some_and(has_native)
+    }
+
+    /// The engines of a family with this many agents, of which `able` have Muster's processor.
+    pub fn engines(&self, family: &str, agents: u64, able: u64) -> Engines {
+        let is_native = |it: &Sensitive| it.is_native_in(family) || self.config.is_empty();
+        let is_native = self.sensitive.as_ref().is_some_and(is_native);
+        let chosen = if self.has_choice() { able } else { 0 };
+        Engines {
+            stock: !is_native && (chosen == 0 || chosen < agents),
+            native: is_native || chosen > 0,
+        }
+    }
+
+    /// One for each engine that an agent can get, the stock engine first.
     pub fn forms(&self) -> Vec<Overlay> {
-        if self
-            .sensitive
-            .as_ref()
-            .is_none_or(|it| it.rules.native.is_empty())
-        {
+        if (self.sensitive.as_ref()).is_none_or(|it| it.native_config.is_empty()) {
             return vec![self.clone()];
         }
         let stock = (!self.config.is_empty()).then(|| self.stock_form());
@@ -167,24 +205,28 @@ impl Overlay {
         } else if self.sensitive.as_ref().is_some_and(Sensitive::has_wide_ip) {
             "this overlay has the `ip` pattern of an earlier release, which merges the series of scraped targets; \
              today's leaves private addresses, unless you add `private-ip`"
-        } else if self.sensitive.as_ref().is_some_and(Sensitive::reads_forms) {
-            "an earlier release generated this overlay's config, which misses form-encoded cards and tokens in URLs"
+        } else if (self.sensitive.as_ref()).is_some_and(|it| it.has_built_in("token")) {
+            "an earlier release generated this overlay's config, which misses tokens in JSON fields and attributes"
         } else {
-            "an earlier release generated this overlay's config, which costs the stock engine more CPU on long numbers, \
-             and hides the version of the native engine's matchers"
+            "an earlier release generated this overlay's config, and today's finds more or costs the collector less CPU"
         }
     }
 
     /// What a generated overlay allows or cannot reach, for previews, reports and certificates. `None` for one that was
-    /// written by hand.
-    pub fn limits(&self) -> Option<String> {
+    /// written by hand. If no engine is known to run, it describes each that could.
+    pub fn limits(&self, running: Engines) -> Option<String> {
         let (sensitive, oldest) = (self.sensitive.as_ref()?, self.min_version.as_ref()?);
         let (rules, stock) = (&sensitive.rules, sensitive.stock_limits(oldest));
         let native = sensitive.native_limits();
-        let mut text = match (self.config.is_empty(), rules.native.is_empty()) {
-            (true, _) => native,
-            (_, true) => stock,
-            _ => format!("in families with the native engine, {native}; in any others, {stock}"),
+
+        let has_stock = !self.config.is_empty();
+        let has_native = !sensitive.native_config.is_empty();
+        let mut text = match (running.stock && has_stock, running.native && has_native) {
+            (true, false) => stock,
+            (false, true) => native,
+            _ if !has_native => stock,
+            _ if !has_stock => native,
+            _ => format!("with the native engine, {native}; with the stock engine, {stock}"),
         };
         for (what, all) in [
             ("keys", &rules.allowed_keys),

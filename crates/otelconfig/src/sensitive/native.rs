@@ -22,8 +22,7 @@ const PRIVATE_IP_FALLBACK: &str = concat!(
 );
 
 /// The built-in patterns that the stock engine lacks, each with a value for a leak test.
-pub(super) const PATTERNS: [(&str, &str); 5] = [
-    ("credentials", "Basic ZXhhbXBsZTpleGFtcGxl"),
+pub(super) const PATTERNS: [(&str, &str); 4] = [
     ("iban", "DE89370400440532013000"),
     ("phone", "+44 20 7946 0958"),
     // An address by itself stays in a field that names a version or a server.

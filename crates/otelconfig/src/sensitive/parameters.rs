@@ -1,8 +1,18 @@
-//! Regexes for the tokens that only their name gives away, as in a URL, a form or SQL. They are a part of the pattern
+//! Regexes for the tokens that only their name gives away, as in a URL, a form, SQL, JSON or an attribute. They are a part of the pattern
 //! `token`, and `processor/internal/scan/parameters.go` has the same rules.
 
 /// How a name ends.
 const NAMES: &str = "(?i:token|api[_-]?key|client[_-]?secret|jwt|jsessionid|[_-]signature)";
+
+/// A name and its sign in a map, in JSON or in a printed object. A field with another of [`NAMES`], such as
+/// `method_signature`, is often harmless. Without the value's quote, a colon is usually that of an error message.
+const FIELD: &str = r#"(?i:token|api[_-]?key)(?:\f[\["\\]*|[\\"']*(?::|=>) *\\*["'])"#;
+
+/// The ends of the names of [`FIELD`] in their usual cases, each before a long value.
+pub(super) fn field_screens() -> Vec<String> {
+    let ends = ["oken", "OKEN", "pi[_-]?[Kk]ey", "PI[_-]?K(?:EY|ey)"];
+    ends.map(|it| format!(r#"{it}[^\w*]+[^\s"*]{{15}}"#)).into()
+}
 
 /// Outside a query or a form, these name other things, such as a status or a Kubernetes Secret.
 const QUERY_NAMES: &str = "(?:auth|code|secret|sig|[sS]ignature)";
@@ -12,10 +22,9 @@ pub(super) fn value_screens() -> Vec<String> {
     vec![r"=.[^\s&*]{15}".to_owned(), "%(25)?3[Dd]".to_owned()]
 }
 
-/// The ends of the names in their usual cases, since a regex that ignores case has no literal prefix.
+/// The ends of the names in their usual cases, since a regex that ignores case has no literal prefix. [`field_screens`] has `token`.
 pub(super) fn name_screens() -> Vec<String> {
     let ends = [
-        "oken",
         "ey",
         "ecret",
         "E[NYT]?",
@@ -31,7 +40,7 @@ pub(super) fn name_screens() -> Vec<String> {
 /// Takes the sign away from a path, a constant, or an expression in a stack trace.
 pub(super) fn without_words() -> (String, &'static str) {
     let words = "/?[a-z]+[_./-][a-z_./-]+|[A-Z]+_[A-Z_]+";
-    let regex = format!(r#"=([ \\"']*(?:{words})(?:[\s"'&,;()\[\]}}]|\\+["n]|$))"#);
+    let regex = format!(r#"(?:=|{FIELD})([ \\"']*(?:{words})(?:[\s"'&,;()\[\]}}]|\\+["n]|$))"#);
     (regex, r"\n$1")
 }
 
@@ -46,5 +55,7 @@ pub(super) fn finds() -> String {
 
     // Laravel writes an ID and a bar first, and signed tokens join their parts with colons.
     let character = r"[\w.~+/!=-]|\\/|%(?:25)?(?i:2[1bf]|3[ad]|7e)";
-    format!(r"(?:{named}|{in_query})((?:\d+(?:\||%(?:25)?7[Cc]))?(?::?(?:{character})){{16,}})")
+    format!(
+        r"(?:{named}|{in_query}|{FIELD})((?:\d+(?:\||%(?:25)?7[Cc]))?(?::?(?:{character})){{16,}})"
+    )
 }

@@ -16,6 +16,7 @@ fn pattern(name: &str, regex: &str, examples: &[&str]) -> Pattern {
 fn generated(oldest: &str) -> Generated {
     let mut patterns: Vec<_> = built_in::ALL.map(|it| pattern(it.name, "", &[])).into();
     patterns.push(pattern("id", r#"\$\{"[0-9]+|x${2}"#, &["${\"1"]));
+    patterns.extend((oldest >= "0.155").then(|| pattern("credentials", "", &[])));
     let mut sensitive = Sensitive {
         patterns,
         masks: true,
@@ -105,13 +106,13 @@ fn each_pipeline_that_exports_is_counted_once_and_the_branch_can_be_hidden() {
         exporters("logs/out").as_list().unwrap()[1],
         branch::entry(counter).into()
     );
-    // One pipeline for all matches, and one for each of the five patterns and `keys`.
+    // One pipeline for all matches, and one for each of the six patterns and `keys`.
     let pipelines = whole
         .at(&["service", "pipelines"])
         .unwrap()
         .as_map()
         .unwrap();
-    assert_eq!(pipelines.len(), 4 + 7);
+    assert_eq!(pipelines.len(), 4 + 8);
     // A local file gives `traces` its exporters, so that list cannot be extended.
     assert_eq!(
         branch::gaps(&whole, &components, counter),
@@ -149,6 +150,7 @@ fn the_filters_name_their_counter_and_pattern() {
         Some(3),
         Some(4),
         Some(5),
+        Some(6),
         Some(branch::UNREADABLE),
     ];
     assert_eq!(ids, patterns.map(|pattern| branch::Id { counter, pattern }));

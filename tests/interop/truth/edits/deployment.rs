@@ -237,7 +237,11 @@ impl Deployment {
 
     /// Completes the rollout of an overlay that masks email addresses, also in later families.
     pub fn mask(&mut self) {
-        let native = Vec::from_iter((!self.stock).then_some("*"));
+        let native = if self.stock {
+            json!(false)
+        } else {
+            json!(["*"])
+        };
         let spec =
             json!({"sensitive": {"action": "mask", "native": native, "patterns": ["email"]}});
         operator::apply(&self.site, &manifest("Overlay", "mask", spec));

@@ -78,7 +78,9 @@ impl Objects {
                 notice(format_args!(
                     "{origin} selects no role in these manifests, so it is tested on minimal pipelines"
                 ));
-                for form in overlay.forms() {
+                // The collector under test may lack Muster's processor, unless the overlay asks for it.
+                let count = if overlay.has_choice() { 1 } else { usize::MAX };
+                for form in overlay.forms().into_iter().take(count) {
                     subjects.push(alone(&form)?);
                 }
             }

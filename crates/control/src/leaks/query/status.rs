@@ -143,6 +143,10 @@ impl Reader<'_> {
         report.collectors.masked_uncounted_now +=
             u64::from(status == Status::Uncounted && protection == Protection::Protected);
         report.collectors.counting_now += u64::from(is_there && protection == Protection::Counted);
+        // An agent whose counter is incomplete may run either engine, so it counts for the one with more limits.
+        let is_native = evidence.is_counted && agent.counter.is_native();
+        report.collectors.native_now += u64::from(is_there && is_native);
+        report.collectors.stock_now += u64::from(is_there && !is_native);
         let counts = report.family(family);
         counts.last_from_s = counts
             .last_from_s
@@ -161,7 +165,7 @@ impl Reader<'_> {
             examined: evidence.examined,
             matched: evidence.matched,
             matched_s: None,
-            native: evidence.is_counted && agent.counter.is_native(),
+            native: is_native,
             detail: match exception {
                 Some(it) => format!("{} ({})", found.name(), it.terms()),
                 None => short(&self.detail(agent, found, steps)).to_owned(),

@@ -6,7 +6,7 @@ use fleet::rollout::{PlanSpec, WaveSpec};
 use fleet::waves::Size;
 use otelconfig::components::Policy;
 use otelconfig::overlay::{Overlay, qualified};
-use otelconfig::sensitive::Sensitive;
+use otelconfig::sensitive::{Engines, Sensitive};
 use otelconfig::telemetry::DEFAULT_INTERVAL_MS;
 use partition::client::Batch;
 use partition::control::{Documents, config_map, metrics_interval_ms, revision_settings};
@@ -141,7 +141,7 @@ pub(super) fn warnings(
 
     if let Some(sensitive) = &overlay.sensitive {
         findings.extend(unreadable_sources(revisions).into_iter().map(warn));
-        findings.extend(cost(sensitive, reach));
+        findings.extend(cost(overlay, reach));
         findings.extend(new_telemetry(sensitive, revisions));
         findings.extend(unverified(reach).map(warn));
     }
@@ -233,34 +233,40 @@ pub(crate) fn masked_earlier(documents: &Documents, overlay: &Overlay) -> Vec<St
     hashed.filter_map(sentence).collect()
 }
 
-/// What each engine in use costs, as `docs/reference/performance.md` measures it, and which families could use the cheaper one.
-fn cost(sensitive: &Sensitive, reach: &Reach) -> Vec<Finding> {
-    let (native, stock): (Vec<_>, Vec<_>) = reach
-        .families
-        .iter()
-        .partition(|(name, _)| sensitive.is_native_in(name));
+/// The families in which some agent would run this engine.
+fn running<'a>(
+    overlay: &'a Overlay,
+    reach: &'a Reach,
+    engine: fn(Engines) -> bool,
+) -> impl Iterator<Item = &'a String> {
+    let all = reach.families.iter();
+    all.filter(move |(name, it)| engine(overlay.engines(name, it.agents, it.native)))
+        .map(|it| it.0)
+}
 
+/// The limits of the engines that agents would run.
+pub(super) fn limits(overlay: &Overlay, reach: &Reach) -> String {
+    let engines = Engines {
+        stock: running(overlay, reach, |it| it.stock).next().is_some(),
+        native: running(overlay, reach, |it| it.native).next().is_some(),
+    };
+    overlay.limits(engines).unwrap_or_default()
+}
+
+/// What each engine in use costs, as `docs/reference/performance.md` measures it.
+fn cost(overlay: &Overlay, reach: &Reach) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if let Some(families) = named(native.iter().map(|it| it.0)) {
+    if let Some(families) = named(running(overlay, reach, |it| it.native)) {
         let message = format!(
             "the native engine costs {families} about 1.1 to 1.5 times the CPU of a collector that only forwards, and more with custom patterns"
         );
         findings.push(note(FindingKind::Overlay, message));
     }
-    if let Some(families) = named(stock.iter().map(|it| it.0)) {
+    if let Some(families) = named(running(overlay, reach, |it| it.stock)) {
         let message = format!(
             "the stock engine costs {families} about 2 to 6 times the CPU of a collector that only forwards, and more with many matches, `keys` or custom patterns"
         );
         findings.push(note(FindingKind::Overlay, message));
-    }
-
-    let able = stock
-        .iter()
-        .filter(|(_, it)| it.agents > 0 && it.native == it.agents);
-    if let Some(families) = named(able.map(|it| it.0)) {
-        findings.push(warn(format!(
-            "the collectors of {families} have the cheaper native engine: to use it, extend spec.sensitive.native"
-        )));
     }
     findings
 }

@@ -1,6 +1,6 @@
 use crate::overlay::{Overlay, compose, defined, without};
 use crate::sensitive::sources::{may_be_unreadable, unreadable_sources};
-use crate::sensitive::{Pattern, Sensitive, generate};
+use crate::sensitive::{Engines, NO_FAMILY, Pattern, Sensitive, generate};
 use crate::validate::{Policy, Rule, check_policies};
 use crate::value::testing::flow;
 use crate::value::{Map, Value};
@@ -29,7 +29,7 @@ fn overlay(mut sensitive: Sensitive, oldest: &str) -> (Overlay, [Option<Value>; 
     let generated = generate("pii", &sensitive, &oldest);
     sensitive.counter = generated.counter;
     sensitive.generated_tests = generated.tests.len();
-    sensitive.native_config = "native".into();
+    sensitive.native_config = generated.native.as_ref().map_or("", |_| "native").into();
     let overlay = Overlay {
         name: "pii".into(),
         config: generated.stock.as_ref().map_or("", |_| "stock").into(),
@@ -89,8 +89,46 @@ fn a_family_gets_the_config_and_tests_of_its_engine() {
 }
 
 #[test]
+fn each_build_gets_its_best_engine_unless_native_decides() {
+    let configs = |pattern, native: &[&str]| {
+        let mut sensitive = masking(pattern);
+        sensitive.rules.native = native.iter().map(|it| (*it).to_owned()).collect();
+        let (overlay, _) = overlay(sensitive, "0.158.0");
+        let better = overlay.for_native_builds("web").map(|it| it.config.clone());
+        let for_all = overlay.for_family("web").unwrap().config.clone();
+        format!("{for_all} {}", better.unwrap_or_default())
+    };
+    assert_eq!(configs("email", &[]), "stock native");
+    assert_eq!(configs("iban", &[]), "native ");
+    assert_eq!(configs("email", &["web"]), "native ");
+    assert_eq!(configs("email", &["shop"]), "stock ");
+    assert_eq!(configs("email", &[NO_FAMILY]), "stock ");
+}
+
+#[test]
+fn the_limits_are_those_of_the_engines_that_agents_run() {
+    let mut sensitive = masking("email");
+    sensitive.rules.native.clear();
+    let (overlay, _) = overlay(sensitive, "0.158.0");
+    let named = |agents, able| {
+        let text = overlay
+            .limits(overlay.engines("web", agents, able))
+            .unwrap();
+        ["span links", "entity references"].map(|it| text.contains(it))
+    };
+    assert_eq!(named(2, 0), [true, false]);
+    assert_eq!(named(2, 1), [true, true]);
+    assert_eq!(named(2, 2), [false, true]);
+}
+
+#[test]
 fn the_limits_depend_on_the_engine_the_release_and_what_is_allowed() {
-    let limits = |sensitive, oldest| overlay(sensitive, oldest).0.limits().unwrap();
+    let limits = |sensitive, oldest| {
+        overlay(sensitive, oldest)
+            .0
+            .limits(Engines::default())
+            .unwrap()
+    };
     assert!(!limits(masking("iban"), "0.158.0").contains("span links"));
     assert!(!limits(masking("email"), "0.158.0").contains("exemplars"));
     let mut sensitive = masking("email");
@@ -101,14 +139,14 @@ fn the_limits_depend_on_the_engine_the_release_and_what_is_allowed() {
         .push("ops@corp[.]example".into());
     let text = limits(sensitive, "0.146.0");
     for part in [
-        "in any others, span links",
+        "with the stock engine, span links",
         "exemplars",
         "counted but not masked",
         "allowed keys: owner; allowed values: ops@corp[.]example",
     ] {
         assert!(text.contains(part), "{part} in {text}");
     }
-    assert_eq!(Overlay::default().limits(), None);
+    assert_eq!(Overlay::default().limits(Engines::default()), None);
 }
 
 #[test]

@@ -47,14 +47,14 @@ impl Group<'_> {
             self.add(format!("set({allowed}, {map})"));
             self.add(format!(
                 "keep_matching_keys({allowed}, {})",
-                quoted(&keys::names(&rules.allowed_keys))
+                quoted(&keys::Names::of(&rules.allowed_keys).whole())
             ));
         }
-        if let Some(own) = self.of_keys() {
+        if let Some((own, names)) = self.of_keys().zip(self.sensitive.masked_names()) {
             self.add(format!("set({named}, {map}) where {own} != nil"));
             self.add(format!(
                 "keep_matching_keys({named}, {})",
-                quoted(&keys::names(&rules.keys))
+                quoted(&names.whole())
             ));
             self.add(format!("stringify_all({named})"));
             self.add(format!(
@@ -140,7 +140,9 @@ impl Group<'_> {
     /// A condition. `None` if no pattern matches a number.
     fn may_have_masked_number(&self) -> Option<String> {
         let patterns = self.sensitive.patterns.iter().enumerate();
-        let numeric = patterns.filter(|(_, it)| it.built_in().is_none_or(|it| it.has_check_digit));
+        let numeric = patterns.filter(|(_, it)| {
+            !it.is_credentials() && it.built_in().is_none_or(|it| it.has_check_digit)
+        });
         let variables = numeric
             .map(|(index, _)| self.of_pattern(index))
             .chain(self.of_keys());

@@ -2,7 +2,7 @@
 
 use super::group::{DATA_POINT, EXEMPLAR, LOG, Level, SCOPE, SPAN, SPAN_EVENT, quoted};
 use super::search::SCREENED;
-use crate::sensitive::{KEYS, MASK, built_in};
+use crate::sensitive::{KEYS, MASK, built_in, credentials};
 use crate::value::Value;
 
 /// The two groups of statements of one level.
@@ -28,7 +28,21 @@ pub(in crate::sensitive) fn masked(groups: &[Value], signal: &str) -> Option<Vec
     });
     let has_keys = |pair: &Pair<'_>| pair.masks.iter().any(|it| it.contains("$muster_name"));
     let keys = pairs.iter().all(has_keys).then_some(KEYS);
-    Some(found.map(|it| it.name).chain(keys).collect())
+    let has_credentials = |pair: &Pair<'_>| {
+        let mut statements = pair.masks.iter();
+        statements.any(|it| it.contains(credentials::NAMES))
+    };
+    let credentials = pairs
+        .iter()
+        .all(has_credentials)
+        .then_some(credentials::NAME);
+    Some(
+        found
+            .map(|it| it.name)
+            .chain(credentials)
+            .chain(keys)
+            .collect(),
+    )
 }
 
 impl<'v> Pair<'v> {

@@ -3,7 +3,8 @@
 use super::group::{Group, LOG, Level, is_match, pairs, quoted};
 use super::{MATCHES, label};
 use crate::sensitive::built_in::{BuiltIn, ENCODED_SPACE};
-use crate::sensitive::{Pattern, keys, parameters};
+use crate::sensitive::keys::Names;
+use crate::sensitive::{Pattern, credentials, parameters};
 
 /// The attribute that carries the screens' variables to the next group, which removes it. Groups do not share a cache.
 pub(super) const SCREENED: &str = r#""muster.suspect""#;
@@ -26,29 +27,31 @@ impl Group<'_> {
         self.variable(&index.to_string())
     }
 
-    /// As [`Self::of_pattern`], if there are `keys`.
+    /// As [`Self::of_pattern`], for the names of `keys` and `credentials`. They share their statements, which are long.
     pub(super) fn of_keys(&self) -> Option<String> {
         let index = self.sensitive.patterns.len();
-        (!self.sensitive.rules.keys.is_empty()).then(|| self.of_pattern(index))
+        self.sensitive
+            .masked_names()
+            .map(|_| self.of_pattern(index))
     }
 
     pub(super) fn screen(&mut self) {
         let (sensitive, text) = (self.sensitive, self.variable("text"));
         self.join_fields(&text);
         if !sensitive.rules.allowed_keys.is_empty() {
-            for regex in keys::whole_values(&sensitive.rules.allowed_keys) {
+            for regex in Names::of(&sensitive.rules.allowed_keys).whole_values() {
                 self.replace(&text, &regex, "$1");
             }
         }
         for (index, pattern) in sensitive.patterns.iter().enumerate() {
             self.screen_pattern(pattern, &self.of_pattern(index), &text);
         }
-        if let Some(own) = self.of_keys() {
+        if let Some((own, names)) = self.of_keys().zip(sensitive.masked_names()) {
             // A regex that ignores case has no literal prefix.
             self.add(format!("set({text}, ToLowerCase({text}))"));
-            let any = any_match(&text, &keys::screens(&sensitive.rules.keys));
-            let exact = is_match(&text, &keys::unmasked(&sensitive.rules.keys));
-            self.add(format!("set({own}, true) where ({any}) and {exact}"));
+            let any = any_match(&text, &names.screens());
+            let named = is_match(&text, &names.before_sign());
+            self.add(format!("set({own}, {text}) where ({any}) and {named}"));
         }
         let (map, cache) = (self.level.maps[0], self.cache());
         self.add(format!(
@@ -80,6 +83,10 @@ impl Group<'_> {
     }
 
     fn screen_pattern(&mut self, pattern: &Pattern, own: &str, text: &str) {
+        if pattern.is_credentials() {
+            let any = any_match(text, &credentials::FORM_SCREENS.map(str::to_owned));
+            return self.add(format!("set({own}, {text}) where {any}"));
+        }
         let Some(built_in) = pattern.built_in() else {
             let matches = is_match(text, &after_escapes(&pattern.regex));
             return self.add(format!("set({own}, true) where {matches}"));
@@ -89,7 +96,8 @@ impl Group<'_> {
         if built_in.has_parameters {
             let value = any_match(text, &parameters::value_screens());
             let name = any_match(text, &parameters::name_screens());
-            any += &format!(" or ({value}) and ({name})");
+            let field = any_match(text, &parameters::field_screens());
+            any += &format!(" or {field} or ({value}) and ({name})");
         }
 
         self.add(match built_in.second_screen {
@@ -113,17 +121,52 @@ impl Group<'_> {
     pub(super) fn mark_matches(&mut self, record: &Level) {
         let matches = format!("{}[{MATCHES}]", record.maps[0]);
         let sensitive = self.sensitive;
+        if let Some((own, names)) = self.of_keys().zip(sensitive.masked_names()) {
+            let (cache, index) = (self.cache(), sensitive.patterns.len());
+            let regex = quoted(&names.unmasked());
+            self.add(format!(
+                r#"delete_key({cache}, "{index}") where IsMatch({own}, {regex}) == false"#
+            ));
+        }
+
         for index in 0..sensitive.names().count() {
             let own = self.of_pattern(index);
-            let condition = match sensitive.patterns.get(index).and_then(Pattern::built_in) {
-                Some(built_in) => self.has_match(built_in, &own),
-                None => format!("{own} != nil"),
+            let pattern = sensitive.patterns.get(index);
+            let condition = match (pattern, pattern.and_then(Pattern::built_in)) {
+                (_, Some(built_in)) => self.has_match(built_in, &own),
+                (Some(it), _) if it.is_credentials() => self.has_credential(&own),
+                (Some(_), _) => format!("{own} != nil"),
+                (None, _) => self.has_key(&own, &matches),
             };
             let label = label(index);
             self.add(format!(
                 r#"set({matches}, Concat([{matches}, "{label}"], "")) where {condition}"#
             ));
         }
+    }
+
+    /// A condition. If there are `keys` too, the shared variable does not say whose name matched.
+    fn has_credential(&self, own: &str) -> String {
+        let named = self.of_pattern(self.sensitive.patterns.len());
+        let names = Names {
+            globs: &[],
+            has_credentials: true,
+        };
+        let by_name = match self.sensitive.rules.keys.is_empty() {
+            true => format!("{named} != nil"),
+            false => is_match(&named, &names.before_value()),
+        };
+        format!("{} or {by_name}", is_match(own, &credentials::by_form()))
+    }
+
+    /// A condition. `keys` comes last, and takes a match by name that no pattern has claimed, so that the total stays exact.
+    fn has_key(&self, named: &str, matches: &str) -> String {
+        if !self.sensitive.has_built_in(credentials::NAME) {
+            return format!("{named} != nil");
+        }
+        let names = Names::of(&self.sensitive.rules.keys);
+        let is_own = is_match(named, &names.before_value());
+        format!("{named} != nil and ({matches} == nil or {is_own})")
     }
 
     /// Returns a condition, after adding the statements that it depends on.
@@ -190,7 +233,11 @@ impl Group<'_> {
         for (index, pattern) in sensitive.patterns.iter().enumerate() {
             let own = self.of_pattern(index);
             let Some(built_in) = pattern.built_in() else {
-                regexes.push((own, after_escapes(&pattern.regex)));
+                let regex = match pattern.is_credentials() {
+                    true => credentials::by_form(),
+                    false => after_escapes(&pattern.regex),
+                };
+                regexes.push((own, regex));
                 continue;
             };
             self.list_matches(built_in, &own);
@@ -201,10 +248,8 @@ impl Group<'_> {
             }
             lists.push(own);
         }
-        regexes.extend(
-            self.of_keys()
-                .map(|own| (own, keys::in_text(&sensitive.rules.keys))),
-        );
+        let by_name = sensitive.masked_names().map(Names::in_text);
+        regexes.extend(self.of_keys().zip(by_name));
         self.join_literals(&list, &lists);
         for (own, regex) in &regexes {
             let regex = quoted(&format!("(?:{regex})"));
