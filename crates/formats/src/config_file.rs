@@ -39,6 +39,13 @@ pub(crate) struct Location {
     inner: Path,
 }
 
+impl Location {
+    /// Whether `part` is its name, or some whole segments of it.
+    pub fn is_named(&self, part: &str) -> bool {
+        format!("/{}/", self.name).contains(&format!("/{part}/"))
+    }
+}
+
 /// A file, and one config in it.
 pub struct ConfigFile {
     file: YamlFile,

@@ -14,7 +14,7 @@ pub mod workloads;
 use std::collections::BTreeSet;
 
 use otelconfig::model::{Config, EXTENSIONS, Kind};
-use otelconfig::sensitive::{masks, sources};
+use otelconfig::sensitive::{branch, masks, sources};
 use otelconfig::value::Value;
 use proto::api::{OverlayRef, RenderOverlaysRequest, RenderOverlaysResponse};
 
@@ -46,7 +46,7 @@ impl From<String> for Error {
     }
 }
 
-/// Renders the selected config, or else every config of the file whose image is known.
+/// Renders the selected config, or else every config of the file that is not excluded. It fails rather than leave one unmasked.
 pub fn render(
     request: &RenderOverlaysRequest,
     overlays: &Overlays,
@@ -66,29 +66,35 @@ pub fn render(
             format!("it has more than {CONFIGS_MAX} configs: split it, or pass --select").into(),
         );
     }
+    check_excluded(request, &response.file)?;
+
     let (is_alone, mut parts) = (selected.len() == 1, 0);
     let mut unknown = Vec::new();
     for location in &selected {
+        if excluded_configs(request).any(|it| location.is_named(it)) {
+            continue;
+        }
         let file = ConfigFile::at(&response.file, location)?;
         let named = |text: &str| match is_alone {
             true => text.to_owned(),
             false => format!("{}: {text}", location.name),
         };
         let noted = response.notes.len();
-        if let Some(why) = why_left_alone(&file, request, overlays) {
-            let name = &location.name;
-            unknown.push(format!(
-                "{name} is left unmasked, because {why}. To render it, pass --select {name}"
-            ));
-        } else if file.is_fragment() && parts + 1 < selected.len() {
+        if file.is_fragment() && parts + 1 < selected.len() {
             parts += 1;
             response
                 .notes
                 .push("it is left as it is, because it has no pipelines".to_owned());
+        } else if let Some(why) = why_left_alone(&file, request, overlays) {
+            let name = &location.name;
+            unknown.push(format!(
+                "{name} is left unmasked, because {why}. To render it, pass --select {name}. To leave it, pass --exclude {name}"
+            ));
         } else {
             render_one(&file, location, request, overlays, &mut response).map_err(|error| {
                 match error {
                     Error::File(why) => Error::File(named(&why)),
+                    Error::Overlay(why) => Error::Overlay(named(&why)),
                     other => other,
                 }
             })?;
@@ -98,10 +104,17 @@ pub fn render(
             .for_each(|it| *it = named(it));
     }
 
-    // A result without any masking must not pass for a rendered one.
-    if !unknown.is_empty() && unknown.len() + parts == selected.len() {
+    // Helm hides notes, so a result that leaks, or in which nothing was rendered, must be an error.
+    let is_untouched = unknown.len() + parts == selected.len();
+    if !unknown.is_empty() && (is_untouched || overlays.masking(request).next().is_some()) {
         return Err(unknown.join("; ").into());
     }
+    let is_meant =
+        request.remove || request.report_only && response.reports || !response.pruned.is_empty();
+    if !is_meant {
+        overlays.check_any_stable()?;
+    }
+
     response.notes.extend(unknown);
     response
         .notes
@@ -111,6 +124,34 @@ pub fn render(
         false => request.file.clone(),
     };
     Ok(response)
+}
+
+fn excluded_configs(request: &RenderOverlaysRequest) -> impl Iterator<Item = &str> {
+    let all = request.exclude.iter().map(String::as_str);
+    all.filter(|it| !it.starts_with(otelconfig::overlay::PREFIX))
+}
+
+/// Each name must fit one config, because a word such as `ConfigMap` would leave them all unmasked.
+fn check_excluded(request: &RenderOverlaysRequest, file: &str) -> Result<(), String> {
+    if request.exclude.len() > CONFIGS_MAX {
+        return Err(format!("pass --exclude at most {CONFIGS_MAX} times"));
+    }
+    if request.exclude.is_empty() {
+        return Ok(());
+    }
+
+    let all = ConfigFile::find(file, "")?;
+    for name in excluded_configs(request) {
+        let count = all.iter().filter(|it| it.is_named(name)).count();
+        if count != 1 {
+            let names = Vec::from_iter(all.iter().take(CONFIGS_MAX).map(|it| &*it.name));
+            return Err(format!(
+                "--exclude {name} names {count} configs: use one of {}",
+                names.join(", ")
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// An unknown image could fail to start, and a rendered config has no canary. `--select`, `--native` and an earlier
@@ -199,7 +240,10 @@ fn add_overlays(
         counts: request.counts.or(earlier.options.counts),
         flux: request.flux || earlier.options.flux || is_release && has_escapes,
     };
-    let chosen = overlays.choose(request, &earlier, notes)?;
+    let chosen = overlays.choose(request, &earlier, image::has_processor(file), notes)?;
+    if branch::exporting(&own).next().is_some() || matches!(file.form(), Form::Helm { .. }) {
+        overlays.check_masked(request, &chosen)?;
+    }
     let result = composition::compose(&own, file.form(), chosen, options, notes)?;
     let orphans = earlier.orphans(&result.overlays);
     if !orphans.is_empty() && !request.prune {

@@ -11,11 +11,12 @@ const COUNTS: [string, string][] = [
   ['false', 'No, only mask'],
 ]
 
+const words = (text: string) => text.split(/[\s,]+/).filter(Boolean)
+
 /** From `KEY=VALUE` pairs, separated by commas or spaces. */
 function attributes(text: string): Record<string, string> {
-  const pairs = text.split(/[\s,]+/).filter(Boolean)
   return Object.fromEntries(
-    pairs.map((pair) => {
+    words(text).map((pair) => {
       const at = pair.indexOf('=')
       if (at < 1) throw new Error(`Write the attribute ${pair} as KEY=VALUE.`)
       return [pair.slice(0, at), pair.slice(at + 1)]
@@ -36,15 +37,15 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
         const rendered = await call(rpc.renderOverlays, {
           file: await configText(file('file')),
           select: value('select'),
-          overlays: value('overlays')
-            .split(/[\s,]+/)
-            .filter(Boolean),
+          exclude: words(value('exclude')),
+          overlays: words(value('overlays')),
           counts: value('counts') ? value('counts') === 'true' : undefined,
           native: value('native') !== '',
           flux: value('flux') !== '',
           prune: value('prune') !== '',
           remove: value('remove') !== '',
           report: endpoint ? report : undefined,
+          reportOnly: value('reportOnly') !== '',
         })
         onNotes(rendered.notes)
         if (!rendered.changed) return 'The file is up to date.'
@@ -54,6 +55,7 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
     >
       <ConfigFileFields hint="The output of Helm or Kustomize, other manifests, a collector config or Helm values." />
       <TextField label="More overlays" name="overlays" hint="Those that select only some families or roles." />
+      <TextField label="Exclude" name="exclude" hint="Configs to leave alone, or overlay/NAME to do without one." />
       <TextField
         label="Report to"
         name="reportTo"
@@ -61,6 +63,7 @@ export function RenderAction({ onNotes }: { onNotes: (notes: string[]) => void }
         hint="Adds the report-only settings, for proof. Pods read the key token of the Secret muster."
       />
       <Checkbox label="Pods verify that URL with the key ca.crt of the Secret" name="privateCa" />
+      <Checkbox label="Add these settings even if no overlay is stable" name="reportOnly" />
       <TextField label="Attributes to report" name="attributes" placeholder="k8s.cluster.name=prod-1" />
       <Select label="Count matches" name="counts" options={COUNTS} />
       <Checkbox label="The collector has Muster's processor" name="native" />

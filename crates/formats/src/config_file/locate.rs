@@ -24,7 +24,7 @@ pub(super) fn choose(mut found: Vec<Location>, select: &str) -> Result<Location,
     let is_exact = found.iter().any(|it| it.name == select);
     found.retain(|it| match is_exact {
         true => it.name == select,
-        false => select.is_empty() || format!("/{}/", it.name).contains(&format!("/{select}/")),
+        false => select.is_empty() || it.is_named(select),
     });
     match found.len() {
         0 => Err(format!(

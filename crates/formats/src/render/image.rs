@@ -21,6 +21,15 @@ const REPORTING: [&str; 4] = [
     "muster-collector",
 ];
 
+/// The images that have Muster's processor.
+const NATIVE: [&str; 2] = ["otelcol-muster", "muster-collector"];
+
+/// Whether the file names the config's images, and each has Muster's processor.
+pub(super) fn has_processor(file: &ConfigFile) -> bool {
+    let images = images(file);
+    !images.is_empty() && images.iter().all(|it| NATIVE.contains(&base_name(it)))
+}
+
 /// The last part of an image's name, which a mirror keeps.
 pub fn base_name(image: &str) -> &str {
     let last = image.rsplit('/').next().unwrap_or_default();

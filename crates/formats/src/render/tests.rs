@@ -55,6 +55,8 @@ pub(crate) fn run(
             ("--counts", value) => request.counts = Some(value == "true"),
             ("--overlay", name) => request.overlays.push(name.into()),
             ("--select", name) => request.select = name.into(),
+            ("--exclude", name) => request.exclude.push(name.into()),
+            ("--report-only", _) => request.report_only = true,
             ("--native", _) => request.native = true,
             ("--remove", _) => request.remove = true,
             ("--prune", _) => request.prune = true,

@@ -14,8 +14,7 @@ use crate::render::text::clean;
 const HELP: &str = "\
 For collectors that Helm, Argo CD, Flux or another tool configures. Render the output of Helm or
 Kustomize, because a values file does not show every pipeline. A rendered file remembers its options.
-The file is sent to the server, which stores nothing. A config whose image Muster does not know is
-left alone, unless you select it.
+The file is sent to the server, which stores nothing. It fails if a config would stay unmasked.
 
 Examples:
   helm template otel ./chart -f values.yaml | muster overlays render -f - > otel.yaml
@@ -30,15 +29,21 @@ pub struct RenderArgs {
     /// Kubernetes manifests, a collector config or Helm values; - for stdin
     #[arg(long, short = 'f', value_name = "FILE")]
     file: PathBuf,
-    /// Name or key of the one config to render [default: all whose image is known]
+    /// Name or key of the one config to render [default: all]
     #[arg(long, value_name = "NAME")]
     select: Option<String>,
+    /// Leave this config alone; or with overlay/NAME, do without an overlay that selects only some families (repeatable)
+    #[arg(long, value_name = "NAME")]
+    exclude: Vec<String>,
     /// Also add this overlay, which selects only some families or roles (repeatable)
     #[arg(long, value_name = "NAME")]
     overlay: Vec<String>,
     /// Also add the report-only settings, for proof: Muster's OpAMP URL. Pods read the key token of the Secret muster
     #[arg(long, value_name = "URL")]
     report_to: Option<String>,
+    /// With --report-to: succeed even if no overlay is stable
+    #[arg(long, requires = "report_to")]
+    report_only: bool,
     /// With --report-to: pods verify the URL with the key ca.crt of that Secret
     #[arg(long, requires = "report_to")]
     private_ca: bool,
@@ -48,7 +53,7 @@ pub struct RenderArgs {
     /// Count matches, for proof [default: as before, or if the config reports to Muster]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     counts: Option<bool>,
-    /// The collector has Muster's processor: use the native engine where an overlay has it
+    /// The collector has Muster's processor [default: as before, or if its image is Muster's]
     #[arg(long)]
     native: bool,
     /// Flux substitutes variables in the result: escape the overlays' references
@@ -76,6 +81,8 @@ pub async fn run(args: RenderArgs, client: &Client, out: Output) -> Result<(), F
     let request = api::RenderOverlaysRequest {
         file: files::read_text(&args.file)?,
         select: args.select.unwrap_or_default(),
+        exclude: args.exclude,
+        report_only: args.report_only,
         overlays: args.overlay,
         counts: args.counts,
         native: args.native,

@@ -91,8 +91,8 @@ fn an_overlay_that_awaits_its_rollout_is_named_and_a_secret_is_refused() {
     };
     let notes = |it: &Overlays| render(&request, it).unwrap().notes.concat();
     assert_has(
-        &notes(&overlays),
-        "overlay pii is left out, because it awaits its rollout",
+        &render(&request, &overlays).unwrap_err().to_string(),
+        "no overlay is stable, so nothing would be masked: run `muster rollout start overlay/pii",
     );
     overlays.stable.push((1, masking("email")));
     assert_has(
@@ -101,6 +101,24 @@ fn an_overlay_that_awaits_its_rollout_is_named_and_a_secret_is_refused() {
     );
     overlays.secret.push("pii".into());
     assert!(matches!(render(&request, &overlays), Err(Error::Secret(_))));
+}
+
+#[test]
+fn an_overlay_for_some_families_must_be_added_or_excluded() {
+    let cards = overlay(CARDS);
+    for flags in ["", "--prune"] {
+        assert_has(
+            &said(CONFIG_MAP, &cards, flags),
+            "error: it would stay unmasked",
+        );
+    }
+    let without = ok(CONFIG_MAP, &cards, "--exclude=overlay/pii");
+    assert!(!without.changed && without.notes.is_empty());
+
+    assert_has(
+        &said(CONFIG_MAP, &masking("email"), "--exclude=overlay/pii"),
+        "error: overlay pii selects every family",
+    );
 }
 
 #[test]

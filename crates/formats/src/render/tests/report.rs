@@ -97,21 +97,24 @@ fn an_operators_resource_keeps_its_default_reader() {
 }
 
 #[test]
-fn an_unknown_image_is_left_alone_unless_it_is_selected() {
+fn an_unknown_image_must_be_selected_or_excluded() {
     let (email, jaeger) = (masking("email"), release("jaeger", JAEGER));
     let both = format!("{}---\n{jaeger}", release("otel", UPSTREAM));
     for flags in ["", REPORT] {
-        let rendered = ok(&both, &email, flags);
+        // `--check` sends `--prune`.
+        for more in ["", "--prune"] {
+            assert_has(
+                &said(&both, &email, &format!("{flags} {more}")),
+                "error: ConfigMap/jaeger/relay is left unmasked",
+            );
+        }
+        let rendered = ok(&both, &email, &format!("{flags} --exclude=jaeger"));
         assert!(rendered.changed && rendered.file.ends_with(&jaeger));
+    }
+    for (name, count) in [("ConfigMap", 2), ("jager", 0)] {
         assert_has(
-            &rendered.notes.concat(),
-            "pass --select ConfigMap/jaeger/relay",
-        );
-
-        // Alone, its unchanged text must not pass for a masked one.
-        assert_has(
-            &said(&jaeger, &email, flags),
-            "error: ConfigMap/jaeger/relay is left unmasked",
+            &said(&both, &email, &format!("--exclude={name}")),
+            &format!("error: --exclude {name} names {count} configs"),
         );
     }
 
@@ -125,6 +128,36 @@ fn an_unknown_image_is_left_alone_unless_it_is_selected() {
         &said(&other, &email, REPORT),
         "may lack the opamp extension",
     );
+}
+
+#[test]
+fn without_a_stable_overlay_it_fails_unless_it_should_only_report() {
+    let file = release("otel", UPSTREAM);
+    for flags in ["", "--prune", "--report-only", REPORT] {
+        assert_has(
+            &run(&file, None, flags).unwrap_err(),
+            "no overlay is stable",
+        );
+    }
+    let reporting = run(&file, None, &format!("{REPORT} --report-only")).unwrap();
+    assert!(reporting.changed && reporting.overlays.is_empty());
+}
+
+#[test]
+fn the_image_chooses_the_engine_unless_the_overlay_does() {
+    let stock = overlay("sensitive: {action: mask, native: false, patterns: [email]}");
+    for (image, stable, is_native) in [
+        (
+            "mirror.example/muster-collector:0.7.0",
+            &masking("email"),
+            true,
+        ),
+        ("mirror.example/muster-collector:0.7.0", &stock, false),
+        (UPSTREAM, &masking("email"), false),
+    ] {
+        let rendered = ok(&release("otel", image), stable, "").file;
+        assert_eq!(rendered.contains("sensitive_data/"), is_native, "{image}");
+    }
 }
 
 #[test]
