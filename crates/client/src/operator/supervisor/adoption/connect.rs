@@ -22,6 +22,7 @@ use super::super::{Release as Version, attribute};
 use super::state::State;
 use crate::connection::Connection;
 use crate::exit::{Code, Failure};
+use crate::operator::address::refuse_clear_token;
 use crate::operator::client::Client;
 use crate::operator::files::read_text;
 use crate::output::{Output, notice};
@@ -103,6 +104,8 @@ pub async fn run(args: ConnectArgs, connection: &Connection, out: Output) -> Res
             "--endpoint must be a URL, such as wss://muster.muster.svc:4320/v1/opamp",
         ));
     }
+    refuse_clear_token(&args.endpoint)?;
+
     let release = Release::read(
         &read_text(&args.file)?,
         args.select.as_deref().unwrap_or_default(),
@@ -129,15 +132,9 @@ pub async fn run(args: ConnectArgs, connection: &Connection, out: Output) -> Res
     let written = write_all(&files, &paths)?;
 
     let mut notes = files.notes.clone();
-    notes.extend(stored.notes(&target.name, files.state));
+    notes.extend(stored.note(&target.name));
     let mut commands = Vec::new();
-    if !matches!(
-        stored,
-        Stored::Family {
-            is_active: true,
-            ..
-        }
-    ) {
+    if !matches!(stored, Stored::Family { is_active: true }) {
         commands.push(secret_command(&release, &target, ca_file.as_deref()));
         commands.extend(rollout_commands(
             &args,

@@ -184,7 +184,7 @@ fn workload(own: &Value) -> Workload {
             .then_some(0)
             .or_else(|| state::user(own))
             .or(of_image),
-        claim_path: state::claim_path(
+        claim: state::claim(
             own,
             &["statefulset", "volumeClaimTemplates"],
             "extraVolumeMounts",

@@ -151,6 +151,6 @@ fn workload(spec: &Value, resource: &Value) -> Workload {
         uses_host: state::uses_host(spec, "volumes") && !namespace.is_empty(),
         surges: state::surges(spec, &["daemonSetUpdateStrategy", "rollingUpdate"]),
         user: state::user(spec).or(is_upstream.then_some(state::UPSTREAM_USER)),
-        claim_path: state::claim_path(spec, &["volumeClaimTemplates"], "volumeMounts"),
+        claim: state::claim(spec, &["volumeClaimTemplates"], "volumeMounts"),
     }
 }

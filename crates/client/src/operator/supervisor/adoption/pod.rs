@@ -144,7 +144,7 @@ pub(super) fn supervised(
     let resources = json!({"requests": amounts, "limits": amounts});
     add_supervisor(&mut additions, &image, &resources);
 
-    let needs_claim = state == State::Claim && workload.claim_path.is_none();
+    let needs_claim = state == State::Claim && workload.claim.is_none();
     if state == State::HostPath {
         additions.volumes.push(workload.host_volume());
         additions
@@ -183,14 +183,20 @@ fn supervisor_args(
                 .hint("pass --executable, such as /otelcol-k8s"),
         );
     };
-    let storage = match (state, &collector.workload.claim_path) {
+    let storage = match (state, &collector.workload.claim) {
         (State::Pod, _) => "/supervisor/state".to_owned(),
-        (State::Claim, Some(path)) => format!("{path}/supervisor"),
+        (State::Claim, Some(claim)) => format!("{}/supervisor", claim.path),
         _ => format!("{}/supervisor", state::MOUNT_PATH),
     };
 
     let mut supervisor = with_paths(&with_attributes(given), executable, &storage);
     carry_over(&collector.arguments, &mut supervisor)?;
+
+    // The size of a directory that the user has chosen is unknown.
+    if given.storage == STORAGE {
+        let budget = collector.workload.queue_budget(state);
+        supervisor.queue_budget.get_or_insert(budget);
+    }
 
     // A sidecar that is not ready would keep its application from starting.
     if supervisor.safe_start && collector.workload.mode != Mode::Sidecar {

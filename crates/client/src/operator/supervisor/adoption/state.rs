@@ -3,7 +3,7 @@
 //! They share one volume, so a new uid always means empty queues. Two live pods never share that volume.
 
 use clap::ValueEnum;
-use formats::patch::{list, text};
+use formats::patch::{list, text, word};
 use otelconfig::value::Value;
 use serde_json::{Value as Json, json};
 
@@ -18,8 +18,10 @@ pub(super) const UPSTREAM_USER: i64 = 10001;
 /// Each workload has a directory below this one. Muster's chart uses it too.
 const HOST_ROOT: &str = "/var/lib/muster-collectors";
 
-/// Room for the three queues of 1 GiB that `durability` gives an exporter, whose files can be larger.
-const CLAIM_SIZE: &str = "10Gi";
+const CLAIM_GIB: u64 = 10;
+
+/// A pod's share of its node's disk, on a host path or in an `emptyDir`. Muster's chart gives an agent the same.
+const NODE_SHARE_BYTES: u64 = 2 << 30;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum State {
@@ -50,8 +52,14 @@ pub(super) struct Workload {
     pub surges: bool,
     /// The collector's user. `None` if only its image knows.
     pub user: Option<i64>,
-    /// Where the collector already mounts a claim of its StatefulSet.
-    pub claim_path: Option<String>,
+    pub claim: Option<Claim>,
+}
+
+/// A claim of its StatefulSet that the collector already mounts.
+pub(super) struct Claim {
+    pub path: String,
+    /// `None` if its size is not a plain quantity.
+    bytes: Option<u64>,
 }
 
 impl Mode {
@@ -76,7 +84,7 @@ impl Workload {
             )
             .hint("a DaemonSet takes --state host-path")),
             (Some(state), _) => Ok(state),
-            (None, Mode::StatefulSet) if self.claim_path.is_some() => Ok(State::Claim),
+            (None, Mode::StatefulSet) if self.claim.is_some() => Ok(State::Claim),
             (None, _) if self.uses_host && self.check_host_path().is_ok() => Ok(State::HostPath),
             (None, _) => Ok(State::Pod),
         }
@@ -103,6 +111,16 @@ impl Workload {
             );
         }
         Ok(())
+    }
+
+    /// The bytes for all queues: an eighth of the volume, because a queue's file grows larger than its content.
+    pub fn queue_budget(&self, state: State) -> u64 {
+        let volume = match (state, &self.claim) {
+            (State::Claim, Some(claim)) => claim.bytes.unwrap_or(1 << 30),
+            (State::Claim, None) => CLAIM_GIB << 30,
+            (State::HostPath | State::Pod, _) => NODE_SHARE_BYTES,
+        };
+        volume / 8
     }
 
     pub fn host_volume(&self) -> Json {
@@ -139,7 +157,7 @@ impl Workload {
             (State::Pod, _) => format!("{lost}. To keep its state, pass --state claim"),
             (State::HostPath, _) => format!("pods keep their state below {HOST_ROOT} on each node. If the cluster forbids that, pass --state pod"),
             (State::Claim, Mode::Deployment) => "a StatefulSet replaces the Deployment, so senders are refused until its first pod is ready. It needs a default StorageClass".to_owned(),
-            (State::Claim, _) if self.claim_path.is_none() => "the claim needs a default StorageClass. Helm cannot add or remove one until you delete the StatefulSet with --cascade=orphan".to_owned(),
+            (State::Claim, _) if self.claim.is_none() => "the claim needs a default StorageClass. Helm cannot add or remove one until you delete the StatefulSet with --cascade=orphan".to_owned(),
             (State::Claim, _) => return None,
         })
     }
@@ -148,7 +166,7 @@ impl Workload {
 pub(super) fn claim_template() -> Json {
     json!({
         "metadata": {"name": VOLUME},
-        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": CLAIM_SIZE}}},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": format!("{CLAIM_GIB}Gi")}}},
     })
 }
 
@@ -175,13 +193,31 @@ pub(super) fn uses_host(settings: &Value, volumes: &str) -> bool {
         || list(settings, &[volumes]).any(|it| it.at(&["hostPath"]).is_some())
 }
 
-/// Where the list `mounts` puts a writable one of the claims at the keys `templates`.
-pub(super) fn claim_path(settings: &Value, templates: &[&str], mounts: &str) -> Option<String> {
-    let is_claim = |mount: &&Value| {
-        let mut names = list(settings, templates).map(|it| text(it, &["metadata", "name"]));
-        names.any(|it| it == text(mount, &["name"]))
-            && mount.at(&["readOnly"]) != Some(&Value::Bool(true))
+/// The first of the claims at the keys `templates` that the list `mounts` has as writable.
+pub(super) fn claim(settings: &Value, templates: &[&str], mounts: &str) -> Option<Claim> {
+    let mut writable =
+        list(settings, &[mounts]).filter(|it| it.at(&["readOnly"]) != Some(&Value::Bool(true)));
+
+    writable.find_map(|mount| {
+        let is_mounted = |it: &&Value| text(it, &["metadata", "name"]) == text(mount, &["name"]);
+        let template = list(settings, templates).find(is_mounted)?;
+        let size = template.at(&["spec", "resources", "requests", "storage"]);
+        Some(Claim {
+            path: text(mount, &["mountPath"]).trim_end_matches('/').to_owned(),
+            bytes: size.and_then(|it| bytes(&word(it))),
+        })
+    })
+}
+
+/// Of a Kubernetes quantity, such as `1.5Gi` or `500M`.
+fn bytes(quantity: &str) -> Option<u64> {
+    let number = quantity.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let unit = &quantity[number.len()..];
+    let (base, units) = match unit.ends_with('i') {
+        true => (1024_f64, ["", "Ki", "Mi", "Gi", "Ti"]),
+        false => (1000_f64, ["", "k", "M", "G", "T"]),
     };
-    let mount = list(settings, &[mounts]).find(is_claim)?;
-    Some(text(mount, &["mountPath"]).trim_end_matches('/').to_owned())
+
+    let (power, _) = (0..).zip(units).find(|(_, it)| *it == unit)?;
+    Some((number.parse::<f64>().ok()? * base.powi(power)) as u64)
 }

@@ -20,8 +20,6 @@ use crate::render::text::{clean, shell_quote};
 pub(super) const RELEASE_ATTRIBUTE: &str = "muster.release";
 const CLUSTER_ATTRIBUTE: &str = "k8s.cluster.name";
 
-pub(super) const DURABILITY_DIRECTORY: &str = "${env:MUSTER_STORAGE_DIR}/durability";
-
 /// The family that is to manage the release.
 pub(super) struct Target {
     pub name: String,
@@ -36,7 +34,6 @@ pub(super) struct Files {
     pub family: Option<String>,
     /// Helm values, or a patch for the Operator's resource.
     pub settings: String,
-    pub state: State,
     pub adds_claim: bool,
     /// What the user must know about them.
     pub notes: Vec<String>,
@@ -60,7 +57,6 @@ pub(super) fn generate(
     let mut files = Files {
         family: None,
         settings: format!("# Written by: {command}\n{settings}"),
-        state: supervised.state,
         adds_claim: supervised.adds_claim,
         notes: Vec::from_iter(supervised.note),
     };
@@ -73,7 +69,7 @@ pub(super) fn generate(
     let header = import::notes(&imported, clean);
     let settings = import::Settings {
         owner: target.owner.clone(),
-        spec: family_settings(release.mode, files.state),
+        spec: family_settings(release.mode),
     };
     // A team's role may only store a family that is confined to its own agents.
     let mut selector = selector(args, release)?;
@@ -170,16 +166,12 @@ fn supervisor(
 }
 
 /// What the family's `spec` needs for this kind of pods.
-fn family_settings(mode: Mode, state: State) -> Map {
+fn family_settings(mode: Mode) -> Map {
     let mut spec = Map::new();
     // A sidecar reports no workload, and its pod may belong to a Job.
     if mode == Mode::Sidecar {
         let identity = [CLUSTER_ATTRIBUTE, RELEASE_ATTRIBUTE].map(Value::from);
         spec.insert("identity".to_owned(), Value::List(identity.into()));
-    }
-    if state != State::Pod {
-        let durability = json!({"directory": DURABILITY_DIRECTORY});
-        spec.insert("durability".to_owned(), formats::patch::value(&durability));
     }
     spec
 }

@@ -5,20 +5,13 @@ use otelconfig::value::Value;
 use primitives::digest::Digest;
 use proto::api::{self, get_manifest_request::Object};
 
-use super::super::state::State;
-use super::files::DURABILITY_DIRECTORY;
 use crate::exit::{Code, Failure};
 use crate::operator::client::{Admin, Client, Families, Overlays};
 
 /// Whether the server has the release's family.
 pub(super) enum Stored {
-    Nothing {
-        precedence: i64,
-    },
-    Family {
-        is_active: bool,
-        has_durability: bool,
-    },
+    Nothing { precedence: i64 },
+    Family { is_active: bool },
 }
 
 impl Stored {
@@ -30,28 +23,15 @@ impl Stored {
         }
     }
 
-    /// What the user must do about a family that this command leaves as it is.
-    pub fn notes(&self, name: &str, state: State) -> Vec<String> {
-        let Stored::Family {
-            is_active,
-            has_durability,
-        } = self
-        else {
-            return vec![];
-        };
-
-        let mut notes = vec![match is_active {
-            true => format!(
+    /// What the user must know about a family that this command leaves as it is.
+    pub fn note(&self, name: &str) -> Option<String> {
+        match self {
+            Stored::Nothing { .. } => None,
+            Stored::Family { is_active: true } => Some(format!(
                 "family {name} is active, and stays as it is. Deploy the new file with your own"
-            ),
-            false => format!("family {name} is stored, but not active yet"),
-        }];
-        if state != State::Pod && !has_durability {
-            notes.push(format!(
-                "warning: its queues stay in memory until you add this to its spec: durability: {{directory: \"{DURABILITY_DIRECTORY}\"}}"
-            ));
+            )),
+            Stored::Family { .. } => Some(format!("family {name} is stored, but not active yet")),
         }
-        notes
     }
 }
 
@@ -87,7 +67,6 @@ pub(super) async fn family(name: &str, selector: &str, client: &Client) -> Resul
     }
     Ok(Stored::Family {
         is_active: family.stable > 0,
-        has_durability: stored.yaml.contains("\n  durability:"),
     })
 }
 

@@ -104,10 +104,9 @@ fn a_helm_release_gets_a_family_that_selects_only_its_pods() {
         supervisor["storage"]["directory"],
         "/muster-state/supervisor"
     );
-    assert!(
-        family.roles[0]
-            .config
-            .contains_key("~muster-durability.yaml")
+    assert_eq!(
+        supervisor["agent"]["env"]["MUSTER_QUEUE_BYTES_1"],
+        "268435456"
     );
     assert_eq!(
         values["initContainers"][0]["image"],
@@ -148,8 +147,26 @@ fn a_resource_without_probes_gets_a_health_check_in_both_files() {
 
     let files = &family.roles[0].config;
     assert!(files.values().any(|it| it.body.contains("0.0.0.0:13133")));
-    assert!(!files.contains_key("~muster-durability.yaml"));
     assert!(command.starts_with("kubectl -n obs patch opentelemetrycollector otel "));
+}
+
+#[test]
+fn the_queues_get_an_eighth_of_a_claim_that_the_pods_have() {
+    for (size, budget) in [
+        ("1.5Gi", "201326592"),
+        ("800M", "100000000"),
+        ("big", "134217728"),
+    ] {
+        let mut stateful = resource();
+        let spec = &mut stateful["spec"];
+        spec["mode"] = json!("statefulset");
+        spec["volumeMounts"] = json!([{"name": "data", "mountPath": "/data"}]);
+        spec["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}, "spec": {"resources": {"requests": {"storage": size}}}}]);
+
+        let (_, patch, _) = connected(&stateful.to_string());
+        let supervisor = supervisor_config(&patch["spec"]["env"]);
+        assert_eq!(supervisor["agent"]["env"]["MUSTER_QUEUE_BYTES_1"], budget);
+    }
 }
 
 #[test]
