@@ -22,6 +22,8 @@ agent:
   # Where the collector sends its own metrics.
   env:
     MUSTER_METRICS_ENDPOINT: "http://muster:4320/v1/metrics"
+    # A parser's error has five attributes of its own, and then its record's. This keeps those on the host.
+    OTEL_LOGRECORD_ATTRIBUTE_COUNT_LIMIT: "5"
     # Where it keeps its queues and file positions.
     MUSTER_STORAGE_DIR: "/var/lib/otelcol/supervisor"
   description:

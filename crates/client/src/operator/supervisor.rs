@@ -418,6 +418,8 @@ fn metrics_variables(args: &SupervisorArgs, endpoint: &str) -> String {
     for (name, value) in variables {
         text.extend(value.map(|value| format!("    {name}: {}\n", quoted(&value))));
     }
+    text += "    # A parser's error has five attributes of its own, and then its record's. This keeps those on the host.\n";
+    text += "    OTEL_LOGRECORD_ATTRIBUTE_COUNT_LIMIT: \"5\"\n";
     text += "    # Where it keeps its queues and file positions.\n";
     text += &format!("    MUSTER_STORAGE_DIR: {}\n", quoted(&args.storage));
     text.extend(args.queue_budget.map(queues::variables));
