@@ -101,8 +101,8 @@ fn settings(manifest: &Manifest) -> Value {
             ("owner", family.owner.clone().into()),
             ("approvals", Value::Int(0)),
             ("policies", Value::List(vec![])),
-            ("telemetry", Value::Bool(false)),
-            ("durability", Value::Bool(false)),
+            ("telemetry", Value::Bool(true)),
+            ("durability", Value::Bool(true)),
             ("drift", drift_name(settings.drift).into()),
             ("missingComponents", missing_name(settings.missing).into()),
             (

@@ -118,11 +118,7 @@ fn mistakes_in_a_role_for_a_bridge_are_named() {
         ("opamp-managed", "opamp-reporting", "refused by the bridge"),
         ("exporters: [debug]", "exporters: [otlp]", "`otel/edge`: "),
         ("precedence: 200", policy, "`otel/edge`: "),
-        (
-            "telemetry: false",
-            "telemetry: {bytes: true}",
-            "own metrics",
-        ),
+        ("  roles:", "  telemetry: true\n  roles:", "own metrics"),
     ] {
         let path = server.write("family.yaml", &documented_family().replace(right, wrong));
         let output = server.cli().run(&["apply", "-f", path.to_str().unwrap()]);

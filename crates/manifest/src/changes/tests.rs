@@ -30,7 +30,7 @@ fn each_changed_setting_is_listed_and_only_a_looser_one_is_a_warning() {
         ("approvals: 2,", "", "approvals: 2 → 0", "drop from 2 to 0"),
         (
             "telemetry: true,",
-            "",
+            "telemetry: false,",
             "telemetry: true → false",
             "turned off",
         ),

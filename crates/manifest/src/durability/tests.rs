@@ -109,7 +109,7 @@ fn mistakes_are_explained() {
     let resource =
         "{ns/a: '{apiVersion: opentelemetry.io/v1beta1, kind: OpenTelemetryCollector, spec: {}}'}";
     for (result, expected) in [
-        (family("true"), "use `{directory: PATH}`"),
+        (family("/data"), "or `{directory: PATH}`"),
         (family("{}"), "directory is missing"),
         (family("{directory: ''}"), "not an absolute path"),
         (family("{directory: ~/data}"), "not an absolute path"),

@@ -1,6 +1,16 @@
 use std::collections::BTreeMap;
 
-use crate::{Manifest, parse};
+use primitives::digest::Digest;
+
+use crate::{FamilySpec, Manifest, parse};
+
+/// Releases before the defaults stored `telemetry: false` as they did its absence.
+fn hash_when_applied_again(family: &FamilySpec) -> Digest {
+    let (mut stored, mut applied) = (family.clone(), family.clone());
+    stored.settings.declined = Default::default();
+    applied.keep_generated(&stored, false);
+    applied.revision_hash()
+}
 
 #[test]
 fn released_manifests_keep_their_hashes() {
@@ -14,7 +24,7 @@ fn released_manifests_keep_their_hashes() {
     assert_eq!(manifests.len(), frozen.len());
     for (manifest, frozen) in manifests.iter().zip(frozen) {
         let (name, hash) = match manifest {
-            Manifest::Family(family) => (&family.name, family.revision_hash()),
+            Manifest::Family(family) => (&family.name, hash_when_applied_again(family)),
             Manifest::Plan { name, spec } => (name, spec.hash()),
             Manifest::Overlay { spec, .. } => (&spec.name, spec.hash()),
             Manifest::Budget(_) | Manifest::Policy(_) => panic!("no hash of it is stored"),
