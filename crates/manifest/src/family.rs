@@ -1,12 +1,14 @@
 //! `kind: Family`.
 
+pub(super) mod reach;
+
 use std::collections::BTreeMap;
 
 use fleet::churn::IDENTITY_KEYS_MAX;
 use fleet::desired_state::OwnerChange;
 use fleet::{drift, versions};
-use otelconfig::ability::Extras;
 use otelconfig::components;
+use otelconfig::family::ability::Extras;
 use otelconfig::family::{self, Role};
 use otelconfig::validate::Policy;
 use otelconfig::value::{Map, Value};
@@ -103,7 +105,7 @@ pub(super) fn family(
         variables::check(&roles, variables.as_ref(), reader);
     }
     Some(FamilySpec {
-        reach: super::reach::read(metadata, reader),
+        reach: reach::read(metadata, reader),
         name,
         owner,
         precedence: precedence?,

@@ -1,9 +1,11 @@
 //! Families, roles and revisions: what people review, activate and roll back.
 
+pub mod ability;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use crate::ability::Extras;
+use self::ability::Extras;
 use crate::addon::{self, Addon, Hashes};
 use crate::collector::Collector;
 use primitives::digest::Digest;

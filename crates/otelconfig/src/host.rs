@@ -1,5 +1,6 @@
 //! The part of an agent's config that comes from its host's local files.
 
+mod abilities;
 mod loops;
 mod removals;
 

@@ -8,7 +8,6 @@
 //! - Pipelines, lists of IDs and connectors are read through `model::Config`. Only `validate` looks at their shapes
 //!   itself.
 
-pub mod ability;
 pub mod addon;
 pub mod bridge;
 pub mod census;

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::exception::Exception;
 use crate::family::ConfigMap;
+use crate::family::ability::{Abilities, Extras};
 use crate::leak_test::LeakTest;
 use crate::model::{Config, Kind, Pipeline, type_of};
 use crate::sensitive::{Pattern, Rules, Sensitive, branch};
@@ -92,6 +93,20 @@ pub fn min_version(config: &ConfigMap) -> Option<Version> {
 /// Whether a key of a config map names the overlays of the role, or of one of its add-ons.
 pub fn is_file(key: &str) -> bool {
     key == FILE || crate::addon::File::Overlays.is(key)
+}
+
+impl Extras {
+    /// The defaults alone, without what overlays have added. An entry without files stays, because it records that the
+    /// role's config cannot take that default.
+    #[must_use]
+    pub fn without_overlays(&self) -> Extras {
+        let mut defaults = self.0.clone();
+        defaults.retain(|needed, _| Abilities::DEFAULTS.contains(needed));
+        for files in defaults.values_mut() {
+            files.retain(|name, _| !is_file(name));
+        }
+        Extras(defaults)
+    }
 }
 
 impl Overlay {

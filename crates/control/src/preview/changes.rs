@@ -7,11 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use fleet::desired_state::{Combination, Combinations};
-use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{self, Set};
 use otelconfig::consistency::{Difference, Origin, Sort, content};
 use otelconfig::diff::{Change, Kind, diff, masked_effects, redact_changes};
 use otelconfig::family::ConfigMap;
+use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::host::{self, LocalConfig, Overlap, Removal};
 use otelconfig::value::{Map, Value};
 use otelconfig::variables::{Mask, Values};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use otelconfig::ability::Abilities;
 use otelconfig::durability::{self, STORAGE};
+use otelconfig::family::ability::Abilities;
 use otelconfig::telemetry::{FIRST_WITH_VIEWS, READY_ATTRIBUTE};
 use partition::client::Query;
 use partition::control::files;

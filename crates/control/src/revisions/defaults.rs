@@ -7,10 +7,10 @@ use std::collections::BTreeSet;
 
 use manifest::defaults::{defaults, durability_of, wanted};
 use manifest::{FamilySpec, spec_of};
-use otelconfig::ability::Abilities;
 use otelconfig::addon;
 use otelconfig::durability::Durability;
 use otelconfig::family::Role;
+use otelconfig::family::ability::Abilities;
 use partition::control::{Documents, config_map, extras, role, settings};
 use proto::store;
 

@@ -3,7 +3,7 @@
 use fleet::bucket::Counts;
 use fleet::reasons::{Cause, Located};
 use fleet::rollout::{AcceptedFailures, Observed};
-use otelconfig::ability::Abilities;
+use otelconfig::family::ability::Abilities;
 use otelconfig::value::Value;
 use partition::control::files;
 use partition::control::{Documents, config_map, snapshot_roles};

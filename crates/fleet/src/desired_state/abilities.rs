@@ -1,7 +1,7 @@
 //! Which of a role's extras an agent can run.
 
-use otelconfig::ability::Abilities;
 use otelconfig::collector::Need;
+use otelconfig::family::ability::Abilities;
 use primitives::selector::Facts;
 
 use super::{SnapshotFamily, SnapshotRole, Subject};

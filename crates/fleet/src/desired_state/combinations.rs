@@ -4,9 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use otelconfig::ability::Abilities;
 use otelconfig::addon::{Addon, Hashes, Set};
 use otelconfig::components::Used;
+use otelconfig::family::ability::Abilities;
 use primitives::digest::Digest;
 use primitives::selector::Facts;
 

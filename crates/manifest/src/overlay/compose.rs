@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{self, Addon, File, Follows};
+use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::family::{ConfigFile, ConfigMap, Role, delivery_hash};
 use otelconfig::host::LocalConfig;
 use otelconfig::leak_test::Signal;

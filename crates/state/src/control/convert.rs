@@ -11,12 +11,12 @@ use fleet::rollout::{
 };
 use fleet::waves::Size;
 use fleet::{drift, versions};
-use otelconfig::ability::{Abilities, Extras};
 use otelconfig::addon::{Addon, Follows};
 use otelconfig::collector::{Collector, Package};
 use otelconfig::components;
 use otelconfig::drops::Shares;
 use otelconfig::durability::Durability;
+use otelconfig::family::ability::{Abilities, Extras};
 use otelconfig::family::{ConfigFile, ConfigMap, Role};
 use otelconfig::telemetry::Telemetry;
 use otelconfig::validate::{Policy, Rule};

@@ -1,6 +1,6 @@
 //! Whether a revision's collectors send their own metrics to Muster.
 
-use otelconfig::ability::Abilities;
+use otelconfig::family::ability::Abilities;
 use otelconfig::overlay;
 use otelconfig::telemetry::{
     self, DEFAULT_INTERVAL_MS, ENDPOINT_VARIABLE, RECOMMENDED_INTERVAL_MS,

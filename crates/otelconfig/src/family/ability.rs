@@ -6,13 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::{BitAnd, BitOr};
 
-use primitives::selector::Facts;
-
-use crate::components::Available;
-use crate::family::ConfigMap;
-use crate::model::{Kind, type_of};
-use crate::telemetry::{FIRST_WITH_VIEWS, READY_ATTRIBUTE, is_before};
-use crate::{durability, sensitive};
+use super::ConfigMap;
 
 /// A set of abilities. Its bits are a stored format, and a set sorts after each of its subsets.
 #[derive(
@@ -46,32 +40,6 @@ impl Abilities {
 
     /// Those that every family uses unless it declines them.
     pub const DEFAULTS: [Abilities; 2] = [Self::OWN_METRICS, Self::DURABILITY];
-
-    /// What an agent can run with this collector version and build. An unknown build has no component.
-    pub fn of(
-        agent: &(impl Facts + ?Sized),
-        version: Option<&str>,
-        build: Option<&Available>,
-    ) -> Abilities {
-        let has = |kind, name| {
-            build
-                .and_then(|it| it.of(kind))
-                .is_some_and(|it| it.contains(name))
-        };
-        let is_at_least = |first| !version.is_some_and(|it| is_before(it, first));
-
-        // The Supervisor config that sets this attribute also sets the variables that the generated files refer to.
-        let has_variables = agent.get(READY_ATTRIBUTE).is_some();
-        let sends_metrics = has_variables && is_at_least(FIRST_WITH_VIEWS);
-        let has_storage = has_variables
-            && is_at_least(durability::FIRST_RELEASE)
-            && has(Kind::Extension, type_of(durability::STORAGE));
-        let masks = has(Kind::Processor, sensitive::branch::NATIVE);
-
-        Self::OWN_METRICS.when(sends_metrics)
-            | Self::DURABILITY.when(has_storage)
-            | Self::NATIVE_MASKING.when(masks)
-    }
 
     pub fn from_bits(bits: u32) -> Abilities {
         Abilities(bits)
@@ -158,18 +126,6 @@ impl Extras {
             self.0.entry(abilities).or_default().extend(files);
         }
     }
-
-    /// The defaults alone, without what overlays have added. An entry without files stays, because it records that the
-    /// role's config cannot take that default.
-    #[must_use]
-    pub fn without_overlays(&self) -> Extras {
-        let mut defaults = self.0.clone();
-        defaults.retain(|needed, _| Abilities::DEFAULTS.contains(needed));
-        for files in defaults.values_mut() {
-            files.retain(|name, _| !crate::overlay::is_file(name));
-        }
-        Extras(defaults)
-    }
 }
 
 #[cfg(test)]
@@ -190,39 +146,6 @@ mod tests {
         entries
             .map(|(name, body)| (name.to_string(), file(body)))
             .collect()
-    }
-
-    #[test]
-    fn an_agent_has_the_abilities_of_its_supervisor_version_and_build() {
-        let prepared = BTreeMap::from([(READY_ATTRIBUTE.to_owned(), "true".to_owned())]);
-        let bare = BTreeMap::new();
-        let stock = Available::from_report([("extensions", "file_storage")]);
-        let slim = Available::from_report([("extensions", "opamp")]);
-        let native = Available::from_report([
-            ("extensions", "file_storage"),
-            ("processors", "sensitive_data"),
-        ]);
-
-        for (agent, version, build, expected) in [
-            (
-                &prepared,
-                "0.158.0",
-                Some(&native),
-                METRICS | DURABLE | NATIVE,
-            ),
-            (&prepared, "0.158.0", Some(&stock), METRICS | DURABLE),
-            (&prepared, "0.158.0", Some(&slim), METRICS),
-            (&prepared, "0.158.0", None, METRICS),
-            (&prepared, "0.129.0", Some(&stock), METRICS),
-            (&prepared, "0.121.0", Some(&stock), Abilities::NONE),
-            (&bare, "0.158.0", Some(&native), NATIVE),
-        ] {
-            assert_eq!(
-                Abilities::of(agent, Some(version), build),
-                expected,
-                "{version} {build:?}"
-            );
-        }
     }
 
     #[test]

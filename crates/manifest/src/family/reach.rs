@@ -2,8 +2,8 @@
 
 use otelconfig::value::Map;
 
-use super::reader::Reader;
-use super::scalar::integer;
+use crate::reader::Reader;
+use crate::scalar::integer;
 
 const AT: &str = "metadata.reach";
 
