@@ -47,5 +47,6 @@ mod paired;
 mod recipes;
 mod restarts;
 mod seeds;
+mod starts;
 mod upgrades;
 mod verdicts;
